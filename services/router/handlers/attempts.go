@@ -53,7 +53,11 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 
 // timed makes one attempt. A gRPC backend learns the deadline, so it gets more time only if it has needed that.
 func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
-	if f.overtime != nil && (f.backend.overHTTP || f.overtime.repeated) {
+	switch o := f.overtime; {
+	case o == nil:
+	case o.entry != nil && f.backend.overHTTP:
+		return f.withEntryOvertime(ctx, attempt)
+	case f.backend.overHTTP || o.repeated:
 		return f.withOvertime(ctx, attempt)
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)

@@ -24,6 +24,7 @@ type overtime struct {
 	repeated bool            // an earlier call of the same push has timed out, or is still under way
 	settled  <-chan struct{} // is closed when another call has made this one needless; may be nil
 	timedOut func(error)     // receives the error for the edge if the call stays open
+	entry    *entry          // nil for a push
 
 	// Set when the call has ended.
 	late    bool // it has had its whole timeout
@@ -78,6 +79,10 @@ var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 
 // outlast is called at the timeout, and returns when the call has ended or has to end. request may be nil.
 func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
+	// If the whole backend hangs, no caller is to blame, and each must get in as soon as it recovers.
+	if e := f.overtime.entry; e != nil && (!f.backend.queue.overtaken(f.ticket) || !e.stay()) {
+		return
+	}
 	// A late call keeps its descriptor, so these calls together leave as many free as they take.
 	if !f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare()) {
 		return

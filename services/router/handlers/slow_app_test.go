@@ -65,7 +65,7 @@ type slowApp struct {
 func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test func(t *testing.T, a *slowApp)) {
 	t.Helper()
 	target := map[string]string{"http": "http://app:1", "grpc": "passthrough:///app:1"}[over]
-	rooms := []namespace.Namespace{{Topics: "room:*", Push: namespace.PushHandler, Handler: target}}
+	rooms := []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: target}}
 	inWorld(t, calls, rooms, func(t *testing.T, w *world) {
 		a := &slowApp{world: w, behave: behave, began: time.Now(), over: make(chan struct{})}
 		a.runs, a.busy, a.most = map[string]int{}, map[string]int{}, map[string]int{}
@@ -104,8 +104,16 @@ func (a *slowApp) serveHTTP(target string) (stop func()) {
 	listener := bufconn.Listen(1 << 16)
 	a.listeners["app:1"] = listener
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var req struct{ Event string }
+		var req struct {
+			Event  string
+			Caller struct{ User string }
+		}
 		json.NewDecoder(r.Body).Decode(&req)
+		if r.URL.Path == callstream.Join.Path {
+			a.Push(r.Context(), &handlerv1.PushRequest{Event: req.Caller.User})
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
 		resp, err := a.Push(r.Context(), &handlerv1.PushRequest{Event: req.Event})
 		if err != nil {
 			w.WriteHeader(map[codes.Code]int{codes.Unavailable: 503, codes.Internal: 500}[status.Code(err)])

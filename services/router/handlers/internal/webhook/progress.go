@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync/atomic"
@@ -13,6 +14,8 @@ import (
 // while the call runs.
 type Progress struct {
 	connected atomic.Bool
+	detached  atomic.Bool
+	retry     atomic.Pointer[Progress] // of the latest attempt after the first
 
 	// Set before connected.
 	path      string
@@ -22,7 +25,7 @@ type Progress struct {
 
 type progressKey struct{}
 
-// WithProgress returns the context for one call of [Conn.Invoke] that makes a single attempt.
+// WithProgress returns the context for one call of [Conn.Invoke].
 func WithProgress(ctx context.Context) (context.Context, *Progress) {
 	p := new(Progress)
 	return context.WithValue(ctx, progressKey{}, p), p
@@ -31,19 +34,38 @@ func WithProgress(ctx context.Context) (context.Context, *Progress) {
 // progressOf begins an attempt. It returns the progress that the caller watches, or else a new one.
 func progressOf(ctx context.Context, path string, connections *pool) *Progress {
 	p, watched := ctx.Value(progressKey{}).(*Progress)
-	if !watched {
-		p = new(Progress)
+	if watched && p.pool == nil {
+		p.path, p.pool = path, connections
+		return p
 	}
-	p.path, p.pool = path, connections
-	return p
+	attempt := &Progress{path: path, pool: connections}
+	if watched {
+		p.retry.Store(attempt)
+	}
+	return attempt
 }
 
+// isDetached reports whether nobody waits for the call any more, so that it needs no further attempt.
+func isDetached(ctx context.Context) bool {
+	p, watched := ctx.Value(progressKey{}).(*Progress)
+	return watched && p.detached.Load()
+}
+
+func (p *Progress) latest() *Progress { return cmp.Or(p.retry.Load(), p) }
+
 // Connected reports whether the request has a connection, so that the backend may have it.
-func (p *Progress) Connected() bool { return p.connected.Load() }
+func (p *Progress) Connected() bool { return p.latest().connected.Load() }
 
 // Detach keeps a connected call from counting against [Settings.Calls]. It returns the error that the call would
 // have if it ended now.
 func (p *Progress) Detach() error {
-	p.pool.retire(p.transport)
-	return status.Error(codes.DeadlineExceeded, "POST "+p.path+": no response in time")
+	p.detached.Store(true)
+	if attempt := p.latest(); attempt.connected.Load() {
+		attempt.pool.retire(attempt.transport)
+	}
+	return tooLate(p.path)
+}
+
+func tooLate(path string) error {
+	return status.Error(codes.DeadlineExceeded, "POST "+path+": no response in time")
 }

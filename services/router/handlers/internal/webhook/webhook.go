@@ -106,6 +106,9 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	body := encode(req.ProtoReflect())
 	header := c.header(ctx, at, req, body)
 	return c.retries.do(ctx, !at.Repeatable, func() error {
+		if at.resent > 0 && isDetached(ctx) {
+			return tooLate(at.path)
+		}
 		defer func() { at.resent++ }()
 		return c.post(ctx, at, header, body, resp)
 	})

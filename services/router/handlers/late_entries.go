@@ -1,0 +1,150 @@
+package handlers
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/callstream"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+// Clients repeat an entry, that is a join or a connect, after each timeout, and an HTTP backend finishes every copy.
+// Nobody uses a late response, but the open call shows that a worker is still busy with it.
+const (
+	maxLateOfCaller = 2
+	maxLateEntries  = 256 // pushes need the other late calls
+)
+
+// lateEntries counts the entries that stay open after their timeout.
+type lateEntries struct {
+	all atomic.Int64 // changes under mu
+
+	mu       sync.Mutex
+	byCaller map[string]int
+}
+
+// entry is the part of an [overtime] that only joins and connects have.
+type entry struct {
+	late   *lateEntries
+	caller func() string // "" if other users can make the same request; nearly no call needs it
+	stays  string        // that caller, while the call counts
+}
+
+// enter is [forward] for an entry. It refuses a caller whose earlier calls still occupy the backend.
+func enter[Req, Resp any](
+	ctx context.Context, r call, req *Req, invoke method[Req, Resp], caller func(*Req) string, handle response[Req, Resp],
+) (*Resp, error) {
+	e := &entry{late: &r.entries, caller: func() string { return caller(req) }}
+	if e.heldBack() {
+		r.metrics.count(ctx, r.kind.Label, r.target, refused)
+		return nil, callstream.WithRetry(status.Newf(codes.DeadlineExceeded,
+			"handler %s still works on earlier calls of this client; this one was not sent", r.target), r.timeout)
+	}
+	defer e.end()
+	handle.overtime = &overtime{limit: usualOvertime, timedOut: r.failEarly(ctx), entry: e}
+	return forward(ctx, r, req, invoke, handle)
+}
+
+// withEntryOvertime is [flight.withOvertime] for a call that normally ends when its client leaves. It continues if the
+// client has probably given up because this call is slow.
+func (f *flight) withEntryOvertime(ctx context.Context, attempt func(context.Context) error) error {
+	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	stop := context.AfterFunc(ctx, func() {
+		if time.Since(f.sent) < f.ticket.Timeout/2 || !f.backend.queue.overtaken(f.ticket) {
+			cancel(context.Cause(ctx))
+		}
+	})
+	defer stop()
+	return f.withOvertime(own, attempt)
+}
+
+func (e *entry) heldBack() bool {
+	if e.late.all.Load() < maxLateOfCaller {
+		return false
+	}
+	caller := e.caller()
+	e.late.mu.Lock()
+	defer e.late.mu.Unlock()
+	return e.late.byCaller[caller] >= maxLateOfCaller
+}
+
+// stay reports whether a call that has timed out stays open, and counts it until [entry.end].
+func (e *entry) stay() bool {
+	caller, late := e.caller(), e.late
+	late.mu.Lock()
+	defer late.mu.Unlock()
+	if caller == "" || late.all.Load() >= maxLateEntries {
+		return false
+	}
+	if late.byCaller == nil {
+		late.byCaller = map[string]int{}
+	}
+	e.stays = caller
+	late.byCaller[caller]++
+	late.all.Add(1)
+	return true
+}
+
+func (e *entry) end() {
+	if e.stays == "" {
+		return
+	}
+	late := e.late
+	late.mu.Lock()
+	defer late.mu.Unlock()
+	late.all.Add(-1)
+	late.byCaller[e.stays]--
+	if late.byCaller[e.stays] == 0 {
+		delete(late.byCaller, e.stays)
+	}
+}
+
+func joinCaller(req *handlerv1.JoinRequest) string {
+	c := req.GetCaller()
+	return fmt.Sprintf("%q %q", c.GetTopic(), cmp.Or(c.GetUser(), c.GetConnectionId()))
+}
+
+// ofOneRequest matches the headers that proxies change with each request.
+var ofOneRequest = regexp.MustCompile(`request-(id|start)|trace|^x-b3-`)
+
+// connectCaller returns a digest of all that a handler can take for credentials.
+func connectCaller(req *handlerv1.ConnectRequest) string {
+	info := req.GetInfo()
+	credentials := len(req.GetClaims()) + len(info.GetAuthToken()) + len(info.GetCookies()) + len(info.GetHeaders())
+	for name := range req.GetParams() {
+		if name != "vsn" && !strings.HasPrefix(name, "_skein_") {
+			credentials++
+		}
+	}
+	if credentials == 0 {
+		return ""
+	}
+	text := fmt.Appendf(nil, "%q", []any{ // fmt sorts maps
+		req.GetParams(), req.GetClaims(), info.GetAuthToken(), info.GetCookies(), info.GetHeaders(),
+		info.GetMount(), info.GetPeerAddress(), info.GetUserAgent(), info.GetOrigin(),
+	})
+	var sum [sha256.Size]byte
+	add := func(text []byte) { // in any order, like the headers
+		for i, b := range sha256.Sum256(text) {
+			sum[i] += b
+		}
+	}
+	add(text)
+	for _, h := range info.GetXHeaders() {
+		if !ofOneRequest.MatchString(h.GetName()) {
+			add([]byte(h.GetName() + ":" + h.GetValue()))
+		}
+	}
+	return string(sum[:])
+}
