@@ -29,7 +29,8 @@ describe(`${SKEIN_APP} in ${SKEIN_BROWSER}`, { concurrency: browser.concurrency 
       t.after(session.close);
       await world.run(session.open).catch((error) => world.report("the run has failed:", undefined, error.stack));
       for (const kind of world.violations.keys()) t.diagnostic(`seed ${seed}: ${kind}`);
-      const repeat = `SKEIN_APP=${SKEIN_APP} SKEIN_BROWSER=${SKEIN_BROWSER} SKEIN_SEED=${seed} node --test judge.test.mjs`;
+      const settings = `SKEIN_APP=${SKEIN_APP} SKEIN_BROWSER=${SKEIN_BROWSER} SKEIN_SEED=${seed}`;
+      const repeat = `${settings} node --test judge.test.mjs`;
       assert.ok(world.violations.size === 0, [repeat, ...world.violations.values()].join("\n"));
     });
   }

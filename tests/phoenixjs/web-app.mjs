@@ -185,7 +185,8 @@ test("a retried push undoes neither an edit nor a deletion", async () => {
 });
 
 test("a publish that no page can receive is logged", () => {
-  assert.match(sh(`/usr/bin/python3 -c 'import app; app.call_skein("publish", topic="rooms:1", event="message", payload={})' 2>&1`), /WARNING.*rooms:1/);
+  const code = 'import app; app.call_skein("publish", topic="rooms:1", event="message", payload={})';
+  assert.match(sh(`/usr/bin/python3 -c '${code}' 2>&1`), /WARNING.*rooms:1/);
 });
 
 test("an unexpired token of an ended login opens no socket, and other devices continue", async () => {

@@ -55,8 +55,9 @@ async function navigate(world, tab) {
 /** @type {(world: World) => Promise<void>} starts several writes at once */
 async function write(world) {
   const { app, random } = world;
-  const writes = Array.from({ length: random.pick([0, 1, 3]) }, () => [random.pick(app.writes), random.pick(world.tabs), random.next()]);
-  for (const [name, tab, choice] of writes) await app[name](world, tab, choice);
+  for (let left = random.pick([0, 1, 3]); left > 0; left--) {
+    await app[random.pick(app.writes)](world, random.pick(world.tabs), random.next());
+  }
 }
 
 /** @type {(world: World, tab: Tab, user: string) => Promise<void>} */
@@ -170,6 +171,7 @@ export async function comeBack(world, tab) {
   const { ledger, random } = world;
   const { user, ended } = ledger.logins.findLast(({ device }) => device === tab.device);
   if (random.chance(0.2)) return;
-  if (ended < Infinity || ledger.removals.has(user)) await logIn(world, tab, random.pick(users.filter((name) => !ledger.removals.has(name))));
+  const members = users.filter((name) => !ledger.removals.has(name));
+  if (ended < Infinity || !members.includes(user)) await logIn(world, tab, random.pick(members));
   else if (tab.user !== user) await tab.visit(user);
 }

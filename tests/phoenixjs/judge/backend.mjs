@@ -54,7 +54,10 @@ export class Backend {
       "app.py": `${python.replaceAll("127.0.0.1:5002", this.#api.address)}\napp.get("/readyz")(lambda: "")\n`,
       "token.key": randomBytes(32).toString("hex"),
       "handler.secret": `whsec_${randomBytes(32).toString("base64")}`,
-    })) writeFileSync(path.join(folder, file), text.replace(/token\.key|handler\.secret|chat\.db/g, `${folder}/$&`), { mode: 0o600 });
+    })) {
+      const withPaths = text.replace(/token\.key|handler\.secret|chat\.db/g, `${folder}/$&`);
+      writeFileSync(path.join(folder, file), withPaths, { mode: 0o600 });
+    }
     const flask = ["-m", "flask", "--app", `${folder}/app.py`, "run", "--host", host, "--port", app.split(":")[1]];
     this.#app = new Process(`${name}-app`, "/usr/bin/python3", flask, app);
     this.#skein = new Process(`${name}-skein`, "skein", [

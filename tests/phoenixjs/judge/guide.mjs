@@ -53,7 +53,7 @@ export class Guide {
     this.files = {
       "/index.html": `${html}<img src="/image"><style>body { display: none }</style>`, // painting only costs time
       "/other.html": "<!doctype html><title>Another page</title>",
-      "/chat.js": this.blocks("js").join("").replace('"ws://127.0.0.1:4000/socket"', '"ws://" + location.host + "/socket"'),
+      "/chat.js": this.blocks("js").join("").replace("127.0.0.1:4000", '" + location.host + "'),
       "/skein.js": this.read("clients/js/index.js"),
     };
     return { rules: this.blocks("yaml")[0], python: this.blocks("python").join("\n") + routes, flags: [] };
@@ -73,7 +73,8 @@ export class Guide {
   /** @type {(world: World, user: string) => Promise<string[]>} the lines that a user's page must show */
   async rows(world, user) {
     const rows = await this.#call(world, "rows");
-    return [`user:${user}`, "room:1"].flatMap((topic) => rows.filter((row) => row.topic === topic)).map((row) => `${row.author}: ${row.text}`);
+    const own = [`user:${user}`, "room:1"].flatMap((topic) => rows.filter((row) => row.topic === topic));
+    return own.map((row) => `${row.author}: ${row.text}`);
   }
 
   /** @type {Write} */
@@ -108,7 +109,8 @@ export class Guide {
   async writeToAll(world) {
     const { ledger } = world;
     const notices = users.map((user) => [`user:${user}`, "app", ledger.text()]);
-    await this.#call(world, "job", [...notices, ...users.map((user) => ["room:1", user, ledger.text({ inRoom: true })])]);
+    const messages = users.map((user) => ["room:1", user, ledger.text({ inRoom: true })]);
+    if (!(await this.#call(world, "job", [...notices, ...messages]))) throw new Error("a job fails without a fault");
   }
 
   /** @type {(world: World, user: string) => Promise<unknown>} */

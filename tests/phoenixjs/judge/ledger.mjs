@@ -41,7 +41,8 @@ export class Ledger {
   isForged(row) {
     return this.#find(row).some(([, write]) => {
       const { sender } = write;
-      return sender && (!row.startsWith(sender.user) || this.#isLate(write, this.latestLogin(sender.user, sender.device)));
+      if (!sender) return false;
+      return !row.startsWith(sender.user) || this.#isLate(write, this.latestLogin(sender.user, sender.device));
     });
   }
 

@@ -48,7 +48,7 @@ export async function forward(address, { method, url, headers }, body) {
 
 /**
  * splice copies between two sockets, each time that pass resolves. see receives what the far one sends.
- * @type {(near: net.Socket, far: net.Socket, pass: () => Promise<void>, see?: (text: string) => void) => Promise<unknown>}
+ * @type {(near: net.Socket, far: net.Socket, pass: () => Promise<void>, see?: (text: string) => void) => Promise<void>}
  */
 export function splice(near, far, pass, see = () => {}) {
   return Promise.race([[near, far], [far, near]].map(async ([from, to]) => {

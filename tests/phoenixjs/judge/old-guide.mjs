@@ -10,7 +10,8 @@ def change(topic, id):
     if request.method == "DELETE":
         query("DELETE FROM messages WHERE id = ?", id)
         call_skein("publish", topic=topic, event="deleted", payload={"id": id})
-    for message in query("UPDATE messages SET text = ? WHERE id = ? RETURNING id, author, text", request.get_data(as_text=True), id):
+    text = request.get_data(as_text=True)
+    for message in query("UPDATE messages SET text = ? WHERE id = ? RETURNING id, author, text", text, id):
         call_skein("publish", topic=topic, event="message", payload=message)
     return {}
 
@@ -41,7 +42,8 @@ export class OldGuide extends Guide {
 
   /** @type {Guide["view"]} That page mixes both topics, so only the order within each one counts. */
   view = () => ({
-    lines: [...document.querySelectorAll("li")].map((item) => item.textContent).sort((a, b) => b.startsWith("app") - a.startsWith("app")),
+    lines: [...document.querySelectorAll("li")].map((item) => item.textContent)
+      .sort((a, b) => b.startsWith("app") - a.startsWith("app")),
     isComplete: document.querySelector("em").textContent + document.querySelector("strong").textContent === "",
   });
 }

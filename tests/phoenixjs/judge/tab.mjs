@@ -1,5 +1,6 @@
 // A tab with its own proxy. Tabs of one device have the same host, and so the same cookies, but each has its own port.
 
+import assert from "node:assert/strict";
 import { eventually } from "../wait.mjs";
 import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
 
@@ -9,8 +10,11 @@ import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
  * @import { Reply } from "./network.mjs"
  * @import { Login } from "./ledger.mjs"
  * @import { World } from "./world.mjs"
- * @typedef {{visit(url: string): Promise<unknown>, run(action: Function | string, ...args: unknown[]): Promise<any>, close(): Promise<unknown>}} Page
  * @typedef {{lines: string[], isComplete: boolean}} View
+ * @typedef {object} Page
+ * @property {(url: string) => Promise<unknown>} visit
+ * @property {(action: Function, ...args: unknown[]) => Promise<any>} run
+ * @property {() => Promise<unknown>} close
  */
 
 export class Tab {
@@ -86,11 +90,13 @@ export class Tab {
   async request(path, method) {
     const sentAt = this.world.ledger.now();
     await this.page.run((path, method) => {
-      window.responded = false;
-      void fetch(path, { method, cache: "no-store" }).then(() => (window.responded = true));
+      window.outcome = "";
+      const response = fetch(path, { method, cache: "no-store", redirect: "manual" });
+      void response.then(() => "received", String).then((outcome) => (window.outcome = outcome));
     }, path, method);
     await eventually(`the app responds to ${path}`, () => this.#respondedAt.get(path) > sentAt);
-    return () => eventually(`${this.name} has the response to ${path}`, () => this.page.run(() => window.responded));
+    const outcome = () => this.page.run(() => window.outcome);
+    return async () => assert.equal(await eventually(`${this.name} has the response to ${path}`, outcome), "received");
   }
 
   /** @type {(request: IncomingMessage, body: Buffer) => Promise<Reply>} */
@@ -98,7 +104,8 @@ export class Tab {
     const { app, backend, ledger, droppedHeaders } = this.world;
     const [path] = request.url.split("?");
     if (path in app.files) {
-      const headers = path.endsWith(".js") ? { "content-type": "text/javascript", "cache-control": "max-age=3600" } : { "content-type": "text/html" };
+      const script = { "content-type": "text/javascript", "cache-control": "max-age=3600" };
+      const headers = path.endsWith(".js") ? script : { "content-type": "text/html" };
       return { status: 200, headers, body: app.files[path] };
     }
     if (path === "/favicon.ico") return failure(404);
@@ -120,7 +127,7 @@ export class Tab {
     return reply;
   }
 
-  /** @type {(request: IncomingMessage, near: Socket) => Promise<void>} forwards a socket, and checks what it receives */
+  /** @type {(request: IncomingMessage, near: Socket) => Promise<void>} forwards and checks a socket */
   async #connect(request, near) {
     const { backend, ledger } = this.world;
     near.on("error", () => {});
@@ -136,7 +143,8 @@ export class Tab {
       if (!token) return void (hasJoined && this.world.report("a socket without a known token has joined", this));
       const { login } = token;
       const [text] = ledger.forbidden(frames, login);
-      if (text || (hasJoined && at > login.ended)) this.world.report(`access has ended, but ${this.#explain(token, at)}`, this, text);
+      if (!text && !(hasJoined && at > login.ended)) return;
+      this.world.report(`access has ended, but ${this.#explain(token, at)}`, this, text);
     });
     this.sockets--;
   }
@@ -146,6 +154,6 @@ export class Tab {
     if (login.ended === Infinity) return "a removed user receives";
     if (connectedAt < login.ended) return "a socket stays open";
     if (at > login.ended) return "a page gets a new token";
-    return at < this.openedAt ? "a page connects with the token of an earlier page" : "a page connects with its old token";
+    return `a page connects with ${at < this.openedAt ? "the token of an earlier page" : "its old token"}`;
   }
 }

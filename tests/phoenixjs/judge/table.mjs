@@ -19,6 +19,7 @@ import { splice } from "./network.mjs";
  */
 
 const deadlock = "40P01";
+const insertion = "INSERT INTO todos (owner, title) VALUES ($1, $2)";
 /** One of the latest rows, for a random number in $1. */
 const someRow = "(SELECT id FROM todos ORDER BY id DESC OFFSET floor($1::float * 6) LIMIT 1)";
 /** @type {(choice: number) => string} */
@@ -32,7 +33,8 @@ export class Table extends Guide {
   /** @type {() => Promise<() => Promise<void>>} starts PostgreSQL, and returns the function that stops it */
   static async setUp() {
     const folder = mkdtempSync(path.join(tmpdir(), "skein-judge-"));
-    const postgres = spawn(path.join(import.meta.dirname, "../../../examples/workspace/postgres"), [folder], { stdio: "ignore" });
+    const script = path.join(import.meta.dirname, "../../../examples/workspace/postgres");
+    const postgres = spawn(script, [folder], { stdio: "ignore" });
     [Table.#folder, Table.#server] = [folder, new pg.Pool({ host: folder, user: "postgres" })];
     await eventually("PostgreSQL", () => Table.#server.query("SELECT 1").catch(() => false), 5 * 60_000);
     return async () => {
@@ -64,11 +66,12 @@ export class Table extends Guide {
       void splice(near, net.connect(`${folder}/.s.PGSQL.5432`), () => world.backend.gates.pass("publishes"));
     });
     await once(this.#proxy.listen(0, host), "listening");
+    const proxied = `postgres://postgres@${host}:${this.#proxy.address().port}/${database}`;
     this.files["/chat.js"] += block("js");
     return {
       rules: rules + block("yaml").replace("namespaces:\n", ""),
       python: `${python}\nos.environ["DATABASE_URL"] = "${url}"\n${block("python")}`,
-      flags: ["--database", `postgres://postgres@${host}:${this.#proxy.address().port}/${database}?sslmode=disable&schema=skein`],
+      flags: ["--database", `${proxied}?sslmode=disable&schema=skein`],
     };
   }
 
@@ -97,7 +100,7 @@ export class Table extends Guide {
 
   /** @type {Write} */
   async insert(world, tab, choice) {
-    this.#write(world, "INSERT INTO todos (owner, title) VALUES ($1, $2)", someUser(choice), world.ledger.text());
+    this.#write(world, insertion, someUser(choice), world.ledger.text());
   }
 
   /** @type {Write} A few of these exceed the history. */
@@ -113,7 +116,8 @@ export class Table extends Guide {
 
   /** @type {Write} */
   async editAll(world, tab, choice) {
-    this.#write(world, "UPDATE todos SET title = $2::text || id WHERE owner = $1", someUser(choice), world.ledger.text());
+    const sql = "UPDATE todos SET title = $2::text || id WHERE owner = $1";
+    this.#write(world, sql, someUser(choice), world.ledger.text());
   }
 
   /** @type {Write} */
@@ -123,7 +127,8 @@ export class Table extends Guide {
 
   /** @type {Write} */
   async give(world, tab, choice) {
-    this.#write(world, `UPDATE todos SET owner = $2 WHERE id = ${someRow}`, choice, choice < 0.2 ? null : someUser(choice));
+    const owner = choice < 0.2 ? null : someUser(choice);
+    this.#write(world, `UPDATE todos SET owner = $2 WHERE id = ${someRow}`, choice, owner);
   }
 
   /** @type {Write} */
@@ -133,12 +138,14 @@ export class Table extends Guide {
 
   /** @type {Guide["writeToAll"]} */
   async writeToAll({ ledger }) {
-    for (const user of users) await this.#db.query("INSERT INTO todos (owner, title) VALUES ($1, $2)", [user, ledger.text()]);
+    for (const user of users) await this.#db.query(insertion, [user, ledger.text()]);
   }
 
   /** @type {(world: World, sql: string, ...values: unknown[]) => void} */
   #write(world, sql, ...values) {
     world.note(`${sql.slice(0, 45)}: ${values.join(", ")}`);
-    world.writes.push(this.#db.query(sql, values).catch((error) => error.code === deadlock || world.report(`a write fails: ${error.message}`)));
+    world.writes.push(this.#db.query(sql, values).catch((error) => {
+      if (error.code !== deadlock) world.report(`a write fails: ${error.message}`);
+    }));
   }
 }

@@ -91,7 +91,10 @@ export class World {
     this.violations.set(kind, [`${where}${kind} ${details}`, ...this.trace.slice(-40)].join("\n  "));
   }
 
-  /** @type {(name: string, begin: () => () => unknown, options?: {isHarmless: boolean}) => void} begin returns the cure */
+  /**
+   * fault calls begin, which returns the function that ends the fault. Pages must recover despite a harmless one.
+   * @type {(name: string, begin: () => () => unknown, options?: {isHarmless: boolean}) => void}
+   */
   fault(name, begin, { isHarmless = false } = {}) {
     if (this.faults.has(name)) return;
     this.note(name);
@@ -121,7 +124,7 @@ export class World {
     this.note("all faults are over");
   }
 
-  /** @type {(check: (tab: Tab) => Promise<string[] | undefined>) => Promise<void>} waits until no tab has a complaint */
+  /** @type {(check: (tab: Tab) => Promise<string[] | undefined>) => Promise<void>} waits until no tab fails */
   async #expect(check) {
     const deadline = Date.now() + patience;
     for (const tab of this.tabs.filter(({ user }) => user)) {
@@ -155,11 +158,12 @@ export class World {
 
   /** @type {(tab: Tab) => string | undefined} returns why a page must know that it is incomplete */
   #lack(tab) {
-    const lacksLoad = (since) => this.app.loads(tab.user).some((path) => !(tab.loads.get(path) > since));
+    const since = Math.max(tab.openedAt, this.skeinStoppedAt);
+    const lacksLoad = this.app.loads(tab.user).some((path) => !(tab.loads.get(path) > since));
     const isLoadBroken = tab.failing.has("load") || tab.gates.isClosed("load") || !this.backend.isAppUp;
     if (tab.gates.isClosed("network")) return undefined;
     if (tab.sockets === 0 || !this.backend.isSkeinUp) return "it is disconnected";
-    if (lacksLoad(Math.max(tab.openedAt, this.skeinStoppedAt))) return isLoadBroken ? "its load fails or waits" : "no load has reached the app";
+    if (lacksLoad) return isLoadBroken ? "its load fails or waits" : "no load has reached the app";
     return this.#hasAccess(tab) ? undefined : "its access has ended";
   }
 
@@ -178,6 +182,7 @@ export class World {
     if (!isComplete) return ["a page stays incomplete", details];
     if (isDeepStrictEqual(lines, rows)) return this.#admitsWhatItLacks(tab);
     if (lines.length > rows.length) return ["a page shows a deleted item", details];
-    return [rows.every((row) => lines.includes(row)) ? "a page has the wrong order" : "a page lacks an item or an edit", details];
+    const hasAll = rows.every((row) => lines.includes(row));
+    return [hasAll ? "a page has the wrong order" : "a page lacks an item or an edit", details];
   }
 }
