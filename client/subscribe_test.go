@@ -3,7 +3,7 @@ package client_test
 import (
 	"context"
 	"encoding/json"
-	"log"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -214,8 +214,8 @@ func TestSubscriptionThatIsInterruptedRepeatedly(t *testing.T) {
 
 func TestStreamsWithoutACallbackWarnOnce(t *testing.T) {
 	var logged strings.Builder
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
 	withFakes(t, nil, func(t *testing.T, n *network) {
 		c := n.client(t, client.Options{}, "a", "b")
 		defer c.Close()
