@@ -62,7 +62,8 @@ export default {
     issued.open(late);
     await app.receives(room, []);
     await app.rejoins(room, () => network.cut());
-    assert.ok(network.handshakes.at(-1).token === late, `the client must connect before request ${before} has timed out, and keep its result`);
+    const isKept = network.handshakes.at(-1).token === late;
+    assert.ok(isKept, `the client must connect before request ${before} has timed out, and keep its result`);
   },
 
   async "a join with a large reply gets more time"(scene) {
@@ -116,7 +117,8 @@ export default {
   async "a push that the edge holds for 70 s causes no copy, no reconnect and no report"(scene) {
     const chat = scene.topic("chat");
     const app = await scene.start(chat);
-    const counts = () => [app.network.handshakes.length, app.all("joined").length, app.all("error").filter(({ stuck }) => stuck).length];
+    const reports = () => app.all("error").filter(({ stuck }) => stuck);
+    const counts = () => [app.network.handshakes.length, app.all("joined").length, reports().length];
     const before = counts();
     const held = gate();
     scene.stage.handlers.set(chat, (call) => held.then(() => broadcast(call)));
@@ -124,8 +126,8 @@ export default {
     await scene.until("the client must push", () => app.network.pushes("slow").length > 0);
     held.open(await sleep(70_000));
     await app.succeeds("slow");
-    const errors = [...app.all("error").map(({ text }) => text), ...app.network.received.flatMap(({ payload }) => payload.response?.reason ?? [])];
-    assert.equal(app.network.pushes("slow").length, 1, `the client must push once, but it repeated the push after [${errors}]`);
+    const errors = app.network.received.flatMap(({ payload }) => payload.response?.reason ?? []);
+    assert.equal(app.network.pushes("slow").length, 1, `the client must push once, but it repeated after [${errors}]`);
     assert.deepEqual(counts(), before, "the client must neither connect, nor join, nor report the message meanwhile");
   },
 

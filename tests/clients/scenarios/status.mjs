@@ -23,7 +23,8 @@ const reportsOf = (app) => app.all("error").flatMap(({ stuck }) => stuck ?? []);
 /** @type {(app: App, expected: { id: string, topic: string, reason: string }) => Promise<void>} */
 async function isReported(app, expected) {
   await app.scene.until("onError must hear of the message that keeps failing", () => reportsOf(app).length > 0);
-  assert.deepEqual(reportsOf(app), [expected], `onError must hear once of "${expected.id}", but it heard ${JSON.stringify(reportsOf(app))}`);
+  const heard = JSON.stringify(reportsOf(app));
+  assert.deepEqual(reportsOf(app), [expected], `onError must hear once of "${expected.id}", but it heard ${heard}`);
 }
 
 /** @type {(screen: Screen, loaded: boolean, cause?: RegExp) => Promise<void>} */
@@ -61,7 +62,8 @@ export default allNeed("status", allNeed("screens", {
     scene.stage.handlers.set(chat, (call) => (call.payload.id === "bad" ? down : broadcast(call)));
     app.network.tamper = (frame) => {
       const isThird = frame.ref === app.network.pushes("bad")[2]?.ref;
-      return [isThird ? { ...frame, payload: { status: "error", response: { reason: "timeout", retry_after_ms: longRetryTime } } } : frame];
+      const response = { reason: "timeout", retry_after_ms: longRetryTime };
+      return [isThird ? { ...frame, payload: { status: "error", response } } : frame];
     };
     app.send(chat, "bad", "next");
     await isReported(app, { id: "bad", topic: chat, reason: "timeout" });
@@ -69,13 +71,14 @@ export default allNeed("status", allNeed("screens", {
     assert.equal((await app.outcome("bad")).event, "failed", "a cancelled message must fail");
     await app.succeeds("next");
     const waited = app.network.pushes("next").at(-1).at - errorsOf(app, "bad")[2].at;
-    assert.ok(waited < longRetryTime, `the pause must end with its message, but the next one waited ${Math.round(waited)} ms`);
+    assert.ok(waited < longRetryTime, `the pause must end with its message, but it took ${Math.round(waited)} ms`);
     await reader.receives(chat, ["next"]);
   },
 
   "a stored message that always fails is reported without a screen": needs("users", needs("store", async (scene) => {
     const chat = scene.topic("chat");
-    const [reader, first] = [await scene.start(chat, { user: "bob" }), await scene.create({ expects: true, store: {} })];
+    const reader = await scene.start(chat, { user: "bob" });
+    const first = await scene.create({ expects: true, store: {} });
     scene.stage.handlers.set(chat, (call) => (call.payload.id === "poison" ? down : broadcast(call)));
     first.open(chat);
     first.send(chat, "poison", "harmless");
@@ -91,7 +94,8 @@ export default allNeed("status", allNeed("screens", {
   async "a message that always ends its channel is reported"(scene) {
     const room = scene.topic("room");
     const app = await scene.start(room);
-    const failure = ({ joinRef }) => ({ joinRef, ref: joinRef, topic: room, event: "phx_error", payload: { reason: "unavailable" } });
+    const payload = { reason: "unavailable" };
+    const failure = ({ joinRef }) => ({ joinRef, ref: joinRef, topic: room, event: "phx_error", payload });
     app.network.tamper = (frame) => [frame.ref?.includes(";key=") ? failure(frame) : frame];
     app.send(room, "a");
     await isReported(app, { id: "a", topic: room, reason: "unavailable" });
@@ -125,7 +129,8 @@ export default allNeed("status", allNeed("screens", {
     const changes = screen.all("loaded").length;
     await app.rejoins(room, () => app.network.cut());
     await app.receives(room, []);
-    assert.ok(screen.all("loaded").slice(changes).every(({ loaded }) => loaded), "a reconnect without a gap must leave the screen loaded");
+    const later = screen.all("loaded").slice(changes);
+    assert.ok(later.every(({ loaded }) => loaded), "a reconnect without a gap must leave the screen loaded");
 
     app.network.disconnect();
     await scene.stage.publish(room, "a", "b", "c", "d", "e");

@@ -29,7 +29,8 @@ class StatusTest {
         }
         step { room.enqueue("next", hello) }
         with(reports.single()) {
-            assertEquals(listOf<Any>("room", "timeout", "message", hello, "first"), listOf(topic, reason, event, payload, key))
+            assertEquals(listOf("room", "timeout", "message", "first"), listOf(topic, reason, event, key))
+            assertEquals(hello, payload)
             step { cancel() }
         }
         assertEquals(1, socket.all("next").size)
