@@ -127,8 +127,9 @@ type Callout struct {
 	closed bool
 }
 
-// namespacePools contains the workers of one namespace.
-type namespacePools struct{ calls, leaves *workerPool }
+// namespacePools contains the workers of one namespace. Those of waits only await the results of slow pushes, so
+// that a few of these do not take all places of the calls for a minute.
+type namespacePools struct{ calls, waits, leaves *workerPool }
 
 // New returns a callout. cfg must be valid. Calls are possible before Run.
 func New(cfg Config, deps Deps) (*Callout, error) {
@@ -164,6 +165,11 @@ func (c *Callout) callLimits() (workers, room int) {
 	return cfg.Calls, cfg.WaitBytes
 }
 
+func (c *Callout) waitLimits() (workers, room int) {
+	workers, room = c.callLimits()
+	return max(workers, DefaultCalls), room
+}
+
 // Intervals and timeouts of Run.
 const (
 	sweepInterval = time.Second // time between two checks for removed routers
@@ -197,7 +203,7 @@ func (c *Callout) Pending() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.pools {
-		n += s.calls.jobs() + s.leaves.jobs()
+		n += s.calls.jobs() + s.waits.jobs() + s.leaves.jobs()
 	}
 	return n
 }
@@ -211,6 +217,7 @@ func (c *Callout) close() {
 	c.histories.close()
 	for _, s := range c.pools {
 		s.calls.close()
+		s.waits.close()
 		s.leaves.close()
 	}
 }
@@ -222,6 +229,7 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 	if s == nil {
 		s = &namespacePools{
 			calls:  &workerPool{limits: c.callLimits, workers: &c.workers, closed: c.closed},
+			waits:  &workerPool{limits: c.waitLimits, workers: &c.workers, closed: c.closed},
 			leaves: c.newLeavePool(),
 		}
 		c.pools[ns.Topics] = s
@@ -254,6 +262,9 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 	call := &callstream.Call{Request: req, Response: resp}
 	call.Publish, call.Key = c.flush != nil, who.ScopedKey
 	o := c.spec(callstream.Push, ns, who)
+	if who.Pending {
+		o.pool = c.poolsOf(ns).waits
+	}
 	// Routers need some time to allow so many calls at once, which must not fail a push that no client repeats.
 	if who.Key == "" && c.cfg().Calls >= DefaultCalls {
 		o.patience += o.patience / 2

@@ -239,6 +239,27 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 }
 
 // Four rounds of 450 ms fit into the timeout of 2 s, but the router holds the first one back.
+func TestWaitsForSlowPushesTakeNoPlaceOfTheCalls(t *testing.T) {
+	cfg := defaults()
+	cfg.Calls = 2
+	inWorld(t, cfg, func(t *testing.T, w *world) {
+		w.serve("r1", &router{before: func(ctx context.Context, topic string) error {
+			if topic == "room:slow" {
+				return stuck(ctx, topic)
+			}
+			return nil
+		}})
+		ns, slow := room("room:*"), session.Caller{Topic: "room:slow", Key: "k", Pending: true}
+		for range 3 {
+			w.Push(ns, slow, "m", "1", session.Payload{Data: []byte("{}")}, func(session.PushResponse, error) {})
+		}
+		expect(t, w.push(ns, "room:1", "m"), nil, 0)
+		if n := w.Pending(); n < 3 {
+			t.Errorf("a stop would wait for %d calls", n)
+		}
+	})
+}
+
 func TestABurstOutlastsTheRampOfItsRouter(t *testing.T) {
 	inWorld(t, defaults(), func(t *testing.T, w *world) {
 		const ramp, work = 800 * time.Millisecond, 450 * time.Millisecond

@@ -40,11 +40,12 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 	s.do(pushed)
 	p.call.span.Facts = Facts{Event: b.Event, Key: a.key}
 	s.beginSpan(p.Span(), a)
-	var request Effect = CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
+	request := CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
+	s.do(request)
 	if p.keyed {
+		request.Caller.Pending = true
 		p.call.again = request
 	}
-	s.do(request)
 }
 
 // waitsOn reports whether the edge asks the router again for a push on which the handler still works. The client
