@@ -48,6 +48,8 @@ type keyedPush struct {
 	told    int // turns when the client received a final failure
 	rests   time.Time
 
+	firstEnded bool // until then, the crash of another call is not final
+
 	last    pushed        // the result for the next retry; zero for none
 	failure error         // of the latest call that may be repeated
 	changed chan struct{} // is closed when a call ends; nil unless a retry waits
@@ -96,6 +98,7 @@ func (ps *keyedPushes) end(p *keyedPush, t *turn, result pushed) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p.open--
+	p.firstEnded = p.firstEnded || t.number == 1
 	if t.late {
 		p.spent++
 	}
@@ -108,7 +111,7 @@ func (ps *keyedPushes) end(p *keyedPush, t *turn, result pushed) {
 	switch {
 	case result.temporary():
 		p.failure = result.err
-	case t.number == 1 && !t.late: // its own request returns it
+	case t.number == 1 && !t.late && !p.last.crashed(): // its own request returns it
 	case result.succeeded(), t.number > p.told && !(p.last.succeeded() && p.last.isFor(result.caller)):
 		p.last = result
 		if p.settled != nil {
@@ -128,6 +131,7 @@ func (ps *keyedPushes) result(p *keyedPush, caller *handlerv1.Caller) (_ pushed,
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	switch result := p.last; {
+	case result.crashed() && !p.firstEnded: // a unique index or a lock may have stopped only the copy
 	case result.isFor(caller):
 		if !result.succeeded() { // the user may correct the cause, and send the same message again
 			p.last, p.told = pushed{}, p.turns
@@ -192,6 +196,9 @@ func (r pushed) temporary() bool {
 	}
 	return false
 }
+
+// crashed reports whether the handler has failed instead of deciding.
+func (r pushed) crashed() bool { return status.Code(r.err) == codes.Internal }
 
 // succeeded reports whether the handler has accepted the push, and its broadcasts are published.
 func (r pushed) succeeded() bool {

@@ -58,7 +58,7 @@ func (r call) awaitPush(ctx context.Context, p *keyedPush, caller *handlerv1.Cal
 		}
 		if own == nil && timeout == nil {
 			r.extend()
-			timeout = time.After(r.edgeTimeout())
+			timeout = time.After(min(r.edgeTimeout(), r.pendingTime(p)))
 		}
 		select {
 		case <-changed:
@@ -75,17 +75,23 @@ func (r call) awaitPush(ctx context.Context, p *keyedPush, caller *handlerv1.Cal
 				return result
 			case changed != nil && code == codes.DeadlineExceeded:
 				return r.stillOpen(p)
-			case changed == nil, code != codes.ResourceExhausted: // without room, the other call can still succeed
+			case changed != nil && (code == codes.ResourceExhausted || mine.crashed()): // the other call can succeed
+			default:
 				return mine
 			}
 		}
 	}
 }
 
-// stillOpen returns the result of a retry that has waited in vain. The client learns of it once the push is later
-// than a slow one may be.
+// pendingTime returns for how much longer a push counts as slow. After that, its client learns of each timeout, and
+// its retries do not wait, because each would take a place of its edge.
+func (r call) pendingTime(p *keyedPush) time.Duration {
+	return 2*r.timeout + usualOvertime - time.Since(p.began)
+}
+
+// stillOpen returns the result of a retry that has waited in vain.
 func (r call) stillOpen(p *keyedPush) pushed {
-	if time.Since(p.began) < 2*r.timeout+usualOvertime {
+	if r.pendingTime(p) > 0 {
 		return pushed{err: callstream.ErrPending}
 	}
 	return pushed{err: errNoResponse}

@@ -292,6 +292,43 @@ func TestALateFailureIsFinalOnlyOnce(t *testing.T) {
 	})
 }
 
+func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, copy, took time.Duration
+		want              codes.Code
+	}{
+		"at once":                {30 * second, 0, 30 * second, codes.OK},
+		"at a unique index":      {30 * second, 24800 * time.Millisecond, 30 * second, codes.OK},
+		"after a lost first one": {never, 0, 65 * second, codes.Internal},
+	} {
+		t.Run(name, func(t *testing.T) {
+			behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+				if n == 1 {
+					return c.first, nil, nil
+				}
+				return c.copy, nil, status.Error(codes.Internal, "duplicate key")
+			}
+			withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
+				d := a.send(as("ann", 1), "m", 2*time.Minute)
+				if runs, _ := a.load("m"); status.Code(d.err) != c.want || d.took != c.took || runs != 2 {
+					t.Errorf("it ran %d times: %+v", runs, d)
+				}
+			})
+		})
+	}
+}
+
+func TestTheRetriesOfAHopelessMessageDoNotWait(t *testing.T) {
+	withSlowApp(t, "http", 8, takes(never), func(t *testing.T, a *slowApp) {
+		a.send(as("ann", 1), "slow", 90*second)
+		began := time.Now()
+		_, err := a.once(as("ann", 1), "slow", true)
+		if took := time.Since(began); status.Code(err) != codes.DeadlineExceeded || took > 0 {
+			t.Errorf("got %v after %s", err, took)
+		}
+	})
+}
+
 func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
 	withSlowApp(t, "http", DefaultCalls, takes(never), func(t *testing.T, a *slowApp) {
 		var most int64
