@@ -148,6 +148,18 @@ const healOne = (world) => world.heal(world.random.pick([...world.faults.keys()]
 /** @type {Action} lets timers of the clients fire; no check relies on it */
 const pause = (world) => sleep(world.random.next() * 1500);
 
+/** @type {Action} lets one tab miss the round */
+async function leave(world, tab) {
+  if (!tab.user) return;
+  world.note(`${tab.name} follows a link`);
+  await tab.visit();
+}
+
+/** @type {Action} */
+async function endAbsences(world) {
+  for (const tab of world.tabs.filter(({ user }) => !user)) await navigate(world, tab);
+}
+
 const families = [
   [navigate, navigate, navigate],
   [logOut, logOut, changeUser, remove],
@@ -163,7 +175,8 @@ const families = [
  */
 export function round(random, length) {
   const chosen = random.shuffle(families).slice(0, random.pick([1, 2, 2, 3, 5])).flat();
-  return Array.from({ length }, () => [random.pick(chosen), write, random.pick([healOne, pause, write])]).flat();
+  const steps = Array.from({ length }, () => [random.pick(chosen), write, random.pick([healOne, pause, write])]);
+  return [leave, ...steps.flat(), endAbsences];
 }
 
 /** @type {(world: World, tab: Tab) => Promise<void>} brings most tabs back to the app between two rounds */
