@@ -65,7 +65,9 @@ type slowApp struct {
 func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test func(t *testing.T, a *slowApp)) {
 	t.Helper()
 	target := map[string]string{"http": "http://app:1", "grpc": "passthrough:///app:1"}[over]
-	rooms := []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: target}}
+	rooms := []namespace.Namespace{
+		{Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: target},
+	}
 	inWorld(t, calls, rooms, func(t *testing.T, w *world) {
 		a := &slowApp{world: w, behave: behave, began: time.Now(), over: make(chan struct{})}
 		a.runs, a.busy, a.most = map[string]int{}, map[string]int{}, map[string]int{}
