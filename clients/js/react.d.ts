@@ -70,14 +70,14 @@ export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record
   options?: ChannelOptions<Incoming>,
 ): ChannelHandle<Outgoing>;
 
-export type ListHandle<Item = any, Outgoing = Record<string, object>> =
+export type ListHandle<Item = Record<string, unknown>, Outgoing = Record<string, object>> =
   Pick<SkeinList<Item>, "items" | "status" | "error"> & Pick<ChannelHandle<Outgoing>, "send" | "push">;
 
 /**
  * Keeps a live list while the component is mounted. Another client, topic or event begins a new list,
  * and another URL in `load` loads again. Without a client or a topic, the list is empty and `loading`.
  */
-export function useList<Item = any, Outgoing = Record<string, object>>(
+export function useList<Item = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
   options: ListOptions<Item>,

@@ -57,9 +57,9 @@ func (r *Recent) Run(ctx context.Context) error {
 
 // Steps returns the counts of all steps.
 func (r *Recent) Steps() []*adminv1.Step {
-	all := make([]*adminv1.Step, allSteps)
+	var all []*adminv1.Step
 	for step := range allSteps {
-		all[step] = r.At(step).Report()
+		all = append(all, r.At(step).Report())
 		all[step].Name = step.String()
 	}
 	if b := r.broadcasts.Report(); b.GetHasWorked() || len(b.GetFailures()) > 0 {

@@ -47,7 +47,7 @@ func afterFirstTimeout(t *testing.T, topic string, f func(c *fleet, both []*clie
 			t.Fatalf("the first reply has the status %s", status)
 		}
 		time.Sleep(100 * time.Millisecond) // virtual time
-		f(c, both[:], retry)
+		f(c, both, retry)
 		time.Sleep(time.Minute) // virtual time
 		if got := both[1].numbers(topic, "m"); !slices.Equal(got, []int{1}) || handler.count("40s") != 2 {
 			t.Errorf("the reader received %v after %d calls", got, handler.count("40s"))

@@ -177,7 +177,7 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 }
 
 func (r call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return enter(ctx, r, req, client.Connect, connectCaller, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+	return enter(ctx, r, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
 		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
 			return &handlerv1.ConnectResponse{Rejection: r}
@@ -195,7 +195,7 @@ func (r call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.
 	if r.routes().settings.Strict {
 		check = checkStrictJoin
 	}
-	resp, err := enter(ctx, r, req, client.Join, joinCaller, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+	resp, err := enter(ctx, r, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check:  check,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
 	})

@@ -112,7 +112,7 @@ func (ps *keyedPushes) end(p *keyedPush, t *turn, result pushed) {
 	case result.temporary():
 		p.failure = result.err
 	case t.number == 1 && !t.late && !p.last.crashed(): // its own request returns it
-	case result.succeeded(), t.number > p.told && !(p.last.succeeded() && p.last.isFor(result.caller)):
+	case result.succeeded(), t.number > p.told && (!p.last.succeeded() || !p.last.isFor(result.caller)):
 		p.last = result
 		if p.settled != nil {
 			close(p.settled)

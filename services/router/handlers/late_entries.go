@@ -42,9 +42,9 @@ type entry struct {
 
 // enter is [forward] for an entry. It refuses a caller whose earlier calls still occupy the backend.
 func enter[Req, Resp any](
-	ctx context.Context, r call, req *Req, invoke method[Req, Resp], caller func(*Req) string, handle response[Req, Resp],
+	ctx context.Context, r call, req *Req, invoke method[Req, Resp], handle response[Req, Resp],
 ) (*Resp, error) {
-	e := &entry{late: &r.entries, caller: func() string { return caller(req) }}
+	e := &entry{late: &r.entries, caller: func() string { return entryCaller(req) }}
 	if e.heldBack() {
 		r.metrics.count(ctx, r.kind.Label, r.target, refused)
 		return nil, callstream.WithRetry(status.Newf(codes.DeadlineExceeded,
@@ -108,6 +108,17 @@ func (e *entry) end() {
 	if late.byCaller[e.stays] == 0 {
 		delete(late.byCaller, e.stays)
 	}
+}
+
+// entryCaller identifies the client of a join or a connect, or returns "".
+func entryCaller(req any) string {
+	switch req := req.(type) {
+	case *handlerv1.JoinRequest:
+		return joinCaller(req)
+	case *handlerv1.ConnectRequest:
+		return connectCaller(req)
+	}
+	return ""
 }
 
 func joinCaller(req *handlerv1.JoinRequest) string {

@@ -46,7 +46,7 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var request *webhook.Progress
-	sending := ctx
+	var sending context.Context
 	if f.backend.overHTTP {
 		sending, request = webhook.WithProgress(ctx)
 	} else {
