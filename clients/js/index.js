@@ -1403,11 +1403,12 @@ function byValue(a, b) {
   const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
   if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
   const [x, y] = [numericOf(a), numericOf(b)];
-  return x === undefined || y === undefined ? ascending(a, b) : ascending(x, y);
+  return Number(x === undefined) - Number(y === undefined) || ascending(x ?? a, y ?? b);
 }
 
 function orderOf(sort) {
-  if (typeof sort === "function") return (a, b) => sort(a.item, b.item) || byId(a, b);
+  // a > b ? 1 : -1 never returns 0, and would swap equal items in each sort. Asking twice finds a tie.
+  if (typeof sort === "function") return (a, b) => sort(a.item, b.item) - sort(b.item, a.item) || byId(a, b);
   const field = sort?.replace(/^-/, "") ?? "id";
   const sign = sort?.startsWith("-") ? -1 : 1;
   if (field === "id") return (a, b) => sign * byId(a, b);
@@ -2671,8 +2672,9 @@ class Echo {
 
   request(mark) {
     if (!this.owner.isOpen || this.replied > mark) return;
-    this.rounds ||= maxRounds;
-    if (this.replied >= this.sent) this.owner.beat();
+    if (this.replied < this.sent) return; // the listeners ask again after that reply
+    this.rounds = maxRounds;
+    this.owner.beat();
   }
 
   announce() {
@@ -3326,7 +3328,11 @@ class LiveList {
 
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     const { params, onRestore } = options;
-    const onLoad = this.load.bind(this);
+    const onLoad = (signal) => {
+      const loading = this.load(signal);
+      loading.then(() => (this.hasLoaded = true), () => {});
+      return loading;
+    };
     const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     this.channel = channel;
     this.channelState = channel.state;
@@ -3347,7 +3353,7 @@ class LiveList {
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
     if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
     this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
-    [this.hasLoaded, this.badMessage] = [true, null];
+    this.badMessage = null;
     this.notifyLater();
   }
 
@@ -4759,6 +4765,7 @@ class Follower {
     this.connector = new Connector(this);
     this.token = getToken ? this.tokenOf(getToken) : null;
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
+    this.seemsOpen = false; // this client has ended the stream, and has told no listener, because the next one is due
     this.pace = new TokenPace();
     this.user = (undefined); // of the latest stream, if its token names one
     this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
@@ -4792,7 +4799,12 @@ class Follower {
   }
 
   prepare() {
-    return this.token?.prepare() ?? true;
+    return this.token?.prepare().then((ready) => {
+      const mustTell = this.seemsOpen && !ready && !this.foreign;
+      this.seemsOpen = false;
+      if (mustTell) this.emit({ topic: null, event: "skein:disconnected", payload: { reason: "connection lost" } });
+      return ready;
+    }) ?? true;
   }
 
   async dial() {
@@ -4844,6 +4856,7 @@ class Follower {
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
     if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
+    this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);

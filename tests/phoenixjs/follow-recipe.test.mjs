@@ -43,3 +43,25 @@ test("the entries equal the database after a slow load and a gap, and the page k
   retry([3]);
   await shows("3 current");
 });
+
+test("a page that returns and gets no token learns that it has no stream", async (t) => {
+  const window = (globalThis.window = new EventTarget());
+  t.after(() => delete globalThis.window);
+  const events = [];
+  const note = ({ event }) => events.push(event);
+  const joined = new TextEncoder().encode('data: {"topic":"feed:1","event":"skein:joined","payload":{}}\n\n');
+  const fetch = async (_, { signal }) => new Response(new ReadableStream({
+    start(stream) {
+      stream.enqueue(joined);
+      signal.onabort = () => stream.error(signal.reason);
+    },
+  }), { headers: { "content-type": "text/event-stream" } });
+  const tokens = ["first"];
+  const listeners = { "skein:joined": note, "skein:disconnected": note };
+  const feed = follow("http://127.0.0.1/sse?topic=feed:1", () => tokens.pop(), listeners, { fetch, onError() {} });
+  t.after(() => feed.close());
+  await eventually("the join", () => events.length === 1);
+  for (const name of ["pagehide", "pageshow"]) window.dispatchEvent(new Event(name));
+  await eventually("the end", () => events.length === 2);
+  assert.deepEqual(events, ["skein:joined", "skein:disconnected"]);
+});

@@ -72,12 +72,23 @@ test("a component with an inline sort renders only for changes", async (t) => {
   assert.equal(renders, 2); // strict mode renders twice
 });
 
+test("an inline sort that never returns 0 does not render without end", async (t) => {
+  const page = new Page(t);
+  let renders = 0;
+  function Sorted({ client }) {
+    const sort = ++renders < 40 ? (a, b) => (a.day > b.day ? 1 : -1) : "-id"; // a loop would hang the test
+    const load = () => [{ id: 1, day: 1 }, { id: 2, day: 1 }];
+    return useList(client, "room:1", { event: "item", load, sort }).items.map(({ id }) => id).join();
+  }
+  await page.render({}, Sorted);
+  assert.equal(await page.after(() => page.accept()), "1,2");
+});
+
 test("another topic never shows the previous items, and aborts their load", async (t) => {
   const page = new Page(t);
   await page.render({ load: page.load });
   await page.after(() => page.start([{ id: 1 }]));
-  await page.after(() => page.drop());
-  await page.after(() => page.rejoin({ recovered: false }));
+  await page.after(() => page.drop().then(() => page.rejoin({ recovered: false })));
   const seen = [];
   await page.render({ topic: "room:2", load: page.load, seen });
   assert.deepEqual([new Set(seen), page.loads[0].signal.aborted], [new Set(["loading"]), true]);

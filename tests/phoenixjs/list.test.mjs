@@ -77,6 +77,29 @@ for (const [sort, shown] of [
   });
 }
 
+for (const [sort, titles, shown] of [
+  ["title", ["1a", "10", "9"], "3 2 1"],
+  [(a, b) => (a.title > b.title ? 1 : -1), ["b", "a", "a"], "2 3 1"],
+  [(a, b) => (a.title < b.title ? -1 : 1), ["b", "a", "a"], "2 3 1"],
+  [(a, b) => a.title > b.title, ["b", "a", "a"], "2 3 1"],
+]) {
+  test(`the order of ${sort} does not depend on that of the load`, async (t) => {
+    const app = await new ListApp(t, { sort }).start();
+    for (const ids of [[1, 2, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]]) {
+      await afterGap(app, ids.map((id) => ({ id, title: titles[id - 1] })));
+      assert.equal(app.shown, shown);
+    }
+  });
+}
+
+test("a list whose load returns at once is not stale before it is current", async (t) => {
+  const app = new ListApp(t, { load: () => [] });
+  const states = [];
+  app.list.onChange(() => states.push(app.state));
+  await app.accept();
+  assert.deepEqual(states, ["loading", "current"]);
+});
+
 test("messages wait for a load, flow after its failure, and survive the outdated result", async (t) => {
   const app = new ListApp(t);
   await app.accept();
@@ -186,6 +209,19 @@ test("a long replay can continue after the reply to a heartbeat", async (t) => {
   assert.equal(app.state, "stale: catching up");
   await app.echo();
   assert.equal(app.state, "current");
+});
+
+test("a list becomes current on a busy connection whose presence keeps changing", async (t) => {
+  const app = await new ListApp(t).start();
+  await app.drop();
+  await app.rejoin({ recovered: true });
+  for (let round = 0; app.state !== "current"; round++) {
+    assert.ok(round < 20, app.state);
+    app.send({ id: 1, text: "x".repeat(100_000) });
+    await app.reply();
+    app.write(null, null, "room:1", "presence_state", { [round]: { metas: [{ phx_ref: `${round}` }] } });
+    await app.pass(1000);
+  }
 });
 
 test("a list is stale at once when its page is offline, left, or has slept", async (t) => {

@@ -56,8 +56,9 @@ export class Echo {
   /** @type {(mark: number) => void} asks for a later heartbeat, which channels that resume together share */
   request(mark) {
     if (!this.owner.isOpen || this.replied > mark) return;
-    this.rounds ||= maxRounds;
-    if (this.replied >= this.sent) this.owner.beat();
+    if (this.replied < this.sent) return; // the listeners ask again after that reply
+    this.rounds = maxRounds;
+    this.owner.beat();
   }
 
   /** @returns {void} */

@@ -61,6 +61,7 @@ class Follower {
     this.connector = new Connector(this);
     this.token = getToken ? this.tokenOf(getToken) : null;
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
+    this.seemsOpen = false; // this client has ended the stream, and has told no listener, because the next one is due
     this.pace = new TokenPace();
     this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
     this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
@@ -98,7 +99,12 @@ class Follower {
 
   /** @returns {true | Promise<boolean>} */
   prepare() {
-    return this.token?.prepare() ?? true;
+    return this.token?.prepare().then((ready) => {
+      const mustTell = this.seemsOpen && !ready && !this.foreign;
+      this.seemsOpen = false;
+      if (mustTell) this.emit({ topic: null, event: "skein:disconnected", payload: { reason: "connection lost" } });
+      return ready;
+    }) ?? true;
   }
 
   /** @returns {Promise<void>} */
@@ -156,6 +162,7 @@ class Follower {
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
     if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
+    this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);

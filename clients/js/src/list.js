@@ -58,7 +58,12 @@ export class LiveList {
     /** @type {(error: unknown) => void} */
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     const { params, onRestore } = options;
-    const onLoad = this.load.bind(this);
+    /** @type {(signal: AbortSignal) => Promise<void>} The channel learns of a success in the very next microtask. */
+    const onLoad = (signal) => {
+      const loading = this.load(signal);
+      loading.then(() => (this.hasLoaded = true), () => {});
+      return loading;
+    };
     const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     this.channel = channel;
     this.channelState = channel.state;
@@ -80,7 +85,7 @@ export class LiveList {
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
     if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
     this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
-    [this.hasLoaded, this.badMessage] = [true, null];
+    this.badMessage = null;
     this.notifyLater();
   }
 

@@ -18,17 +18,18 @@ export function byId(a, b) {
   return Number(a.number === undefined) - Number(b.number === undefined) || ascending(a.id, b.id);
 }
 
-/** @type {(a: unknown, b: unknown) => number} A missing value counts as the largest. */
+/** @type {(a: unknown, b: unknown) => number} Numbers come before text, and a missing value comes last. */
 function byValue(a, b) {
   const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
   if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
   const [x, y] = [numericOf(a), numericOf(b)];
-  return x === undefined || y === undefined ? ascending(a, b) : ascending(x, y);
+  return Number(x === undefined) - Number(y === undefined) || ascending(x ?? a, y ?? b);
 }
 
 /** @type {(sort: import("../index.js").ListOptions["sort"]) => typeof byId} */
 export function orderOf(sort) {
-  if (typeof sort === "function") return (a, b) => sort(a.item, b.item) || byId(a, b);
+  // a > b ? 1 : -1 never returns 0, and would swap equal items in each sort. Asking twice finds a tie.
+  if (typeof sort === "function") return (a, b) => sort(a.item, b.item) - sort(b.item, a.item) || byId(a, b);
   const field = sort?.replace(/^-/, "") ?? "id";
   const sign = sort?.startsWith("-") ? -1 : 1;
   if (field === "id") return (a, b) => sign * byId(a, b);
