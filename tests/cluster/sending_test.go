@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -61,13 +62,17 @@ func (p *page) submit(topic string) {
 	p.do(event{Kind: "submit", Topic: topic, N: n})
 }
 
-// relaying is a slow handler that broadcasts each push.
+// relaying is a slow handler that broadcasts each push. For a few messages, it always needs longer than its timeout.
 type relaying struct {
 	handlerv1.UnimplementedChannelHandlerServer
 }
 
 func (relaying) Push(_ context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	time.Sleep(80 * time.Millisecond) // virtual time
+	work := 80 * time.Millisecond
+	if strings.HasSuffix(req.GetPayload().GetJson(), "17}") {
+		work = 8 * time.Second
+	}
+	time.Sleep(work) // virtual time
 	return &handlerv1.PushResponse{
 		Reply: &handlerv1.Reply{}, Broadcasts: []*handlerv1.Broadcast{{Event: &handlerv1.Event{Name: req.GetEvent(), Payload: req.GetPayload()}}},
 	}, nil
