@@ -3316,6 +3316,7 @@ class LiveList {
     this.loads = 0;
     this.hasLoaded = false;
     this.hasJoined = false;
+    this.owesLoad = false; // it begins as soon as the list is live
     this.interrupted = false; // an attempt to connect or join has failed
     this.badMessage = (null); // its error, until a load has made up for it
     this.badSort = (null);
@@ -3343,7 +3344,13 @@ class LiveList {
     this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
   }
 
+  get isLive() {
+    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.echo.inDoubt;
+  }
+
   async load(signal) {
+    this.owesLoad = !this.isLive;
+    if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
     const { load } = this.options;
     const number = ++this.loads;
     const url = urlIn(load) ?? "";
@@ -3439,6 +3446,8 @@ class LiveList {
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     [this.channelState, this.hasJoined] = [state, response !== null];
+    this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
+    if (this.owesLoad && this.isLive) channel.reload();
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
     this.notifySoon(); // a page that the user leaves runs no further timer

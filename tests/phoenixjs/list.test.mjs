@@ -307,6 +307,29 @@ test("the next user does not see the items of the previous one", async (t) => {
   assert.deepEqual([app.shown, app.list.status], ["", "loading"]);
 });
 
+test("a load waits for the connection, because the cookie may be that of another user", async (t) => {
+  const app = await new ListApp(t).start([live(1)]);
+  await app.drop();
+  app.list.channel.reload();
+  await settle();
+  assert.deepEqual([app.shown, app.state, app.loads], ["1", "stale: not connected", []]);
+  await app.rejoin({ recovered: true });
+  assert.equal(app.loads.length, 1);
+  await app.respond([live(2)]);
+  await app.echo();
+  assert.deepEqual([app.shown, app.state], ["2", "current"]);
+});
+
+test("a list loads again when its user returns after another one", async (t) => {
+  const app = await new ListApp(t).start([live(1)]);
+  app.conns.at(-1).onclose({ code: 4403, reason: '{"reason":"another user"}' });
+  await settle();
+  await app.rejoin({ recovered: true });
+  await app.respond([live(2)]);
+  await app.echo();
+  assert.deepEqual([app.shown, app.state], ["2", "current"]);
+});
+
 test("a list that has grown by 10,000 loads again, and stops growing while that fails", async (t) => {
   const app = await new ListApp(t).start();
   app.send(...numbers(10_001).map((id) => live(id)));
