@@ -1382,6 +1382,97 @@ async function storedTopics(store, prefix, report, listed) {
   return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }
 
+// src/options.js
+
+// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
+
+const ofLoads = ["onLoad", "onGap", "since", "onError"];
+const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
+
+const optionNames = {
+  SkeinClient: [
+    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
+  ],
+  join: [...ofLoads, "params", "onRestore", "storeCursor"],
+  list: ofList,
+  leave: ["discard"],
+  send: ["key", "signal"],
+  resume: ofLoads,
+  persist: ["cursor", "prefix", "onRestore", "onError"],
+  authenticate: ["param", "onError"],
+  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
+  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
+  useList: ofList,
+  usePresence: ["params"],
+};
+
+const synonyms = [
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
+  [/order|compar/, "sort"], [/abort/, "signal"],
+];
+
+const warnings = new Set();
+
+function warnOfUnknown(caller, options) {
+  if (typeof options !== "object" || options === null) return;
+  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
+  const known = optionNames[caller];
+  for (const name of Object.keys(options)) {
+    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
+    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
+    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
+    warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
+  }
+}
+
+function warnOfSimilarEvent(topic, event, expected) {
+  const limit = Math.min(2, expected.length / 4);
+  if (Math.abs(event.length - expected.length) > limit) return;
+  if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
+  const problem = `it listens to "${expected}", and ignores the event "${event}"`;
+  warnOnce(`event ${expected}`, `list "${topic}": ${problem}; did you mean that one?`);
+}
+
+function warnOfUnknownField(topic, sort, items) {
+  const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
+  if (items.length === 0 || items.some((item) => field in item)) return;
+  const known = Object.keys(items[0]);
+  const meant = likeliest(field.toLowerCase(), known);
+  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
+  warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
+}
+
+function warnOfNoHistory(topic) {
+  const effect = "so the list cannot notice a message that a failing router has lost";
+  warnOnce("history", `list "${topic}": the topic has no history, ${effect}; add history to its namespace`);
+}
+
+function warnOnce(subject, text) {
+  if (!warnings.has(subject)) console.warn(text);
+  warnings.add(subject);
+}
+
+function likeliest(name, known) {
+  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
+  candidates.sort((a, b) => a.edits - b.edits);
+  const isPart = (part, whole) => part.length > 2 && whole.includes(part);
+  const similar = candidates.find(({ option, edits }) => {
+    const lower = option.toLowerCase();
+    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
+  });
+  return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
+}
+
+function editsBetween(a, b) {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) next.push(Math.min(next[j] + 1, row[j + 1] + 1, row[j] + Number(a[i] !== b[j])));
+    row = next;
+  }
+  return row[b.length];
+}
+
 // src/order.js
 
 // How a list compares ids, versions and the fields of its items.
@@ -1509,74 +1600,11 @@ function isOutdated({ version }, known) {
   return known.item ? version < known.version : version <= known.version;
 }
 
-// src/options.js
-
-// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
-
-const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
-
-const optionNames = {
-  SkeinClient: [
-    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
-  ],
-  join: [...ofLoads, "params", "onRestore", "storeCursor"],
-  list: ofList,
-  leave: ["discard"],
-  send: ["key", "signal"],
-  resume: ofLoads,
-  persist: ["cursor", "prefix", "onRestore", "onError"],
-  authenticate: ["param", "onError"],
-  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
-  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
-  useList: ofList,
-  usePresence: ["params"],
-};
-
-const synonyms = [
-  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
-  [/order|compar/, "sort"], [/abort/, "signal"],
-];
-
-const warnings = new Set();
-
-function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null) return;
-  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
-  const known = optionNames[caller];
-  for (const name of Object.keys(options)) {
-    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
-    warnings.add(`${caller} ${name}`);
-    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
-    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
-    console.warn(`${caller}: the unknown option "${name}" is ignored; ${advice}`);
-  }
-}
-
-function likeliest(name, known) {
-  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
-  candidates.sort((a, b) => a.edits - b.edits);
-  const isPart = (part, whole) => part.length > 2 && whole.includes(part);
-  const similar = candidates.find(({ option, edits }) => {
-    const lower = option.toLowerCase();
-    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
-  });
-  return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
-}
-
-function editsBetween(a, b) {
-  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 0; i < a.length; i++) {
-    const next = [i + 1];
-    for (let j = 0; j < b.length; j++) next.push(Math.min(next[j] + 1, row[j + 1] + 1, row[j] + Number(a[i] !== b[j])));
-    row = next;
-  }
-  return row[b.length];
-}
-
 // src/loader.js
 
 const longestLoad = 320_000;
+const quickRepeats = 3; // requested calls in a row that follow the shortest pause
+const calmTime = 20_000; // without a request, which ends the row
 
 class Loader {
   constructor(reader, name) {
@@ -1586,6 +1614,8 @@ class Loader {
     this.call = (null); // the one that counts, while it runs
     this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
+    this.repeats = 0; // requested calls in a row
+    this.repeated = -Infinity; // when the latest one was planned
     this.error = (null); // of the latest call, until one succeeds
     this.patience = new Patience(longestLoad);
     this.timer = (undefined); // of the call, or before the next
@@ -1602,7 +1632,14 @@ class Loader {
 
   request() {
     if (this.call) this.again = true;
-    else if (!this.unfinished) this.pause();
+    else if (!this.unfinished) this.repeat();
+  }
+
+  repeat() {
+    this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
+    this.repeated = now();
+    this.failures = Math.max(this.repeats - quickRepeats, 0);
+    this.pause();
   }
 
   cancel() {
@@ -1647,7 +1684,7 @@ class Loader {
     clearTimeout(this.timer);
     [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
     this.patience.succeeded();
-    if (this.again) this.pause();
+    if (this.again) this.repeat();
   }
 
   overdue() {
@@ -3157,11 +3194,16 @@ class Screen {
     this.params = () => currentParams(options.params);
     this.left = false;
     this.listeners = (new Set());
+    this.onUnheard = (null); // for an event that no screen listens to
     this.observers = (new Set());
     this.shown = ({}); // to the observers
     this.reader = new Reader(channel.wire.topic, options, {
       report,
-      listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      listenersOf: (event) => {
+        const listeners = this.listenersOf(event);
+        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        return listeners;
+      },
       listens: hook?.listens ?? (() => this.listeners.size > 0),
       held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
       foreign: () => channel.connection.admission.foreign,
@@ -3173,6 +3215,10 @@ class Screen {
     if (earlier) this.reader.started = true;
     if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
     this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+  }
+
+  listenersOf(event) {
+    return this.hook?.listenersOf?.(event) ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
   }
 
   get status() {
@@ -3404,6 +3450,7 @@ class LiveList {
     }
     this.sortedBy = sort;
     const sorted = rows.sorted.map(({ item }) => item);
+    if (items.length === 0) warnOfUnknownField(this.channel.topic, sort, sorted);
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
@@ -3448,6 +3495,7 @@ class LiveList {
     [this.channelState, this.hasJoined] = [state, response !== null];
     this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
+    if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
     this.notifySoon(); // a page that the user leaves runs no further timer
@@ -4402,6 +4450,10 @@ class SharedTopic {
     return screen?.report ?? this.channel.connection.report;
   }
 
+  hears(event) {
+    return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
+  }
+
   params() {
     return Object.assign({}, ...this.sources.map((screen) => screen.params()));
   }
@@ -4559,7 +4611,11 @@ class Client {
     void this.connection.connect();
   }
 
-  join(name, options = {}, hook) {
+  join(name, options, hook) {
+    return handleOf(this.addScreen(name, options, hook));
+  }
+
+  addScreen(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
@@ -4575,7 +4631,7 @@ class Client {
     const screen = new Screen(topic, options, report, hook);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
-    return handleOf(screen);
+    return screen;
   }
 
   list(name, options, hook) {
@@ -4583,9 +4639,9 @@ class Client {
     checkListOptions(name, options ?? {});
     checkFunctions(`list "${name}"`, { onError: options.onError });
     const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
-      const channel = this.join(name, joinOptions, hook);
-      const state = this.topics.get(name)?.channel;
-      return { channel, replayMark: () => state?.replayMark ?? -1 };
+      const screen = this.addScreen(name, joinOptions, hook);
+      screen.onUnheard = (event) => warnOfSimilarEvent(name, event, options.event);
+      return { channel: handleOf(screen), replayMark: () => screen.channel.replayMark };
     });
     hook?.onList?.(() => list.notify({ statusOnly: false }));
     return handleOfList(list);

@@ -262,7 +262,8 @@ test("a list names a failed connection, a rejection and the end of its channel",
   assert.deepEqual([app.shown, app.state], ["1", "stale: archived"]);
 });
 
-test("a topic without a history loads after each reconnect", async (t) => {
+test("a topic without a history loads after each reconnect, and gets one warning", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
   const app = new ListApp(t);
   for (const id of [1, 2]) {
     app.conns.at(-1).onopen();
@@ -273,6 +274,7 @@ test("a topic without a history loads after each reconnect", async (t) => {
     await app.drop();
     await app.pass(1000);
   }
+  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.includes("has no history")), [true]);
 });
 
 test("a list loads although another handle has stored a cursor", async (t) => {
@@ -381,7 +383,7 @@ test("the first list of the manual shows the manual's data", async (t) => {
   const { app, document } = await recipe(t, 0, "tickets", () => load);
   const texts = [document.body.textContent];
   for (const payload of messages) {
-    app.write(null, null, "team:red", "ticket", JSON.parse(payload));
+    app.write(null, null, "tickets:red", "ticket", JSON.parse(payload));
     await app.pass(1000);
     texts.push(document.body.textContent);
   }
@@ -396,4 +398,28 @@ test("the long list of the manual shows older items", async (t) => {
   document.querySelector("button").click();
   await settle();
   assert.equal(app.list.items.length, 200);
+});
+
+test("a mistyped event or sort gets one warning, and other events none", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const app = await new ListApp(t, { sort: "-rnak" }).start([{ id: 1, rank: 2 }]);
+  app.client.join("room:1").on("stem", () => {});
+  await settle();
+  for (const event of ["typing", "stem", "items", "items"]) app.write(null, null, "room:1", event, { id: 2 });
+  assert.equal(app.shown, "1");
+  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text).sort(), [
+    'list "room:1": it listens to "item", and ignores the event "items"; did you mean that one?',
+    'list "room:1": no item has the field "rnak" of sort; did you mean "rank"?',
+  ]);
+});
+
+test("a stream of invalid messages causes fewer and fewer loads", async (t) => {
+  const app = await new ListApp(t).start();
+  let loads = 0;
+  for (let i = 0; i < 120; i++) {
+    app.send({ title: "no id" });
+    await app.pass(250);
+    for (; app.loads.length > 0; loads++) await app.respond([]);
+  }
+  assert.ok(loads >= 5 && loads <= 11, `${loads} loads in 30 s`);
 });

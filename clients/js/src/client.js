@@ -7,7 +7,7 @@ import { Item, checkStore, writesOf } from "./item.js";
 import { LiveList, checkListOptions, handleOfList } from "./list.js";
 import { checkJSON } from "./message.js";
 import { oldTopics } from "./old-pages.js";
-import { warnOfUnknown } from "./options.js";
+import { warnOfSimilarEvent, warnOfUnknown } from "./options.js";
 import { adoptSocket } from "./phoenix-socket.js";
 import { Screen, handleOf, subscribe } from "./screen.js";
 import { ChannelStore, prefixOfUser } from "./store.js";
@@ -111,7 +111,12 @@ class Client {
   }
 
   /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
-  join(name, options = {}, hook) {
+  join(name, options, hook) {
+    return handleOf(this.addScreen(name, options, hook));
+  }
+
+  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => Screen} */
+  addScreen(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
@@ -127,7 +132,7 @@ class Client {
     const screen = new Screen(topic, options, report, hook);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
-    return handleOf(screen);
+    return screen;
   }
 
   /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
@@ -136,9 +141,9 @@ class Client {
     checkListOptions(name, options ?? {});
     checkFunctions(`list "${name}"`, { onError: options.onError });
     const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
-      const channel = this.join(name, joinOptions, hook);
-      const state = this.topics.get(name)?.channel;
-      return { channel, replayMark: () => state?.replayMark ?? -1 };
+      const screen = this.addScreen(name, joinOptions, hook);
+      screen.onUnheard = (event) => warnOfSimilarEvent(name, event, options.event);
+      return { channel: handleOf(screen), replayMark: () => screen.channel.replayMark };
     });
     hook?.onList?.(() => list.notify({ statusOnly: false }));
     return handleOfList(list);

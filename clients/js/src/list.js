@@ -1,6 +1,7 @@
 import { anotherUser } from "./admission.js";
 import { callListener } from "./callback.js";
 import { now } from "./clock.js";
+import { warnOfNoHistory, warnOfUnknownField } from "./options.js";
 import { byId, orderOf } from "./order.js";
 import { failure, jsonIn, requestFresh, urlIn, withoutQuery } from "./request.js";
 import { Rows, rowOf } from "./rows.js";
@@ -142,6 +143,7 @@ export class LiveList {
     }
     this.sortedBy = sort;
     const sorted = rows.sorted.map(({ item }) => item);
+    if (items.length === 0) warnOfUnknownField(this.channel.topic, sort, sorted);
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
@@ -190,6 +192,7 @@ export class LiveList {
     [this.channelState, this.hasJoined] = [state, response !== null];
     this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
+    if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
     this.notifySoon(); // a page that the user leaves runs no further timer

@@ -1,8 +1,11 @@
 import { backoff } from "./backoff.js";
 import { isPromise, tooSlow } from "./callback.js";
+import { now } from "./clock.js";
 import { Patience } from "./patience.js";
 
 const longestLoad = 320_000;
+const quickRepeats = 3; // requested calls in a row that follow the shortest pause
+const calmTime = 20_000; // without a request, which ends the row
 
 /** Loader calls onLoad or onGap of a reader until it succeeds, the channel is closed, or a later call takes over. */
 export class Loader {
@@ -17,6 +20,8 @@ export class Loader {
     this.call = /** @type {{ abort(): void } | null} */ (null); // the one that counts, while it runs
     this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
+    this.repeats = 0; // requested calls in a row
+    this.repeated = -Infinity; // when the latest one was planned
     this.error = /** @type {unknown} */ (null); // of the latest call, until one succeeds
     this.patience = new Patience(longestLoad);
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the call, or before the next
@@ -36,7 +41,15 @@ export class Loader {
   /** @returns {void} asks for a call that begins later than now, and disturbs none that runs */
   request() {
     if (this.call) this.again = true;
-    else if (!this.unfinished) this.pause();
+    else if (!this.unfinished) this.repeat();
+  }
+
+  /** @returns {void} plans a requested call. It backs off, because a listener can fail at every message. */
+  repeat() {
+    this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
+    this.repeated = now();
+    this.failures = Math.max(this.repeats - quickRepeats, 0);
+    this.pause();
   }
 
   /** @returns {void} */
@@ -85,7 +98,7 @@ export class Loader {
     clearTimeout(this.timer);
     [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
     this.patience.succeeded();
-    if (this.again) this.pause();
+    if (this.again) this.repeat();
   }
 
   /** @returns {void} gives up a call only if messages wait for it */

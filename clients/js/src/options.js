@@ -40,11 +40,41 @@ export function warnOfUnknown(caller, options) {
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
-    warnings.add(`${caller} ${name}`);
     const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
     const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
-    console.warn(`${caller}: the unknown option "${name}" is ignored; ${advice}`);
+    warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
   }
+}
+
+/** @type {(topic: string, event: string, expected: string) => void} A list with a mistyped event would look current. */
+export function warnOfSimilarEvent(topic, event, expected) {
+  const limit = Math.min(2, expected.length / 4);
+  if (Math.abs(event.length - expected.length) > limit) return;
+  if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
+  const problem = `it listens to "${expected}", and ignores the event "${event}"`;
+  warnOnce(`event ${expected}`, `list "${topic}": ${problem}; did you mean that one?`);
+}
+
+/** @type {(topic: string, sort: unknown, items: readonly object[]) => void} Such a list would be sorted by id. */
+export function warnOfUnknownField(topic, sort, items) {
+  const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
+  if (items.length === 0 || items.some((item) => field in item)) return;
+  const known = Object.keys(items[0]);
+  const meant = likeliest(field.toLowerCase(), known);
+  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
+  warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
+}
+
+/** @type {(topic: string) => void} */
+export function warnOfNoHistory(topic) {
+  const effect = "so the list cannot notice a message that a failing router has lost";
+  warnOnce("history", `list "${topic}": the topic has no history, ${effect}; add history to its namespace`);
+}
+
+/** @type {(subject: string, text: string) => void} */
+function warnOnce(subject, text) {
+  if (!warnings.has(subject)) console.warn(text);
+  warnings.add(subject);
 }
 
 /** @type {(name: string, known: string[]) => string | undefined} */

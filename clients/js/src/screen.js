@@ -39,11 +39,16 @@ export class Screen {
     this.params = () => currentParams(options.params);
     this.left = false;
     this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
+    this.onUnheard = /** @type {((event: string) => void) | null} */ (null); // for an event that no screen listens to
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
     this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }} */ ({}); // to the observers
     this.reader = new Reader(channel.wire.topic, options, {
       report,
-      listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      listenersOf: (event) => {
+        const listeners = this.listenersOf(event);
+        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        return listeners;
+      },
       listens: hook?.listens ?? (() => this.listeners.size > 0),
       held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
       foreign: () => channel.connection.admission.foreign,
@@ -55,6 +60,11 @@ export class Screen {
     if (earlier) this.reader.started = true;
     if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
     this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+  }
+
+  /** @type {(event: string) => MessageListener[]} */
+  listenersOf(event) {
+    return this.hook?.listenersOf?.(event) ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
   }
 
   /** @returns {api.ChannelStatus} */

@@ -31,6 +31,11 @@ export class SharedTopic {
     return screen?.report ?? this.channel.connection.report;
   }
 
+  /** @type {(event: string) => boolean} */
+  hears(event) {
+    return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
+  }
+
   /** @returns {import("../phoenix.js").Params} */
   params() {
     return Object.assign({}, ...this.sources.map((screen) => screen.params()));
