@@ -62,6 +62,9 @@ func adviceFor(problem string) string {
 			"with grpcs://. For an HTTP handler, use http:// or https://. Otherwise read its log."
 	case has("HTTPS server", "HTTPS port"):
 		return "Its port needs TLS. Begin its address with https://."
+	case has("returned status 503"):
+		return "It, or a proxy in front of it, reports an outage, so read its log. If only one message causes that, " +
+			"respond with a rejection instead: send repeats the message, and its later ones wait."
 	case has("malformed HTTP"):
 		return "Its port does not respond with HTTP/1. Begin its address with grpc:// for gRPC, or https:// for TLS."
 	}

@@ -198,6 +198,9 @@ func TestAdviceFitsTheFailure(t *testing.T) {
 		w.expect(w.call(t.Context(), "join", "room:1"), codes.Internal)
 		expect(w, want)
 	}
+	refusing := consenting(t, true, 503, `{}`)
+	refusing.expect(refusing.call(t.Context(), "push", "room:1"), codes.Unavailable)
+	expect(refusing, "respond with a rejection")
 	for method, want := range map[string]string{"join": "Raise timeout", "connect": "connect_timeout"} {
 		inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 			w.serve("connect:1", &fake{before: stuck})
