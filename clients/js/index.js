@@ -1444,7 +1444,8 @@ function warnOfUnknownField(topic, sort, items) {
 
 function warnOfNoHistory(topic) {
   const effect = "so the list cannot notice a message that a failing router has lost";
-  warnOnce("history", `list "${topic}": the topic has no history, ${effect}; add history to its namespace`);
+  const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
+  warnOnce(`history ${topic.split(":")[0]}`, text);
 }
 
 function warnOnce(subject, text) {

@@ -262,8 +262,7 @@ test("a list names a failed connection, a rejection and the end of its channel",
   assert.deepEqual([app.shown, app.state], ["1", "stale: archived"]);
 });
 
-test("a topic without a history loads after each reconnect, and gets one warning", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
+test("a topic without a history loads after each reconnect", async (t) => {
   const app = new ListApp(t);
   for (const id of [1, 2]) {
     app.conns.at(-1).onopen();
@@ -274,8 +273,19 @@ test("a topic without a history loads after each reconnect, and gets one warning
     await app.drop();
     await app.pass(1000);
   }
-  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.includes("has no history")), [true]);
 });
+
+for (const [topic, reply, warnings] of [["plain:1", {}, 1], ["kept:1", { _skein: { cursor: "s:1:0" } }, 0]]) {
+  test(`a list of ${topic} gets ${warnings} warnings about its history`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const app = new ListApp(t, null);
+    const list = app.client.list(topic, { event: "item", load: () => [] });
+    app.conns.at(-1).onopen();
+    await app.reply(reply);
+    await app.pass(1000);
+    assert.deepEqual([list.status, warn.mock.callCount()], ["current", warnings]);
+  });
+}
 
 test("a list loads although another handle has stored a cursor", async (t) => {
   const store = new Storage();

@@ -68,7 +68,8 @@ export function warnOfUnknownField(topic, sort, items) {
 /** @type {(topic: string) => void} */
 export function warnOfNoHistory(topic) {
   const effect = "so the list cannot notice a message that a failing router has lost";
-  warnOnce("history", `list "${topic}": the topic has no history, ${effect}; add history to its namespace`);
+  const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
+  warnOnce(`history ${topic.split(":")[0]}`, text);
 }
 
 /** @type {(subject: string, text: string) => void} */
