@@ -44,7 +44,7 @@ type keyedPush struct {
 	turns   int // calls so far
 	open    int // of these, the ones that have not ended
 	spent   int // the ones that have ended after their timeout
-	expired int // and that had no response within their overtime
+	expired int // and that had no response within their overtime, while others had
 	told    int // turns when the client received a final failure
 	rests   time.Time
 
@@ -103,9 +103,10 @@ func (ps *keyedPushes) end(p *keyedPush, t *turn, result pushed) {
 		p.spent++
 	}
 	switch {
+	case !t.alone: // the whole backend may be down, and the push must follow soon after it is back
 	case t.expired:
 		p.expired++
-	case t.late && t.alone && result.temporary() && p.spent >= callsBeforeRest:
+	case t.late && result.temporary() && p.spent >= callsBeforeRest:
 		p.rests = time.Now().Add(restTime) // a proxy may have given up while the handler works on
 	}
 	switch {

@@ -217,6 +217,22 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 	}
 }
 
+// Such an app cannot be told from a slow one, so the message waits for the overtime of its latest call.
+func TestAMessageWaitsAtMostAMinuteForCallsThatAnAppHasLost(t *testing.T) {
+	for _, outage := range []time.Duration{12 * second, 80 * second, 460 * second} {
+		var back time.Time
+		behave := func(string, int) (time.Duration, *handlerv1.PushResponse, error) {
+			return map[bool]time.Duration{true: never}[time.Now().Before(back)], nil, nil
+		}
+		overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
+			back = time.Now().Add(outage)
+			if d := a.send(as("ann", 1), "m", time.Hour); d.err != nil || d.took > outage+70*second {
+				t.Errorf("after an outage of %s: %v, %s", outage, d.err, d.took)
+			}
+		})
+	}
+}
+
 func TestLostCallsDoNotBlockOtherMessages(t *testing.T) {
 	overBoth(t, 2, takes(never), func(t *testing.T, a *slowApp) {
 		a.send(as("bob", 9), "before", time.Minute)
