@@ -415,9 +415,14 @@ func TestSplitEndsTheSubscriptionsOfARouterBehindAName(t *testing.T) {
 func TestSplitRouterWinsNoEdgeDuringARestart(t *testing.T) {
 	runSplit(t, func(s *split) {
 		s.play(twoRouters + "e1 r1 r2 x1, 5s, x1, e2 x1 r1 r2, e3 x1 r1 r2, e4 x1 r1 r2, 15s")
+		// An edge that has found only x1 stays there, and both groups must then warn.
+		inFleet := slices.DeleteFunc(slices.Clone(s.edges), func(e *edgeNode) bool { return e.View().Has("x1") })
+		if got := s.outcomes(); len(inFleet) < len(s.edges) && strings.Count(got, "warns") < len(s.routers) {
+			s.t.Fatalf("an edge serves x1, but the outcomes are %q", got)
+		}
 		for _, id := range []string{"r1", "r2", "r1", "r2"} {
 			s.play("stop " + id + ", 3s")
-			for _, e := range s.edges {
+			for _, e := range inFleet {
 				if e.View().Has("x1") {
 					s.t.Fatalf("%s serves x1 while %s restarts", e.id, id)
 				}

@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -32,6 +33,8 @@ const (
 	// leadTime is how long the edge probes a router to which an address has led. A load balancer rarely picks
 	// the same router again, and never after it was corrected.
 	leadTime = time.Minute
+	// choiceTime is how long a new edge can still choose another group. Later, a restart in its own must not move it.
+	choiceTime = 2 * time.Second
 	// maxProbePause limits the backoff at a server that rejects probes, and may log each attempt.
 	maxProbePause = 5 * time.Minute
 	probeTimeout  = 2 * time.Second
@@ -40,7 +43,8 @@ const (
 // prober keeps a probe for each address that may lead to another group of routers.
 type prober struct {
 	uplink   *Uplink
-	probes   map[string]*probe // by address; owned by [Uplink.Run]
+	probes   map[string]*probe         // by address; owned by [Uplink.Run], like foreign
+	foreign  map[ring.Member]time.Time // since when each router has belonged to another group
 	request  atomic.Pointer[meshv1.ProbeRequest]
 	findings atomic.Value // a map by subject
 }
@@ -71,19 +75,21 @@ func (p *prober) reconcile(ctx context.Context) {
 	serves, own, others := u.core.served()
 	request := &meshv1.ProbeRequest{Edge: u.cfg.ID, Serves: serves}
 	wanted := p.targets(slices.Concat(u.deps.Seeds.Addresses(), others), own)
-	outside, found := map[ring.Member]bool{}, map[string]*adminv1.Finding{}
+	outside, foreign, found := map[ring.Member]bool{}, map[ring.Member]time.Time{}, map[string]*adminv1.Finding{}
 	for _, address := range wanted {
 		response, _ := p.probes[address].result()
 		for _, r := range response.GetGroup() {
 			request.Reaches = append(request.Reaches, r.GetId())
-			if response.GetOutside() && !slices.Contains(own, r.GetAddress()) {
-				outside[ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}] = true
+			if m := (ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}); !slices.Contains(own, r.GetAddress()) {
+				foreign[m] = cmp.Or(p.foreign[m], time.Now())
+				outside[m] = outside[m] || response.GetOutside() || time.Since(foreign[m]) >= choiceTime
 			}
 		}
 		if f := response.GetFinding(); f != nil {
 			found[f.GetSubject()] = f
 		}
 	}
+	p.foreign = foreign
 	u.core.setOutside(outside)
 	p.report(ctx, found)
 	if len(request.GetReaches()) > 0 { // its own routers need to know that it lists both groups

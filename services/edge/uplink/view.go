@@ -162,7 +162,7 @@ func (c *core) elect(fx *effects) bool {
 	return true
 }
 
-// voters returns the attached streams whose views count. A router outside the fleet must not win an election while
+// voters returns the attached streams whose views count. A router of another group must not win an election while
 // the fleet restarts, and must get no calls, so it counts only if nothing else is left.
 func (c *core) voters() []*routerStream {
 	all := slices.Collect(maps.Keys(c.attached))
@@ -173,7 +173,7 @@ func (c *core) voters() []*routerStream {
 	return all
 }
 
-// setOutside replaces the routers that are outside the fleet. The next view that a router reports starts an election.
+// setOutside replaces the routers that belong to another group. The next view that a router reports starts an election.
 func (c *core) setOutside(routers map[ring.Member]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
