@@ -80,7 +80,8 @@ func (p *prober) reconcile(ctx context.Context) {
 		response, _ := p.probes[address].result()
 		for _, r := range response.GetGroup() {
 			request.Reaches = append(request.Reaches, r.GetId())
-			if m := (ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}); !slices.Contains(own, r.GetAddress()) {
+			if !slices.Contains(own, r.GetAddress()) {
+				m := ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}
 				foreign[m] = cmp.Or(p.foreign[m], time.Now())
 				outside[m] = outside[m] || response.GetOutside() || time.Since(foreign[m]) >= choiceTime
 			}
