@@ -36,6 +36,7 @@ type events struct {
 
 	began     time.Time          // of the first sample
 	fleet     map[string]running // by id
+	missing   map[string]uint64  // incarnations of the processes that are gone, while they have an event
 	overrides *fleetv1.Overrides
 	run       *fleetv1.Record
 	problems  map[key]bool // with the level trouble
@@ -44,6 +45,7 @@ type events struct {
 func (e *events) step(s Sample, problems []*fleetv1.Problem, vanished map[string]bool) {
 	if e.began.IsZero() {
 		e.began, e.overrides = s.At, s.Fleet.Status.GetOverrides()
+		e.missing = map[string]uint64{}
 	}
 	e.processes(s, vanished)
 	e.commands(s)
@@ -51,6 +53,9 @@ func (e *events) step(s Sample, problems []*fleetv1.Problem, vanished map[string
 	e.troubles(s.At, problems)
 	e.list = slices.DeleteFunc(e.list, func(old *fleetv1.Event) bool { return s.At.Sub(old.GetTime().AsTime()) > keepTime })
 	e.list = slices.Clone(e.list[max(0, len(e.list)-maxEvents):])
+	maps.DeleteFunc(e.missing, func(id string, _ uint64) bool {
+		return !slices.ContainsFunc(e.list, func(event *fleetv1.Event) bool { return event.GetSubject() == id })
+	})
 }
 
 func (e *events) add(at time.Time, kind, subject, text, by string) {
@@ -91,7 +96,11 @@ func (e *events) processes(s Sample, vanished map[string]bool) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		before, known := e.fleet[id]
+		incarnation, missed := e.missing[id]
+		delete(e.missing, id)
 		switch p := now[id]; {
+		case missed && incarnation == p.incarnation:
+			e.add(s.At, "joined", id, capital(p.name)+" is back without a restart", "")
 		case !known && s.At.Sub(e.began) >= startTime:
 			e.add(s.At, "joined", id, capital(p.name)+" joined", "")
 		case known && before.version != p.version:
@@ -101,11 +110,13 @@ func (e *events) processes(s Sample, vanished map[string]bool) {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(e.fleet)) {
-		switch _, runs := now[id]; {
-		case runs:
-		case vanished[id]:
+		if _, runs := now[id]; runs {
+			continue
+		}
+		e.missing[id] = e.fleet[id].incarnation
+		if vanished[id] {
 			e.add(s.At, "vanished", id, capital(e.fleet[id].name)+" vanished", "")
-		default:
+		} else {
 			e.add(s.At, "left", id, capital(e.fleet[id].name)+" left", "")
 		}
 	}

@@ -33,6 +33,9 @@ type Sample struct {
 	Members []cluster.Member
 	Planner string       // id of the elected instance
 	Fleet   doctor.Fleet // Status is the latest of the planner
+	// Vanished has the processes that Members lacks because they stopped responding. The findings of
+	// Fleet are read later, so they omit a process that has returned meanwhile.
+	Vanished []cluster.Vanished
 }
 
 // Recorder stores the last 60 minutes of a fleet. It is not safe for concurrent use.
@@ -69,6 +72,9 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 		}
 	}
 	vanished := vanishedIDs(reported)
+	for _, v := range s.Vanished {
+		vanished[v.ID] = true
+	}
 	r.edges = withVanished(r.edges, edges(s, o.GetProblems()), vanished, s.At, func(e *fleetv1.EdgeOverview) *fleetv1.EdgeOverview {
 		return &fleetv1.EdgeOverview{Id: e.GetId(), Host: e.GetHost(), Group: e.GetGroup(), Version: e.GetVersion(), State: e.GetState(), Gone: o.GetTime()}
 	})

@@ -94,6 +94,10 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 	defer cancel()
 	s := o.service
 	members := s.members.Members()
+	var failed []cluster.Vanished
+	if w, ok := s.members.(cluster.Watcher); ok {
+		failed = w.Vanished()
+	}
 	vanished := s.fleetState.vanished(time.Now()) // before the calls, so that their findings name each of these edges
 	o.call(ctx, members)
 	edges, planner, _ := s.fleetState.read()
@@ -105,7 +109,7 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 		Loads: map[string]*fleetv1.Fleet{s.fleetState.self: {Edges: edges, Elected: planner}},
 	}
 	fleet, _ := steps.Fleet(responses)
-	return overview.Sample{At: time.Now(), Members: members, Planner: planner, Fleet: fleet}
+	return overview.Sample{At: time.Now(), Members: members, Vanished: failed, Planner: planner, Fleet: fleet}
 }
 
 // plannerStatus returns the status of the planner with the latest overrides.

@@ -2,6 +2,7 @@ package rpc_test
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/load"
 )
@@ -86,6 +89,50 @@ func TestBrokenEdgeVanishes(t *testing.T) {
 		}
 		i.has(2, 200) // the planner waits for the end of the lease
 	})
+}
+
+// failing is a list of members whose router can stop responding.
+type failing struct {
+	changing
+
+	vanished atomic.Pointer[[]cluster.Vanished]
+}
+
+func (f *failing) Vanished() []cluster.Vanished { return *f.vanished.Load() }
+
+// A starved router can be back before any process reports a finding about it.
+func TestEventsTellAStarvedRouterFromARestart(t *testing.T) {
+	for want, c := range map[string]struct {
+		vanishes    bool
+		incarnation uint64
+	}{
+		"Router r1 vanished by ; Router r1 is back without a restart by ": {true, 0},
+		"Router r1 vanished by ; Router r1 joined by ":                    {true, 1},
+		"Router r1 left by ; Router r1 joined by ":                        {false, 1},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			var members failing
+			r1 := instance1
+			r1.ID, r1.Role, r1.Address = "r1", cluster.RoleRouter, "r1:5000"
+			members.all.Store(&[]cluster.Member{instance1, r1})
+			members.vanished.Store(&[]cluster.Vanished{})
+			i := start(t, &members, telemetry.Nop().Meter)
+			defer i.stop()
+			time.Sleep(10500 * time.Millisecond) // virtual time
+			members.all.Store(&[]cluster.Member{instance1})
+			if c.vanishes {
+				members.vanished.Store(&[]cluster.Vanished{{Member: r1, At: time.Now()}})
+			}
+			time.Sleep(time.Second) // virtual time
+			r1.Incarnation += c.incarnation
+			members.all.Store(&[]cluster.Member{instance1, r1})
+			members.vanished.Store(&[]cluster.Vanished{})
+			time.Sleep(time.Second) // virtual time
+			if got := i.events(); !strings.HasSuffix(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+	}
 }
 
 func TestOperatorsAreNamed(t *testing.T) {
