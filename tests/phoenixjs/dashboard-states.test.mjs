@@ -48,6 +48,24 @@ for (const [id, wraps] of [["edge-eu-1", false], ["skein-edge-7c9d8f6b54-x2kqp",
   });
 }
 
+test("the areas of the edges have different colours in both themes", async () => {
+  const page = await open(scenes.healthy());
+  for (const colorScheme of ["light", "dark"]) {
+    await page.emulateMedia({ colorScheme });
+    const fills = await page.locator(".plane.clients .band").evaluateAll((bands) => bands.map((band) => {
+      const canvas = document.createElement("canvas").getContext("2d");
+      canvas.fillStyle = getComputedStyle(band).fill;
+      canvas.fillRect(0, 0, 1, 1);
+      return [...canvas.getImageData(0, 0, 1, 1).data];
+    }));
+    assert.equal(fills.length, 4);
+    for (const [i, fill] of fills.slice(1).entries()) {
+      const distance = Math.hypot(...fill.map((value, channel) => value - fills[i][channel]));
+      assert.ok(distance > 35, `${colorScheme}: ${fill} is too close to its neighbour ${fills[i]}`);
+    }
+  }
+});
+
 test("the page tells a saturated handler from a broken one, and shows names as text", async () => {
   const page = await open(scenes.strained());
   assert.deepEqual(await page.locator(".handlers td > b").allTextContents(), ["broken", "saturated", "keeps up"]);

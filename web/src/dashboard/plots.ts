@@ -33,6 +33,7 @@ export interface View {
   track: Track;
   times: number[]; // of all values of the track
   plan: { edges: Edge[]; until: number } | null; // for the chart of a rebalance
+  edges: Edge[]; // that the fleet has now
   late: Set<string>; // ids of edges
   narrow: boolean;
 }
@@ -90,8 +91,10 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
   const top = Math.max(1, ...all.values.filter((value) => !Number.isNaN(value))) * 1.04;
   const y = (value: number) => height - (value / top) * (height - 12);
   const labels: SVGElement[] = [];
+  const former = edges.map(([id]) => ({ id })).filter(({ id }) => !colour(view.edges, id));
+  const coloured = [...view.edges, ...former];
   let lower = all.values.map((value) => value * 0);
-  const bands = edges.map(([edge, list], i) => {
+  const bands = edges.map(([edge, list]) => {
     const values = visible(scale, view.times, list).values;
     const base = lower;
     lower = base.map((value, n) => value + (values[n] || 0));
@@ -99,7 +102,7 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
     const [bottom, upper] = [y(base[last] ?? 0), y(lower[last] ?? 0)];
     const late = view.late.has(edge);
     if (bottom - upper >= 12) labels.push(label(scale.width - 6, (bottom + upper) / 2 + 4, late ? `${edge} late` : edge, late ? "name bad" : "name", "end"));
-    return path(area(scale, all.times, base, lower, y), i % 2 ? "band odd" : "band");
+    return path(area(scale, all.times, base, lower, y), `band ${colour(coloured, edge)}`);
   });
   const tick = below(top / 1.04);
   return [...bands, ...grid(view, scale, y(tick), count(tick)), ...labels];

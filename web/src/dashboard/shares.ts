@@ -1,4 +1,4 @@
-// The colours and the targets of edges, on which the chart of a rebalance and the table of edges must agree.
+// The colours and the targets of edges, on which the charts and the table of edges must agree.
 
 import { count } from "./format";
 import type { Edge } from "./proto";
@@ -7,7 +7,7 @@ import type { Edge } from "./proto";
 export const colours = 6;
 
 /** colour returns the class with the colour of an edge; "" if the list does not have the edge. */
-export function colour(edges: Edge[], id: string): string {
+export function colour(edges: Pick<Edge, "id">[], id: string): string {
   const index = edges.findIndex((edge) => edge.id === id);
   return index < 0 ? "" : `t${index % colours}`;
 }
