@@ -1,5 +1,5 @@
 // Package web serves the demo page, a chat room, and the pages of the dashboard. Vite builds
-// them, and this package embeds them. The demo requests the name of its edge from /demo.json,
+// them, and this package embeds them. The demo requests the version of Skein from /demo.json,
 // and connects to /socket of the same origin. All functions may be called concurrently.
 package web
 

@@ -85,7 +85,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: monitor.SessionTracer(tel.Tracer), Meter: tel.Meter,
-		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
+		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID), PublicEdge: e.publicID(),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings, Steps: e.rejected,
 		Dropped: func(user string, messages int, why error) {
@@ -204,4 +204,12 @@ func pattern(path string) string {
 		}
 	}
 	return strings.Join(segments, "/")
+}
+
+// publicID returns the id that clients may read. It can be the name of a machine, so only the demo reveals it.
+func (e *Edge) publicID() string {
+	if !e.cfg.Demo {
+		return ""
+	}
+	return e.cfg.ID
 }

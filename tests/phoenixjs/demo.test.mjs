@@ -5,6 +5,7 @@ import { after, afterEach, before, test } from "node:test";
 import { Browser } from "./browser.mjs";
 import { Client, versions } from "./client.mjs";
 import { Fleet, run } from "./fleet.mjs";
+import { Proxy } from "./proxy.mjs";
 import { eventually } from "./wait.mjs";
 
 const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", history: {size: 1000}}, {topics: "presence:*", presence: {key: params.user_id, meta: [meta.*]}}]` });
@@ -32,6 +33,35 @@ test("two tabs on two edges chat", async () => {
   await alice.page.locator(".own .note", { hasText: "delivered in" }).waitFor();
   assert.deepEqual(await alice.texts(), await bob.texts());
   assert.deepEqual([...browser.hosts].sort(), fleet.edges.map(({ url }) => new URL(url).host).sort(), "the page must not use other hosts");
+});
+
+test("the page names the edge of its socket, although another one responds to its requests", async (t) => {
+  const hosts = fleet.edges.map(({ url }) => new URL(url).host);
+  let socketAt = 0;
+  const balancer = await new Proxy(({ headers }) => [hosts[headers.upgrade ? socketAt : 1 - socketAt]], { webSockets: true }).start();
+  t.after(() => balancer.stop());
+  const [alice, bob] = [await browser.tab(`${balancer.url}/#balanced`), await open(1, "balanced")];
+  const shows = (edge) => eventually(`both pages have the tab on ${edge}`, async () => {
+    const name = await alice.page.inputValue("#name");
+    const listed = await bob.page.locator("#people li").nth(1).getAttribute("title");
+    const drawn = await alice.page.locator("#map .edge.own .edge-label").textContent();
+    return listed === `${name}, on ${edge}` && drawn === edge && (await alice.text("#edge")) === edge;
+  });
+  await shows("edge-a");
+  socketAt = 1;
+  await fleet.edges[0].restart();
+  await shows("edge-b");
+  browser.complaints.length = 0; // about the requests that the restart has failed
+});
+
+test("an edge without the demo keeps its name to itself", async (t) => {
+  const edge = await fleet.addEdge("--demo=false");
+  t.after(() => fleet.edges.pop().stop());
+  for (const [{ socket }, name] of [[edge, ""], [fleet.edges[0], "edge-a"]]) {
+    const client = new Client(versions["1.8.16"], socket);
+    t.after(() => client.close());
+    assert.deepEqual(await (await client.join("room:name")).push("skein:edge", {}), { edge: name });
+  }
 });
 
 test("the page names the edge of a message only if there are several", async () => {

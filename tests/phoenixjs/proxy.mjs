@@ -6,7 +6,7 @@ import net from "node:net";
 import { once } from "node:events";
 import { host } from "./fleet.mjs";
 
-/** Proxy balances round-robin over targets, a function that returns host:port. */
+/** Proxy balances round-robin over targets, a function that returns a list of host:port for a request. */
 export class Proxy {
   #targets;
   #next = 0;
@@ -38,13 +38,13 @@ export class Proxy {
     if (this.#server.listening) await once(this.#server, "close");
   }
 
-  #target() {
-    const all = this.#targets();
+  #target(request) {
+    const all = this.#targets(request);
     return all[this.#next++ % all.length];
   }
 
   #pass(request, response) {
-    const [host, port] = this.#target().split(":");
+    const [host, port] = this.#target(request).split(":");
     const { method, url, headers } = request;
     const onward = http.request({ host, port, method, path: url, headers }, (answer) => {
       response.writeHead(answer.statusCode, answer.headers);
@@ -56,7 +56,7 @@ export class Proxy {
   }
 
   #tunnel(request, socket, head) {
-    const [host, port] = this.#target().split(":");
+    const [host, port] = this.#target(request).split(":");
     const onward = net.connect(port, host, () => {
       const lines = [`${request.method} ${request.url} HTTP/1.1`];
       for (let i = 0; i < request.rawHeaders.length; i += 2) lines.push(`${request.rawHeaders[i]}: ${request.rawHeaders[i + 1]}`);

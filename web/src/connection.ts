@@ -1,4 +1,4 @@
-// The socket of this tab: its state, its latency, and the edge that serves it.
+// The socket of this tab: its state and its latency.
 
 import { Socket } from "phoenix";
 import { backoff } from "@skein-mesh/client";
@@ -7,8 +7,8 @@ import { tapped, type Wire } from "./wire";
 
 export type State = "connecting" | "open" | "lost";
 
-/** Edge is the process that serves this tab. */
-export interface Edge {
+/** Origin is the process that responded to an HTTP request. Behind a load balancer, another one may have the socket. */
+export interface Origin {
   edge: string;
   version: string;
   dashboard: boolean; // its port also serves the dashboard
@@ -17,13 +17,13 @@ export interface Edge {
 /** Listener receives the changes of the connection. */
 export interface Listener {
   state(state: State): void;
-  edge(edge: Edge): void;
+  origin(origin: Origin): void;
 }
 
 const pingEvery = 5000;
 const firstPing = 500; // an earlier reply would wait until the page has drawn the room
 
-/** Connection keeps one Phoenix socket to the edge that served the page. */
+/** Connection keeps one Phoenix socket to the origin of the page. */
 export class Connection {
   readonly socket: Socket;
   private opened = false;
@@ -45,7 +45,7 @@ export class Connection {
     this.opened = true;
     this.listener.state("open");
     setTimeout(() => this.ping(), firstPing);
-    void this.learnEdge();
+    void this.learnOrigin();
   }
 
   // The wire view measures the time until the reply.
@@ -53,10 +53,10 @@ export class Connection {
     if (this.opened && !document.hidden) this.socket.ping(() => {});
   }
 
-  // After a reconnect, another edge may serve this tab.
-  private async learnEdge(): Promise<void> {
+  // After a reconnect, another version may run.
+  private async learnOrigin(): Promise<void> {
     const info = await loadInfo();
-    if (info) this.listener.edge({ edge: label(info.edge), version: label(info.version), dashboard: info.dashboard === true });
+    if (info) this.listener.origin({ edge: label(info.edge), version: label(info.version), dashboard: info.dashboard === true });
   }
 }
 
@@ -75,6 +75,7 @@ async function loadInfo(): Promise<Record<string, unknown> | null> {
   }
 }
 
-function label(value: unknown): string {
+/** label checks a name from the network. */
+export function label(value: unknown): string {
   return typeof value === "string" ? clip(value, 64) : "";
 }

@@ -1,7 +1,7 @@
 // The demo page. This file connects the socket, the room and the views.
 
 import "./style.css";
-import { Connection, settingsProblem, type Edge, type State } from "./connection";
+import { Connection, settingsProblem, type Origin, type State } from "./connection";
 import { el, hue, must } from "./dom";
 import { clip, initials, me, rename, type Person } from "./identity";
 import { maxMessage, Room, type Message } from "./room";
@@ -24,6 +24,7 @@ class Page {
   private people: Person[] = [this.person];
   private readonly own = new Map<string, Message>();
   private readonly edges = new Set<string>(); // of the users that this tab has seen
+  private origin: Origin | null = null;
   private missed = 0;
   private setting = ""; // that keeps this page out of its room
   private readonly wireView = new WireView();
@@ -39,7 +40,11 @@ class Page {
   });
   private readonly connection = new Connection(this.wire, {
     state: (state) => this.showState(state),
-    edge: (edge) => this.showEdge(edge),
+    origin: (origin) => {
+      this.origin = origin;
+      must<HTMLElement>("#dashboard").hidden = !origin.dashboard;
+      this.showEdge(this.person.edge);
+    },
   });
 
   start(): void {
@@ -65,6 +70,7 @@ class Page {
     this.missed = 0;
     this.room = new Room(this.connection.socket, name, this.person, bookmark(name), {
       joined: (problem) => this.showJoined(problem),
+      edge: (edge) => this.showEdge(edge),
       message: (message, missed) => this.add(name, message, missed),
       resumed: () => this.showMissed(),
       gap: () => this.messages.note("messages may be missing here"),
@@ -185,13 +191,14 @@ class Page {
   private showState(state: State): void {
     must<HTMLElement>("#status").dataset.state = state;
     must("#state").textContent = { connecting: "connecting", open: "connected", lost: "reconnecting" }[state];
-    if (state !== "open") must("#latency").textContent = "";
+    if (state === "open") return;
+    must("#latency").textContent = "";
+    this.showEdge(""); // the next socket may reach another edge
   }
 
-  private showEdge({ edge, version, dashboard }: Edge): void {
-    must<HTMLElement>("#dashboard").hidden = !dashboard;
-    must("#edge").textContent = edge || "unknown edge";
-    must("#version").textContent = version;
+  private showEdge(edge: string): void {
+    must("#edge").textContent = edge || "…";
+    must("#version").textContent = this.origin?.edge === edge ? this.origin.version : "";
     if (edge !== this.person.edge) this.become({ ...this.person, edge });
   }
 

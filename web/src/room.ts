@@ -3,6 +3,7 @@
 
 import type { Channel, Socket } from "phoenix";
 import { resume, type Resumption } from "@skein-mesh/client";
+import { label } from "./connection";
 import { backend, clip, newId, parsePerson, type Person } from "./identity";
 import { Online } from "./online";
 
@@ -19,6 +20,8 @@ export type Delivery = "sending" | "delivered" | "failed";
 /** Listener receives the events of the room. */
 export interface Listener {
   joined(problem: string | null): void;
+  /** edge reports the edge that has the socket; "" if it does not reveal its name. */
+  edge(name: string): void;
   /** message receives a message; missed is true if it was sent while this tab had no connection. */
   message(message: Message, missed: boolean): void;
   /** resumed reports that all missed messages have arrived. */
@@ -163,6 +166,9 @@ export class Room {
   private onJoined(): void {
     this.inside = true;
     this.listener.joined(null);
+    this.channel.push("skein:edge", {}).receive("ok", (response) => {
+      this.listener.edge(label((response as Record<string, unknown>).edge));
+    });
     // The missed messages arrive before the reply to this push.
     this.resuming = true;
     const done = () => {

@@ -72,6 +72,7 @@ type Deps struct {
 	Incarnation uint64                   // of the edge
 	OpaqueEdge  string                   // name of the edge in the connection ids that clients receive
 	Opaque      func(edge string) string // returns this name for any edge; nil if it is the id
+	PublicEdge  string                   // id of the edge, if clients may read it
 
 	CloseOnError     bool // the socket is closed after each phx_error
 	CloseReasonEvent bool // phx_close is always empty, and an event before it has the reason

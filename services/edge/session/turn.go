@@ -75,7 +75,10 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
 	fx, now := &t.use().Effects, time.Now()
 	before := len(fx.Queue)
-	env := protocol.Env{Settings: &shared.rules().settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}
+	env := protocol.Env{
+		Settings: &shared.rules().settings, Now: now, Connection: s.connection(),
+		OpaqueEdge: shared.OpaqueEdge, PublicEdge: shared.PublicEdge,
+	}
 	waiting, all := s.client.Waiting(), &shared.Budget.waiting
 	if used, limit := all.Load(), int64(env.Limits.AllWaiting); limit > 0 {
 		env.Crowded, env.Tight = used >= limit, 2*used >= limit

@@ -93,6 +93,7 @@ func (c *Config) plan() *plan {
 	e.Listen = c.Listen
 	e.Admin = c.Admin
 	e.Agent = ""
+	e.Demo = c.Demo
 	e.ID = p.id("edge")
 	e.Loaded = c.Loaded
 	e.Sockets = c.Sockets

@@ -27,6 +27,7 @@ const (
 	eventToken          = "skein:token"      // {"token": "..."}
 	eventAccessToken    = "access_token"     // {"access_token": "..."}
 	eventConnection     = "skein:connection" // requests the id with which a backend excludes the client from a publish
+	eventEdge           = "skein:edge"       // requests the id of the edge, which the demo page shows
 	eventUpdatePresence = "skein:presence"   // changes fields of the client's metadata
 )
 
@@ -114,6 +115,8 @@ func pushToEdge(event string, m phx.Message) (r protocol.PushRequest, ok bool) {
 		}
 	case eventConnection:
 		r.Kind = protocol.ReadsID
+	case eventEdge:
+		r.Kind = protocol.ReadsEdge
 	case eventUpdatePresence:
 		r.Kind = protocol.UpdatesEntry
 	default:

@@ -50,6 +50,7 @@ type Env struct {
 	Tight      bool // it is above half of that, and keeps the rest for clients without a backlog
 	Connection channel.Connection
 	OpaqueEdge string // name of the edge in the connection ids that clients receive
+	PublicEdge string // id of the edge, if clients may read it
 }
 
 // Client is the state of one connection. Only one goroutine at a time may use it.

@@ -72,6 +72,7 @@ const (
 	RenewsToken                   // replaces a token in all channels that have it; an invalid one changes nothing
 	ReplacesToken                 // replaces the token of this channel; an invalid one ends the channel
 	ReadsID                       // requests the id of the connection
+	ReadsEdge                     // requests the id of the edge
 )
 
 // PushRequest is a push in any dialect.

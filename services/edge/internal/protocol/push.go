@@ -41,6 +41,13 @@ func (p *Push) Span() *Span {
 	return &p.call.span
 }
 
+// replyText replies with an object that has one member.
+func (p *Push) replyText(s *step, member, text string) {
+	response := Payload{Data: phx.WithMember(nil, member, []byte(phx.Text(text)))}
+	f, _ := p.c.encodeReply(p.c.ref, p.ref, p.topic, Reply{Payload: response}) // never fails for text
+	p.reply(s, f, nil)
+}
+
 // startPush handles a message that is neither a join nor a leave. It returns false if the message
 // has to wait.
 func startPush(s *step, c *Channel, event string, waited message) bool {
@@ -64,9 +71,9 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	case r.Kind == RenewsToken || r.Kind == ReplacesToken:
 		startRenewal(s, p, r)
 	case r.Kind == ReadsID:
-		response := Payload{Data: phx.WithMember(nil, "connection_id", []byte(phx.Text(s.connectionID())))}
-		f, _ := c.encodeReply(c.ref, m.Ref, m.Topic, Reply{Payload: response}) // never fails for text
-		p.reply(s, f, nil)
+		p.replyText(s, "connection_id", s.connectionID())
+	case r.Kind == ReadsEdge:
+		p.replyText(s, "edge", s.PublicEdge)
 	case r.Kind == UpdatesEntry:
 		change, err := updated(s, c, m)
 		p.track(s, change, err)
