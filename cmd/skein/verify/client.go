@@ -46,7 +46,9 @@ type client struct {
 	ownArrive atomic.Bool // it receives its own messages
 
 	mu         sync.Mutex // guards the fields below and the sending of frames
-	conn       *websocket.Conn
+	socket     *socket
+	asked      bool      // a heartbeat awaits its reply
+	answers    int       // number of heartbeat replies
 	channels   []channel // by topic
 	joins      int       // distinguishes the join requests of one topic
 	reconnects int
@@ -67,15 +69,15 @@ type channel struct {
 // errNoHistory is the reason why a client cannot resume.
 var errNoHistory = errors.New("set history.size for its namespace at all edges and routers, or choose other topics with --topic-prefix")
 
-// errCut ends a socket that received nothing, not even heartbeat replies.
-var errCut = errors.New("no heartbeat reply")
+// heartbeatRef is the ref of every heartbeat.
+const heartbeatRef = "heartbeat"
 
 // live keeps the client connected until ctx ends.
 func (c *client) live(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		if conn := c.connect(ctx); conn != nil {
 			tries = 0
-			c.receive(ctx, conn)
+			c.serve(ctx, conn)
 		}
 		if ctx.Err() == nil {
 			wait.Sleep(ctx, reconnectDelays[min(tries, len(reconnectDelays)-1)])
@@ -83,10 +85,12 @@ func (c *client) live(ctx context.Context) {
 	}
 }
 
-// connect opens a socket and requests all joins. It returns nil if the edge is
-// unreachable or rejects the socket.
+// connect opens a socket. It returns nil if the edge is unreachable or rejects the socket.
 func (c *client) connect(ctx context.Context) *websocket.Conn {
-	dialer := websocket.Dialer{HandshakeTimeout: 10 * time.Second, TLSClientConfig: c.tls, Proxy: http.ProxyFromEnvironment}
+	dialer := websocket.Dialer{
+		HandshakeTimeout: 10 * time.Second, TLSClientConfig: c.tls, Proxy: http.ProxyFromEnvironment,
+		NetDialContext: c.run.dial,
+	}
 	address, err := c.address()
 	if err != nil {
 		c.fail(err)
@@ -101,12 +105,6 @@ func (c *client) connect(ctx context.Context) *websocket.Conn {
 		c.fail(err)
 		return nil
 	}
-	c.mu.Lock()
-	c.conn = conn
-	c.mu.Unlock()
-	for topic := range c.channels {
-		c.join(topic)
-	}
 	return conn
 }
 
@@ -117,10 +115,8 @@ func (c *client) fail(err error) {
 	c.rejected = err
 }
 
-// join requests the join of a topic.
-func (c *client) join(topic int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// joinLocked requests the join of a topic.
+func (c *client) joinLocked(topic int) {
 	c.joins++
 	ref := fmt.Sprintf("j%d.%d", topic, c.joins) // pushes have refs without letters
 	c.channels[topic] = channel{ref: ref, cursor: c.channels[topic].cursor, at: c.channels[topic].at}
@@ -148,7 +144,7 @@ func resumeParams(params json.RawMessage, cursor string) json.RawMessage {
 func (c *client) push(topic int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn == nil || !c.channels[topic].joined {
+	if !c.channels[topic].joined {
 		return
 	}
 	n := c.run.deliveries.send(publisherOf(c.index), topic)
@@ -160,66 +156,96 @@ func (c *client) push(topic int) {
 func (c *client) heartbeat() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn != nil {
-		c.sendLocked("", "heartbeat", "phoenix", "heartbeat", json.RawMessage(`{}`))
+	c.heartbeatLocked()
+}
+
+func (c *client) heartbeatLocked() {
+	c.asked = true
+	c.sendLocked("", heartbeatRef, "phoenix", "heartbeat", json.RawMessage(`{}`))
+}
+
+// probe begins the next round, unless the heartbeat of the previous one still awaits its reply. The reply shows that
+// the edge is running, and that the client has read all earlier frames. A round needs a heartbeat only while the
+// client awaits a message, or at the end of the run.
+func (c *client) probe() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.asked {
+		return
+	}
+	waits := c.run.deliveries.round(c.index)
+	if waits || c.run.ending.Load() {
+		c.heartbeatLocked()
 	}
 }
 
-// sendLocked sends one message. After a failed write it closes the socket, so that
-// receive ends.
+// answered records the reply to a heartbeat.
+func (c *client) answered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.asked = false
+	c.answers++
+}
+
+// sendLocked sends one message, if the client has a socket.
 func (c *client) sendLocked(joinRef, ref, topic, event string, payload json.RawMessage) {
-	if c.conn == nil {
+	if c.socket == nil {
 		return
 	}
 	frame := []any{nil, ref, topic, event, payload}
 	if joinRef != "" {
 		frame[0] = joinRef
 	}
-	_ = c.conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
-	if err := c.conn.WriteJSON(frame); err != nil {
-		_ = c.conn.Close()
-	}
+	c.socket.write(frame)
 }
 
-// receive handles messages until the socket ends.
-func (c *client) receive(ctx context.Context, conn *websocket.Conn) {
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	defer stop()
+// serve joins all topics, and handles messages until the socket ends.
+func (c *client) serve(ctx context.Context, conn *websocket.Conn) {
+	s := &socket{run: c.run, conn: conn}
+	open, end := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { s.watch(open) })
+	c.opened(s)
 	var err error
 	for err == nil {
-		_ = conn.SetReadDeadline(time.Now().Add(heartbeatInterval + 10*time.Second))
 		var data []byte
-		if _, data, err = conn.ReadMessage(); err == nil {
+		if data, err = s.read(); err == nil {
 			err = c.handle(data)
 		}
 	}
-	_ = conn.Close()
-	if ctx.Err() != nil {
-		return // the run is over
+	end()
+	watcher.Wait()
+	if ctx.Err() == nil { // otherwise the run is over
+		c.ended(err)
 	}
-	var timeout net.Error
-	if errors.As(err, &timeout) && timeout.Timeout() {
-		err = errCut
+}
+
+// opened requests all joins on a new socket.
+func (c *client) opened(s *socket) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.socket, c.asked = s, false
+	for topic := range c.channels {
+		c.joinLocked(topic)
 	}
-	c.ended(err)
 }
 
 // ended records that the socket and all its channels have ended.
 func (c *client) ended(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.conn = nil
+	c.socket = nil
 	c.reconnects++
 	c.closed[reason(err)]++
 	for topic := range c.channels {
-		c.leaveLocked(topic, errors.Is(err, errCut))
+		c.leaveLocked(topic)
 	}
 }
 
-func (c *client) leaveLocked(topic int, cut bool) {
+func (c *client) leaveLocked(topic int) {
 	if c.channels[topic].joined {
 		c.channels[topic].joined = false
-		c.run.deliveries.leave(c.index, topic, cut, time.Now())
+		c.run.deliveries.leave(c.index, topic, time.Now())
 	}
 }
 
@@ -296,8 +322,12 @@ func (c *client) advance(topic int, cursor, what string) {
 	ch.cursor, ch.at = cursor, at
 }
 
-// replied handles the reply to a join or push.
+// replied handles the reply to a heartbeat, join or push.
 func (c *client) replied(ref string, r reply) {
+	if ref == heartbeatRef {
+		c.answered()
+		return
+	}
 	if number, err := strconv.ParseUint(ref, 10, 64); err == nil {
 		topics := uint64(len(c.channels))
 		if r.Status == "ok" {
@@ -311,7 +341,7 @@ func (c *client) replied(ref string, r reply) {
 	defer c.mu.Unlock()
 	topic := slices.IndexFunc(c.channels, func(ch channel) bool { return ch.ref == ref })
 	if topic < 0 {
-		return // a heartbeat reply, or a reply to an earlier join
+		return // a reply to a new token, or to an earlier join
 	}
 	if r.Status != "ok" {
 		c.rejected = fmt.Errorf("the join of %s was rejected: %s", c.run.topic(topic), r.Response)
@@ -347,7 +377,7 @@ func (c *client) channelEnded(topic int, ref, why string) {
 	if c.channels[topic].ref != ref {
 		return // an earlier channel of the topic
 	}
-	c.leaveLocked(topic, false)
+	c.leaveLocked(topic)
 	c.closed[why]++
 	c.rejoinLocked(topic)
 }
@@ -357,10 +387,9 @@ func (c *client) rejoinLocked(topic int) {
 	ref := c.channels[topic].ref
 	time.AfterFunc(rejoinDelay, func() {
 		c.mu.Lock()
-		replaced := c.channels[topic].ref != ref
-		c.mu.Unlock()
-		if !replaced {
-			c.join(topic)
+		defer c.mu.Unlock()
+		if c.channels[topic].ref == ref {
+			c.joinLocked(topic)
 		}
 	})
 }
@@ -381,20 +410,25 @@ func (c *client) ready() error {
 	return nil
 }
 
-// rejections returns 1 if the latest attempt to connect or join failed, otherwise 0.
+// rejections returns 1 if the latest attempt to connect or join failed, otherwise 0. A timeout does not count,
+// because a pause of this process can cause it.
 func (c *client) rejections() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.rejected != nil {
-		return 1
+	var network net.Error
+	if c.rejected == nil || errors.As(c.rejected, &network) && network.Timeout() {
+		return 0
 	}
-	return 0
+	return 1
 }
 
-// interruptions adds to the result how often and why sockets and channels ended.
-func (c *client) interruptions(s *Subscriber) {
+// result returns the current result of the client, and the number of its heartbeat replies.
+func (c *client) result() (s Subscriber, answers int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	s = c.run.deliveries.result(c.index, publisherName, c.run.topic)
+	s.Client, s.Edge = c.index+1, c.edge
+	s.Connected = !slices.ContainsFunc(c.channels, func(ch channel) bool { return !ch.joined })
 	s.Reconnects, s.Closed, s.ReloadedTopics = c.reconnects, maps.Clone(c.closed), maps.Clone(c.reloads)
 	for _, n := range c.reloads {
 		s.Reloads += n
@@ -402,4 +436,5 @@ func (c *client) interruptions(s *Subscriber) {
 	if c.ownArrive.Load() || c.index >= socketPublishers { // with push: relay_others, the positions of its own messages are missing
 		s.Gaps = c.gaps
 	}
+	return s, c.answers
 }

@@ -13,6 +13,10 @@ import (
 // A subscriber must receive each acknowledged message that was sent while its channel was
 // joined. Messages without an acknowledgement may be lost. If the subscribers resume, they
 // must also receive the messages that were sent while they reconnected.
+//
+// The end of a channel cuts off the messages that are on their way, and no clock tells how many these are: the edge
+// can be far behind, and so can this process. So a message of an ended channel is lost only if the connection itself
+// shows that: a later message of its flow arrived, or the flow stood still for [stalledRounds].
 type deliveries struct {
 	mu          sync.Mutex
 	resume      bool // subscribers resume
@@ -25,7 +29,6 @@ type deliveries struct {
 type flow struct {
 	sent         uint64
 	acknowledged sequence.Set
-	marks        [2]uint64 // next number to acknowledge at the latest mark and at the mark before it
 }
 
 // subscriber has the received messages by flow.
@@ -52,6 +55,11 @@ type received struct {
 	incomplete bool         // counted in subscriber.incomplete
 	missing    uint64       // number after the last message that is missing since a resume
 
+	// The wait for the next message of the current channel.
+	awaited uint64 // number after the last message that was acknowledged when the wait began
+	rounds  int    // since then
+	overdue uint64 // awaited of the latest wait that lasted for stalledRounds
+
 	// Messages of earlier channels.
 	earlier sequence.Set
 	owed    sequence.Set
@@ -66,6 +74,10 @@ type gap struct {
 
 // maxGaps limits the memory for a subscriber that repeatedly misses messages.
 const maxGaps = 1000
+
+// stalledRounds is the number of answered heartbeats after which an awaited message is overdue. They take longer than
+// an edge needs to close the channels of an unreachable router.
+const stalledRounds = 10
 
 // backend is the number of the publisher that uses gRPC.
 const backend = 0
@@ -99,16 +111,44 @@ func (d *deliveries) acknowledge(publisher, topic int, n uint64) {
 	}
 }
 
-// mark is called periodically. When a channel ends, all messages that were acknowledged
-// before the second latest mark must have arrived.
-func (d *deliveries) mark() {
+// round counts a round of a subscriber, and reports whether it awaits a message. If so, the caller must send a
+// heartbeat, and must have the reply before it calls round again.
+func (d *deliveries) round(subscriber int) (waits bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i := range d.flows {
-		f := &d.flows[i]
-		f.marks = [2]uint64{f.acknowledged.Next(), f.marks[0]}
+	s := &d.subscribers[subscriber]
+	for i := range s.flows {
+		r := &s.flows[i]
+		if !r.joined || !d.receives(subscriber, i) {
+			continue
+		}
+		acknowledged := d.flows[i].acknowledged.Next()
+		if r.next() >= r.awaited {
+			r.awaited = acknowledged // these usually arrive before the next round, so they need no heartbeat yet
+			continue
+		}
+		if r.rounds == stalledRounds {
+			r.overdue, r.awaited, r.rounds = r.awaited, acknowledged, 0
+		}
+		r.rounds++
+		waits = true
 	}
+	return waits
 }
+
+// receives reports whether the messages of a flow are meant for a subscriber. The caller holds mu.
+func (d *deliveries) receives(subscriber, i int) bool {
+	return d.subscribers[subscriber].ownArrive || i%d.publishers != publisherOf(subscriber)
+}
+
+// next returns the number of the message that should arrive next.
+func (r *received) next() uint64 { return max(r.current.Next(), r.from) }
+
+// due returns the number after the last message that cannot be on its way any more.
+func (r *received) due() uint64 { return max(r.current.Next(), r.overdue) }
+
+// endWait forgets the wait for a message.
+func (r *received) endWait() { r.awaited, r.rounds, r.overdue = 0, 0, 0 }
 
 // join records that a subscriber joined a topic. If recovered is set, it continues after the
 // last message that it received.
@@ -119,9 +159,10 @@ func (d *deliveries) join(subscriber, topic int, recovered bool, now time.Time) 
 	for i := topic * d.publishers; i < (topic+1)*d.publishers; i++ {
 		r := &s.flows[i]
 		r.joined = true
+		r.endWait()
 		if recovered && r.subscribed {
 			r.missing = d.flows[i].acknowledged.Next()
-			if !s.ownArrive && i%d.publishers == publisherOf(subscriber) {
+			if !d.receives(subscriber, i) {
 				r.missing = 0
 			}
 		} else {
@@ -154,10 +195,9 @@ func (s *subscriber) progress(r *received, now time.Time) {
 	}
 }
 
-// leave records that the channel of a subscriber ended. If cut is set, its connection had
-// been dead for an unknown time. In this case, the channel counts as ended after the last
-// message that arrived. If the subscribers resume, join decides what they must receive.
-func (d *deliveries) leave(subscriber, topic int, cut bool, now time.Time) {
+// leave records that the channel of a subscriber ended. If the subscribers resume, join decides what they must
+// receive.
+func (d *deliveries) leave(subscriber, topic int, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := &d.subscribers[subscriber]
@@ -177,11 +217,7 @@ func (d *deliveries) leave(subscriber, topic int, cut bool, now time.Time) {
 			}
 			continue
 		}
-		until := r.current.Next()
-		if !cut {
-			until = max(until, d.flows[i].marks[1])
-		}
-		r.end(until)
+		r.end(r.due())
 	}
 }
 
@@ -196,7 +232,10 @@ func (d *deliveries) deliver(subscriber, publisher, topic int, n uint64, now tim
 		return
 	}
 	s.ownArrive = s.ownArrive || publisher == publisherOf(subscriber)
-	next := max(r.current.Next(), r.from)
+	if n >= r.current.Next() {
+		r.endWait() // the flow was late, and has not stalled
+	}
+	next := r.next()
 	switch {
 	case !r.current.Add(n):
 		s.duplicated++
@@ -212,10 +251,9 @@ func (d *deliveries) deliver(subscriber, publisher, topic int, n uint64, now tim
 // subscriber did not receive. lost has the messages that it should have received,
 // whileReconnecting those that were sent around a reconnect. The caller holds mu.
 func (d *deliveries) missing(subscriber, i int, end uint64) (lost, whileReconnecting sequence.Set) {
-	s := &d.subscribers[subscriber]
-	r := &s.flows[i]
+	r := &d.subscribers[subscriber].flows[i]
 	var missing sequence.Set
-	if r.subscribed && (s.ownArrive || i%d.publishers != publisherOf(subscriber)) {
+	if r.subscribed && d.receives(subscriber, i) {
 		missing.AddRange(sequence.Range{First: r.first, End: end})
 	}
 	missing = missing.Minus(r.current)
@@ -247,27 +285,12 @@ func (d *deliveries) soFar() (c counts) {
 		c.acknowledged += f.acknowledged.Len()
 		for j := range d.subscribers {
 			r := &d.subscribers[j].flows[i]
-			lost, _ := d.missing(j, i, f.marks[1])
+			lost, _ := d.missing(j, i, max(r.owed.Next(), r.due()))
 			c.lost += lost.Len()
 			c.received += r.current.Len() + r.earlier.Len()
 		}
 	}
 	return c
-}
-
-// complete reports whether every subscriber has received all messages that it should
-// receive.
-func (d *deliveries) complete() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for i := range d.flows {
-		for j := range d.subscribers {
-			if lost, _ := d.missing(j, i, d.flows[i].sent); lost.Len() > 0 {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // result returns the result of one subscriber. publisher and topic return the names for

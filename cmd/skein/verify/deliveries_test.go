@@ -12,12 +12,17 @@ import (
 // one step:
 //
 //	s  the next message is sent       a  ... and acknowledged
-//	j  the channel is joined          l  the channel ends      c  ... because its connection was cut
-//	m  time passes                    0 to 9  this message arrives
+//	j  the channel is joined          l  the channel ends
+//	h  a round begins                 w  as many rounds as make a missing message overdue
+//	0 to 9  this message arrives
 //	r  the channel is joined with recovered: true
 type script string
 
 func (s script) run(resume bool) Subscriber {
+	return s.play(resume).result(0, strconv.Itoa, strconv.Itoa)
+}
+
+func (s script) play(resume bool) *deliveries {
 	d := newDeliveries(1, 1, 1, resume)
 	now := time.Now()
 	for _, step := range s {
@@ -28,16 +33,20 @@ func (s script) run(resume bool) Subscriber {
 			d.acknowledge(0, 0, d.send(0, 0))
 		case 'j', 'r':
 			d.join(0, 0, step == 'r', now)
-		case 'l', 'c':
-			d.leave(0, 0, step == 'c', now)
-		case 'm':
-			d.mark()
+		case 'l':
+			d.leave(0, 0, now)
+		case 'h':
+			d.round(0)
+		case 'w':
+			for range stalledRounds + 1 {
+				d.round(0)
+			}
 		default:
 			d.deliver(0, 0, 0, uint64(step-'0'), now)
 		}
 		now = now.Add(time.Second)
 	}
-	return d.result(0, strconv.Itoa, strconv.Itoa)
+	return d
 }
 
 func TestLostAndMissedMessages(t *testing.T) {
@@ -52,17 +61,26 @@ func TestLostAndMissedMessages(t *testing.T) {
 		"the last message":                        {script: "jaaa01", lost: 1},
 		"without an acknowledgement":              {script: "jasa02"},
 		"without an acknowledgement, but arrives": {script: "jasa012"},
-		"twice":                                       {script: "jaaa0112", duplicated: 1},
-		"in another order":                            {script: "jaaa021", reordered: 1},
-		"an unacknowledged message comes late":        {script: "jasa021"},
-		"sent while the client reconnects":            {script: "jaa01laja3", missed: 1},
-		"in flight when the channel ended":            {script: "jaaa0laja", missed: 3, lost: 1},
-		"a gap before the channel ended":              {script: "jaaa02lj", lost: 1},
-		"missing for long before the channel ended":   {script: "jaaa0mmlj", lost: 2},
-		"missing for long on a connection that broke": {script: "jaaa0mmcj", missed: 2},
-		"arrives again in the next channel":           {script: "jaa01lj1a2"},
-		"never joined":                                {script: "aaa"},
-		"a number that was never sent":                {script: "ja0j5"},
+		"twice":                                 {script: "jaaa0112", duplicated: 1},
+		"in another order":                      {script: "jaaa021", reordered: 1},
+		"an unacknowledged message comes late":  {script: "jasa021"},
+		"sent while the client reconnects":      {script: "jaa01laja3", missed: 1},
+		"in flight when the channel ended":      {script: "jaaa0laja", missed: 3, lost: 1},
+		"a gap before the channel ended":        {script: "jaaa02lj", lost: 1},
+		"stalled before the channel ended":      {script: "jaaa0hwlj", lost: 2},
+		"stalled for one round less":            {script: "jaaa0wlj", missed: 2},
+		"stalled, and a later one is in flight": {script: "jaa0hwalj", lost: 1, missed: 1},
+		"stalled for twice as long":             {script: "jaa0hawwlj", lost: 2},
+		"stalled from the beginning":            {script: "ajahwlj", lost: 1},
+		"stalled in the next channel":           {script: "jaa0ljahwlj", lost: 1, missed: 1},
+		"rounds of an earlier channel":          {script: "jaa0wljahhhlj", missed: 2},
+		"rounds before the acknowledgement":     {script: "ja0wwahlj", missed: 1},
+		"far behind, but moving":                {script: "jaaaa0w1w2wlj", missed: 1},
+		"moving again after a stall":            {script: "jaaa0hw1lj", missed: 1},
+		"stalled, with a duplicate":             {script: "jaa0hw0lj", lost: 1, duplicated: 1},
+		"arrives again in the next channel":     {script: "jaa01lj1a2"},
+		"never joined":                          {script: "aaa"},
+		"a number that was never sent":          {script: "ja0j5"},
 	} {
 		got := c.script.run(false)
 		if got.Lost != c.lost || got.Missed != c.missed || got.Duplicated != c.duplicated || got.Reordered != c.reordered {
@@ -81,7 +99,7 @@ func TestLostMessagesOfClientsThatResume(t *testing.T) {
 		"nothing is missing":                  {script: "raa01lr", seconds: 1},
 		"a sent message is missing":           {script: "raa01laar3", lost: 1, seconds: 4},
 		"the last message never arrives":      {script: "raa01laar2", lost: 1},
-		"in flight when the channel ended":    {script: "raa0mmcra", lost: 2},
+		"in flight when the channel ended":    {script: "raa0hwlra", lost: 2},
 		"received again after the reconnect":  {script: "raa01lar12", duplicated: 1, seconds: 4},
 		"received late":                       {script: "raaa02lr1", reordered: 1, seconds: 1},
 		"reload":                              {script: "raa01laaja4", missed: 2, seconds: 3},
@@ -134,10 +152,16 @@ func TestResultOfAJoinedSubscriber(t *testing.T) {
 		if got.Lost != want.Lost || got.Duplicated != want.Duplicated || got.Reordered != want.Reordered || got.Missed != 0 || got.Received != len(seen) {
 			t.Fatalf("got %+v, want %+v with %d received", got, want, len(seen))
 		}
-		if d.complete() != (want.Lost == 0) {
-			t.Fatalf("complete: %v with %d lost", d.complete(), want.Lost)
-		}
 	})
+}
+
+// The progress shows the same losses that the end of the channel would.
+func TestMessagesOnTheirWayAreNotLostSoFar(t *testing.T) {
+	for s, want := range map[script]int{"jaaa0w": 0, "jaaa0hw": 2, "jaaa02": 1, "jaaa02lj": 1, "jaaa02l": 1} {
+		if got := s.play(false).soFar().lost; got != want {
+			t.Errorf("%s: %d lost so far, want %d", s, got, want)
+		}
+	}
 }
 
 // With push: relay_others a client does not receive its own messages.
@@ -154,6 +178,10 @@ func TestOwnMessagesOnlyCountIfTheyArrive(t *testing.T) {
 		want := 0
 		if arrives {
 			want = 2
+		}
+		d.round(0)
+		if waits := d.round(0); waits != arrives {
+			t.Errorf("own messages arrive: %v, the client waits for them: %v", arrives, waits)
 		}
 		if got := d.result(0, strconv.Itoa, strconv.Itoa); got.Lost != want {
 			t.Errorf("own messages arrive: %v, lost %d, want %d", arrives, got.Lost, want)

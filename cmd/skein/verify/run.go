@@ -7,12 +7,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net"
 	"net/url"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -27,8 +29,15 @@ const event = "verify"
 const (
 	socketPublishers = 8                // maximum number of clients that publish
 	joinTimeout      = 20 * time.Second // for all clients to join all topics
-	arrivalTimeout   = 6 * time.Second  // without a new message, after publishing has ended
-	markInterval     = 10 * time.Second // longer than an edge needs to close the channels of an unreachable router
+	roundInterval    = time.Second      // between two calls of [client.probe]
+)
+
+// Limits of the wait at the end of a run. They count from the latest new message or acknowledgement.
+const (
+	arrivalRounds    = 6                // for missing messages
+	replyTimeout     = 6 * time.Second  // for the replies to pushes
+	reconnectTimeout = 12 * time.Second // for a client without its channels
+	silenceTimeout   = 25 * time.Second // for missing messages if the edge does not even answer heartbeats
 )
 
 // Deps are what a run needs in addition to its options.
@@ -56,6 +65,9 @@ type run struct {
 	joinParams json.RawMessage
 	deliveries *deliveries
 	clients    []*client
+	dial       func(ctx context.Context, network, address string) (net.Conn, error) // nil uses the network
+	clock      clock
+	ending     atomic.Bool // publishing has ended
 
 	mu     sync.Mutex
 	errors map[string]int // numbers of failed publishes by reason
@@ -75,12 +87,22 @@ func payload(publisher int, n uint64) json.RawMessage {
 // Run publishes and receives for the duration, or until ctx ends, and returns the result.
 func Run(ctx context.Context, o Options, deps Deps) (*Result, error) {
 	r := newRun(o, deps)
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var ticking sync.WaitGroup
+	defer ticking.Wait()
+	defer stop()
+	ticking.Go(func() { r.clock.run(running) })
+	return r.execute(ctx, deps)
+}
+
+// execute is [Run] with a clock that the caller advances.
+func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 	connected, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer disconnect()
 	var backend *skein.Client
-	if o.via(viaGRPC) {
+	if r.options.via(viaGRPC) {
 		var err error
 		if backend, err = deps.Backend(ctx); err != nil {
 			return nil, fmt.Errorf("%w\nTo publish over sockets only, set --via %s", err, viaSocket)
@@ -99,8 +121,8 @@ func Run(ctx context.Context, o Options, deps Deps) (*Result, error) {
 	background.Go(func() { r.observe(connected, deps.Progress) })
 	r.publish(ctx, backend)
 	published := time.Since(began)
-	r.awaitArrivals()
-	return r.result(connected, published), nil
+	r.ending.Store(true)
+	return r.result(r.awaitResults(connected), published), nil
 }
 
 func newRun(o Options, deps Deps) *run {
@@ -144,7 +166,7 @@ func (r *run) topicIndex(name string) (int, bool) {
 
 // awaitJoins waits until every client has joined every topic.
 func (r *run) awaitJoins(ctx context.Context) error {
-	for deadline := time.Now().Add(joinTimeout); ; {
+	for end := r.clock.now() + joinTimeout; ; {
 		var waiting error
 		rejected := 0
 		for _, c := range r.clients {
@@ -156,7 +178,7 @@ func (r *run) awaitJoins(ctx context.Context) error {
 		switch {
 		case waiting == nil:
 			return nil
-		case rejected >= len(r.clients) || time.Now().After(deadline):
+		case rejected >= len(r.clients) || r.clock.now() > end:
 			return fmt.Errorf("%w\nName the edges or their load balancer with --edge, and set --socket-params, --join-params and --topic-prefix if the topics are protected", waiting)
 		case !wait.Sleep(ctx, 20*time.Millisecond):
 			return errors.New("interrupted before all clients had joined")
@@ -173,13 +195,12 @@ func (r *run) keepAlive(ctx context.Context) {
 	}
 }
 
-// observe sets the marks of the flows and reports the progress.
+// observe lets the clients probe their connections, and reports the progress.
 func (r *run) observe(ctx context.Context, report func(Progress)) {
-	began, marked := time.Now(), time.Now()
-	for wait.Sleep(ctx, time.Second) {
-		if time.Since(marked) >= markInterval {
-			marked = time.Now()
-			r.deliveries.mark()
+	began := time.Now()
+	for wait.Sleep(ctx, roundInterval) {
+		for _, c := range r.clients {
+			c.probe()
 		}
 		c := r.deliveries.soFar()
 		report(Progress{time.Since(began), r.connected(), len(r.clients), c.sent, c.received, c.lost})
@@ -243,52 +264,60 @@ func (r *run) refuse(via, reason string) {
 	r.errors[via+": "+reason]++
 }
 
-// awaitArrivals waits until all messages are acknowledged and have arrived and all
-// clients are connected, or until no more messages arrive.
-func (r *run) awaitArrivals() {
-	last, changed := counts{}, time.Now()
-	ticker := time.NewTicker(50 * time.Millisecond)
-	defer ticker.Stop()
-	for time.Since(changed) < arrivalTimeout {
+// awaitResults returns the results of the clients. A result is final if the client is connected and has all messages,
+// or if the wait for that has reached its limit. Each client has its own moment, because during a rebalance there may
+// be none in which all are connected.
+func (r *run) awaitResults(ctx context.Context) []Subscriber {
+	results := make([]Subscriber, len(r.clients))
+	before := make([]int, len(r.clients)) // heartbeat replies before the wait for missing messages
+	last, changed := counts{}, r.clock.now()
+	for first := true; ; first = false {
 		now := r.deliveries.soFar()
+		progress := first || now.received != last.received || now.acknowledged != last.acknowledged
+		if progress {
+			last, changed = now, r.clock.now()
+		}
+		quiet := r.clock.now() - changed
 		r.mu.Lock()
-		acknowledged := now.acknowledged+r.failed >= now.sent
+		replied := now.acknowledged+r.failed >= now.sent || quiet >= replyTimeout
 		r.mu.Unlock()
-		if acknowledged && r.connected() == len(r.clients) && r.deliveries.complete() {
-			return
+		done := true
+		for i, c := range r.clients {
+			s, answers := c.result()
+			if progress || !s.Connected {
+				before[i] = answers
+			}
+			arrived := s.Connected && s.Lost == 0 && replied
+			expired := answers-before[i] > arrivalRounds || quiet >= silenceTimeout ||
+				!s.Connected && quiet >= reconnectTimeout
+			if arrived || expired && results[i].Client == 0 {
+				results[i] = s
+			}
+			done = done && results[i].Client != 0
 		}
-		if now.received != last.received || now.acknowledged != last.acknowledged {
-			last, changed = now, time.Now()
+		if done || !wait.Sleep(ctx, clockStep) {
+			return results
 		}
-		<-ticker.C
 	}
 }
 
-func (r *run) result(ctx context.Context, published time.Duration) *Result {
-	c := r.deliveries.soFar()
-	result := &Result{Resume: r.options.Resume, Seconds: math.Round(published.Seconds()*10) / 10, Published: c.sent, Acknowledged: c.acknowledged}
-	publisher := func(i int) string {
-		if i == backend {
-			return viaGRPC
-		}
-		return fmt.Sprintf("client %d", i)
+// publisherName returns the name of a publisher in a [Loss].
+func publisherName(i int) string {
+	if i == backend {
+		return viaGRPC
 	}
-	// During a rebalance, there may be no moment in which all clients are connected.
-	ctx, cancel := context.WithTimeout(ctx, arrivalTimeout)
-	defer cancel()
-	for i, c := range r.clients {
-		connected := c.ready() == nil
-		for !connected && wait.Sleep(ctx, 20*time.Millisecond) {
-			connected = c.ready() == nil
-		}
-		s := r.deliveries.result(i, publisher, r.topic)
-		s.Client, s.Edge, s.Connected = i+1, c.edge, connected
-		c.interruptions(&s)
-		result.Subscribers = append(result.Subscribers, s)
+	return fmt.Sprintf("client %d", i)
+}
+
+func (r *run) result(subscribers []Subscriber, published time.Duration) *Result {
+	c := r.deliveries.soFar()
+	result := &Result{
+		Resume: r.options.Resume, Seconds: math.Round(published.Seconds()*10) / 10,
+		Published: c.sent, Acknowledged: c.acknowledged, Subscribers: subscribers,
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	result.Errors = r.errors
+	result.Errors = maps.Clone(r.errors) // replies can still arrive
 	if left := c.sent - c.acknowledged - r.failed; left > 0 {
 		result.Errors["no reply"] = left
 	}

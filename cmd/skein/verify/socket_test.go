@@ -1,0 +1,67 @@
+package verify
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fasthttp/websocket"
+
+	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+// openSocket returns a watched socket whose clock stands still, and the edge's end of it.
+func openSocket(t *testing.T) (*socket, *websocket.Conn) {
+	t.Helper()
+	accepted := make(chan *websocket.Conn, 1)
+	dialer := websocket.Dialer{NetDialContext: listen(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, _ := (&websocket.Upgrader{}).Upgrade(w, r, nil)
+		accepted <- conn
+	}))}
+	conn, response, err := dialer.DialContext(t.Context(), "ws://edge", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = response.Body.Close()
+	s := &socket{run: &run{}, conn: conn}
+	go s.watch(t.Context())
+	return s, <-accepted
+}
+
+func TestWriteTimesOutOnlyWhileTheProcessRuns(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, _ := openSocket(t)
+		ended := make(chan struct{}, 1)
+		go func() {
+			s.write(strings.Repeat("x", 1<<20))
+			ended <- struct{}{}
+		}()
+		wait.Sleep(t.Context(), time.Minute)
+		if len(ended) > 0 {
+			t.Fatal("the write ended during the pause")
+		}
+		go s.run.clock.run(t.Context())
+		wait.Sleep(t.Context(), writeTimeout+time.Second)
+		synctest.Wait()
+		if len(ended) == 0 {
+			t.Errorf("the write has not ended after %s", s.run.clock.now())
+		}
+	})
+}
+
+func TestFailedWriteDiscardsNothingThatHasArrived(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, edge := openSocket(t)
+		if err := edge.WriteMessage(websocket.TextMessage, []byte("last")); err != nil {
+			t.Fatal(err)
+		}
+		_ = edge.Close()
+		s.write("heartbeat")
+		if data, err := s.read(); !s.failed || string(data) != "last" {
+			t.Errorf("the write failed: %t; read %q, %v; want true and last", s.failed, data, err)
+		}
+	})
+}
