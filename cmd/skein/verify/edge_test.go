@@ -96,7 +96,7 @@ func (e *fakeEdge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		switch what {
 		case "phx_join":
-			e.join(ctx, s, again, body, ok)
+			go e.join(ctx, s, again, body, ok) // heartbeats are answered meanwhile
 		case "heartbeat":
 			e.mu.Lock()
 			e.heartbeats++
@@ -110,8 +110,8 @@ func (e *fakeEdge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e *fakeEdge) join(ctx context.Context, s *fakeSocket, again bool, params []byte, ok func(any)) {
-	if again {
-		wait.Sleep(ctx, e.rejoinAt-time.Since(e.began))
+	if again && !wait.Sleep(ctx, e.rejoinAt-time.Since(e.began)) {
+		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
