@@ -74,7 +74,7 @@ e2e: build ## run only the tests with real processes: make e2e ARGS="-run TestPh
 fuzz: ## run every fuzz target for the given time: make fuzz TIME=1m
 	@.ci/fuzz $(or $(TIME),10s)
 
-bench: build ## compare Skein with uWebSockets: make bench ROWS='rooms|tls' ARGS="-runs 3 -before FOLDER"
+bench: build ## compare Skein with uWebSockets or Centrifugo: make bench ROWS='rooms|tls', or make bench CENTRIFUGO=PATH
 	@.ci/bench load $(ARGS)
 
 bench-fleet: build ## compare fleets with 24,000 and 240,000 sockets; needs several GB of memory

@@ -7,11 +7,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
@@ -168,17 +166,8 @@ func postTo(t *testing.T, address string) backend {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: concurrentCalls}, Timeout: time.Minute}
 	t.Cleanup(client.CloseIdleConnections)
-	return func(_ context.Context, topic, payload string) error {
+	return func(ctx context.Context, topic, payload string) error {
 		body := fmt.Sprintf(`{"topic":%q,"event":"bench","payload":%s}`, topic, payload)
-		response, err := client.Post("http://"+address+"/v1/publish", "application/json", strings.NewReader(body))
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close()
-		text, err := io.ReadAll(response.Body)
-		if response.StatusCode != http.StatusOK {
-			return fmt.Errorf("publish: %s: %s", response.Status, text)
-		}
-		return err
+		return post(ctx, client, "http://"+address+"/v1/publish", body, http.Header{})
 	}
 }

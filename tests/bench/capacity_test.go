@@ -6,7 +6,6 @@ import (
 	"context"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,15 +15,6 @@ import (
 
 // faults names the figure that must be 0. Any other value also fails the run.
 const faults = "lost, duplicated or reordered"
-
-// moderateRate is the number of messages per second in the rows *-calm. Processes then sleep between messages.
-const moderateRate = 1000
-
-// layout starts the processes of Skein with a configuration.
-type layout func(t *testing.T, c contender, config string) *server
-
-// intensity says how fast an audience gets its messages.
-type intensity func(*testing.T, *server, *audience, backend) slice
 
 // twoOfEach starts two edges and two routers.
 func twoOfEach(t *testing.T, c contender, config string) *server {
@@ -56,20 +46,6 @@ func fullRelay(config string) steady {
 	}
 }
 
-// throughHandler lets 64 clients push through a handler. Each has a topic with one further
-// subscriber, which in a fleet is on the other edge.
-func throughHandler(start layout, run intensity) steady {
-	return func(t *testing.T, c contender) slice {
-		if c.folder == "" {
-			return nil
-		}
-		s := start(t, c, withEchoHandler(t))
-		edges := []string{s.listen[0], s.listen[len(s.listen)-1]} // one server gets as many calls at once as two edges
-		a := connect(t, population{Edges: edges, Sockets: sized(64), PerTopic: 1, Joins: 1, Concurrency: 64})
-		return run(t, s, a, a.warmSenders(t, s))
-	}
-}
-
 // fullHTTP publishes on 32 connections to each router. Like a backend behind a load balancer, it does
 // not know the owners, so half of the messages pass both routers.
 func fullHTTP(t *testing.T, c contender) slice {
@@ -82,50 +58,14 @@ func fullHTTP(t *testing.T, c contender) slice {
 	for _, address := range s.http {
 		routers = append(routers, postTo(t, address))
 	}
-	return atFullLoad(t, s, a, func(ctx context.Context, topic, payload string) error {
+	call := func(ctx context.Context, topic, payload string) error {
 		n, err := strconv.Atoi(strings.TrimPrefix(topic, "room:"))
 		if err != nil {
 			return err
 		}
 		return routers[n%len(routers)](ctx, topic, payload)
-	})
-}
-
-func atFullLoad(t *testing.T, s *server, a *audience, call backend) slice {
-	return func(d time.Duration) []figure { return a.figures(t, a.saturate(t, s, d, call)) }
-}
-
-// atModerateLoad spaces the calls evenly. It also reports how long they wait for their acknowledgement.
-func atModerateLoad(t *testing.T, s *server, a *audience, call backend) slice {
-	interval := time.Second / time.Duration(sized(moderateRate))
-	return func(d time.Duration) []figure {
-		var (
-			mu    sync.Mutex
-			next  time.Time
-			waits []float64
-		)
-		paced := func(ctx context.Context, topic, payload string) error {
-			mu.Lock()
-			next = next.Add(interval)
-			turn := time.After(time.Until(next))
-			mu.Unlock()
-			<-turn
-			var err error
-			took := seconds(func() { err = call(ctx, topic, payload) })
-			mu.Lock()
-			defer mu.Unlock()
-			waits = append(waits, took*1e3)
-			return err
-		}
-		rounds := max(int(d/interval)/a.topics(), 1)
-		each := s.measure(t, rounds*a.topics(), func() {
-			next = time.Now()
-			a.broadcast(t, rounds, paced)
-		})
-		return append(a.figures(t, each),
-			figure{name: "acknowledgement p50, ms", value: quantile(waits, 0.5)},
-			figure{name: "acknowledgement p99, ms", value: quantile(waits, 0.99)})
 	}
+	return func(d time.Duration) []figure { return a.figures(t, a.saturate(t, s, d, call)) }
 }
 
 // saturate publishes as fast as the server responds, and returns the CPU time and the rate of the messages.

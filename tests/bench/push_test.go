@@ -56,7 +56,8 @@ func handledPushes(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
-	s := c.start(t, setup{config: withEchoHandler(t)})
+	const rules = "handler_secret: [%s]\nnamespaces: [{topics: 'room:*', push: handler, handler: %q}]\n"
+	s := c.start(t, setup{config: fmt.Sprintf(rules, handlerSecret(), startEchoHandler(t))})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
 	call := a.warmSenders(t, s)
 	return func(d time.Duration) []figure {
@@ -75,9 +76,10 @@ func (a *audience) warmSenders(t *testing.T, s *server) backend {
 	return call
 }
 
-// withEchoHandler starts a handler that returns each push as a broadcast, and returns the
-// configuration that uses it. The requests are signed.
-func withEchoHandler(t *testing.T) string {
+func handlerSecret() string { return "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text())) }
+
+// startEchoHandler returns the URL of a handler that returns each push as a broadcast.
+func startEchoHandler(t *testing.T) string {
 	t.Helper()
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /push", func(w http.ResponseWriter, r *http.Request) {
@@ -93,8 +95,7 @@ func withEchoHandler(t *testing.T) string {
 	})
 	handler := httptest.NewServer(routes)
 	t.Cleanup(handler.Close)
-	secret := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-	return fmt.Sprintf("handler_secret: [whsec_%s]\nnamespaces: [{topics: 'room:*', push: handler, handler: %q}]\n", secret, handler.URL)
+	return handler.URL
 }
 
 // sender is a client with one channel that waits for the reply to each push.

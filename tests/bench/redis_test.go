@@ -79,35 +79,6 @@ func notifications() steady {
 	})
 }
 
-// notify has the load of the row redis-notify, with only one store.
-func notify(start layout, run intensity) steady {
-	return func(t *testing.T, c contender) slice {
-		if c.folder == "" {
-			return nil
-		}
-		s := start(t, c, shortHistories)
-		a, call := notified(t, s)
-		return run(t, s, a, call)
-	}
-}
-
-// calmHistories lets clients push to topics that have a history in Redis, and one socket on each edge.
-func calmHistories(t *testing.T, c contender) slice {
-	if c.folder == "" {
-		return nil
-	}
-	s := withRedis(t, c, allHistories)
-	o := bench.FanoutOptions{Topics: 99, Sockets: 2, Publishers: 99, Window: 64, Rate: moderateRate}
-	return func(d time.Duration) []figure {
-		f, cpu := fanOut(t, s, d, o)
-		return []figure{
-			{name: "latency p50, ms", value: f.Latency.P50},
-			{name: "latency p99, ms", value: f.Latency.P99},
-			{name: "CPU per delivery, us", value: cpu},
-		}
-	}
-}
-
 // storedRooms has the load of the row full-history.
 func storedRooms() steady {
 	return inBothStores("delivery", "deliveries", allHistories, func(t *testing.T, s *server) storeSlice {

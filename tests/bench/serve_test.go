@@ -19,12 +19,7 @@ import (
 	"github.com/skein-mesh/skein/tests/traffic"
 )
 
-// oneServer starts skein serve.
-func oneServer(t *testing.T, c contender, config string) *server {
-	t.Helper()
-	return c.serve(t, config)
-}
-
+// serve starts skein serve.
 func (c contender) serve(t *testing.T, config string, env ...string) *server {
 	t.Helper()
 	a, file := process.Addresses(t, 6), filepath.Join(t.TempDir(), "skein.yaml")
@@ -33,13 +28,6 @@ func (c contender) serve(t *testing.T, config string, env ...string) *server {
 		"--listen", a[1], "--http", a[2], "--grpc", a[3], "--presence-grpc", a[4], "--dashboard", a[5])
 	p.With(maxProcs(), patient).With(env...).Start(t)
 	return &server{name: c.name, routers: []*process.Process{p}, listen: a[1:2], http: a[2:3], grpc: a[3], config: file}
-}
-
-func servedRooms(t *testing.T, c contender) slice {
-	if c.folder == "" {
-		return nil
-	}
-	return inRooms(t, oneServer(t, c, "namespaces: [{topics: '*'}]\n"), 2000)
 }
 
 // overloadedServer fills the queues and histories of a server with 400 MB, all at the same time. It must stay within

@@ -52,7 +52,7 @@ func maxProcs() string { return "GOMAXPROCS=" + cmp.Or(os.Getenv("GOMAXPROCS"), 
 // contender is one column of the results.
 type contender struct {
 	name   string
-	folder string // with the programs of Skein; empty for uWebSockets
+	folder string // with the programs of Skein; empty for another product
 }
 
 func (c contender) start(t *testing.T, want setup) *server {

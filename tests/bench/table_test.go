@@ -46,23 +46,31 @@ func TestMain(m *testing.M) {
 // sized applies -shrink to a size.
 func sized(n int) int { return max(1, n/max(1, *shrink)) }
 
+// row is a part of the table, which ROWS can select by its name.
+type row struct {
+	name string
+	load comparison
+}
+
 func TestTable(t *testing.T) {
+	rows := workloads()
+	if *centrifugoProgram == "" {
+		rows = append(rows, otherRows()...)
+	} else {
+		fmt.Printf("\n%s", describeCentrifugo(t)) //nolint:forbidigo // it belongs to the table
+	}
 	printHead(columnsOf(contenders(t)))
-	for _, row := range []struct {
-		name string
-		load comparison
-	}{
+	for _, row := range rows {
+		t.Run(row.name, func(t *testing.T) { printRows(row.name, row.load.compare(t)) })
+	}
+}
+
+// otherRows returns the rows that compare Skein with uWebSockets, or only with itself.
+func otherRows() []row {
+	return []row{
 		{"full-relay", fullRelay("")},
 		{"full-history", fullRelay(allHistories)},
-		{"full-handler", throughHandler(twoOfEach, atFullLoad)},
 		{"full-http", steady(fullHTTP)},
-		{"handler-calm", throughHandler(twoOfEach, atModerateLoad)},
-		{"history-calm", steady(calmHistories)},
-		{"notify-calm", notify(withRedis, atModerateLoad)},
-		{"serve-rooms", steady(servedRooms)},
-		{"serve-handler", throughHandler(oneServer, atFullLoad)},
-		{"serve-handler-calm", throughHandler(oneServer, atModerateLoad)},
-		{"serve-notify", notify(oneServer, atFullLoad)},
 		{"rooms", rooms(2000)},
 		{"broadcast", steady(broadcast)},
 		{"burst", steady(burst)},
@@ -89,8 +97,6 @@ func TestTable(t *testing.T) {
 		{"overload-serve", load(overloadedServer)},
 		{"reload", load(reloads)},
 		{"storm", load(storms)},
-	} {
-		t.Run(row.name, func(t *testing.T) { printRows(row.name, row.load.compare(t)) })
 	}
 }
 
@@ -105,6 +111,9 @@ func contenders(t *testing.T) []contender {
 	for _, folder := range filepath.SplitList(*before) {
 		list = append(list, contender{"before", fromRoot(folder)})
 	}
+	if *centrifugoProgram != "" {
+		return append(list, centrifugo)
+	}
 	return append(list, contender{name: "uWebSockets"})
 }
 
@@ -117,16 +126,15 @@ func columnsOf(list []contender) []column {
 }
 
 func rooms(rate float64) steady {
-	return func(t *testing.T, c contender) slice { return inRooms(t, c.start(t, setup{}), rate) }
-}
-
-func inRooms(t *testing.T, s *server, rate float64) slice {
-	return func(d time.Duration) []figure {
-		f, cpu := fanOut(t, s, d, bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
-		return []figure{
-			{"latency p50, ms", f.Latency.P50, atMost(2.5)},
-			{"latency p99, ms", f.Latency.P99, atMost(2.5)},
-			{"CPU per delivery, us", cpu, atMost(2)},
+	return func(t *testing.T, c contender) slice {
+		s := c.start(t, setup{})
+		return func(d time.Duration) []figure {
+			f, cpu := fanOut(t, s, d, bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
+			return []figure{
+				{"latency p50, ms", f.Latency.P50, atMost(2.5)},
+				{"latency p99, ms", f.Latency.P99, atMost(2.5)},
+				{"CPU per delivery, us", cpu, atMost(2)},
+			}
 		}
 	}
 }

@@ -1,0 +1,126 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"bytes"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/redistest"
+	"github.com/skein-mesh/skein/tests/wsclient"
+)
+
+var centrifugoProgram = flag.String("centrifugo", "", "program of Centrifugo 6, beside which only the workloads run")
+
+var centrifugo = contender{name: "Centrifugo"}
+
+func centrifugoSettings() string { return filepath.Join(process.Root(), "tests/bench/centrifugo.yaml") }
+
+// describeCentrifugo returns its version and its settings, if it accepts them.
+func describeCentrifugo(t *testing.T) string {
+	t.Helper()
+	run := func(args ...string) []byte {
+		output, err := exec.CommandContext(t.Context(), fromRoot(*centrifugoProgram), args...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("CENTRIFUGO must be the path of a program of Centrifugo 6: %s: %v\n%s", args[0], err, output)
+		}
+		return output
+	}
+	version := run("version")
+	if !bytes.HasPrefix(version, []byte("Centrifugo")) {
+		t.Fatalf("CENTRIFUGO must be the path of a program of Centrifugo 6, but its version is %q", version)
+	}
+	run("checkconfig", "--strict", "--config", centrifugoSettings())
+	settings, err := os.ReadFile(centrifugoSettings())
+	check(t, err)
+	return fmt.Sprintf("%s\n%s", version, settings)
+}
+
+// startCentrifugo starts one node in place of skein serve, and two nodes with Redis in place of a fleet.
+func startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
+	t.Helper()
+	s, nodes := &server{name: centrifugo.name}, 1
+	env := []string{
+		maxProcs(), "CENTRIFUGO_HTTP_API_KEY=" + apiKey,
+		"CENTRIFUGO_CHANNEL_PROXY_PUBLISH_ENDPOINT=" + startPublishProxy(t),
+		fmt.Sprintf(`CENTRIFUGO_CHANNEL_PROXY_PUBLISH_HTTP_STATIC_HEADERS={"X-Secret":%q}`, rand.Text()),
+	}
+	if shape != oneServer {
+		redis := redistest.Start(t)
+		s.redis, nodes = redis.Process.Pid, 2
+		env = append(env, "CENTRIFUGO_ENGINE_TYPE=redis", "CENTRIFUGO_ENGINE_REDIS_ADDRESS="+redis.Address())
+	}
+	s.listen = process.Addresses(t, nodes)
+	s.http = s.listen
+	for i, address := range s.listen {
+		host, port, err := net.SplitHostPort(address)
+		check(t, err)
+		p := process.New(t, fmt.Sprint("node-", i), fromRoot(*centrifugoProgram), "", "--config", centrifugoSettings())
+		p.In(t.TempDir()).With(env...).With("CENTRIFUGO_HTTP_SERVER_ADDRESS="+host, "CENTRIFUGO_HTTP_SERVER_PORT="+port)
+		p.Launch(t)
+		process.Eventually(t, process.Patience, p.ID+" is healthy", func() bool {
+			p.Alive(t)
+			response, err := http.Get("http://" + address + "/health")
+			return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
+		})
+		s.edges = append(s.edges, p)
+	}
+	return s
+}
+
+// startPublishProxy returns the URL of a backend that lets Centrifugo publish each message.
+func startPublishProxy(t *testing.T) string {
+	t.Helper()
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := io.Copy(io.Discard, r.Body); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"result":{}}`)
+	}))
+	t.Cleanup(backend.Close)
+	return backend.URL
+}
+
+// centrifuge is the JSON protocol of Centrifugo's clients, and its HTTP API.
+type centrifuge struct{}
+
+func (centrifuge) path() string { return "/connection/websocket" }
+
+func (centrifuge) joins(topic string, _ bool) []string {
+	return []string{`{"id":1,"connect":{}}`, fmt.Sprintf(`{"id":2,"subscribe":{"channel":%q}}`, topic)}
+}
+
+func (centrifuge) push(n int, topic, payload string) string {
+	return fmt.Sprintf(`{"id":%d,"publish":{"channel":%q,"data":%s}}`, n+2, topic, payload)
+}
+
+func (centrifuge) publish(topic, payload, key string) (path, body string, header http.Header) {
+	return "/api/publish", fmt.Sprintf(`{"channel":%q,"data":%s}`, topic, payload), http.Header{"X-Api-Key": {key}}
+}
+
+func (centrifuge) read(socket *wsclient.Conn, message []byte) (topic []byte, accepted bool, err error) {
+	if rest, ok := bytes.CutPrefix(message, []byte(`{"push":{"channel":"`)); ok {
+		topic, _, _ = bytes.Cut(rest, []byte(`"`))
+		return topic, false, nil
+	}
+	switch {
+	case string(message) == "{}": // a ping
+		return nil, false, socket.Text("{}")
+	case bytes.HasPrefix(message, []byte(`{"id":`)) && !bytes.Contains(message, []byte(`"error":`)):
+		return nil, true, nil
+	}
+	return nil, false, fmt.Errorf("received %s", message)
+}

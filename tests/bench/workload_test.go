@@ -1,0 +1,109 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// workload is the traffic of a typical application, which both Skein and Centrifugo can serve.
+type workload struct {
+	namespace       string
+	topics, sockets int // each socket joins one topic
+	window          int // pushes that one socket of each topic has under way; 0 if a backend publishes instead
+	rate            int // messages per second; 0 for as many as the server takes
+}
+
+// layout says which processes serve a workload.
+type layout int
+
+const (
+	oneServer layout = iota
+	fleetInMemory
+	fleetWithRedis
+)
+
+// workloadRules are the namespaces of centrifugo.yaml for Skein.
+const workloadRules = `handler_secret: [%s]
+api_keys: [{name: bench, sha256: "%x", scopes: [publish]}]
+namespaces:
+  - {topics: "room:*"}
+  - {topics: "asked:*", push: handler, handler: %q}
+  - {topics: "kept:*", history: {size: 100, ttl: 5m}}
+  - {topics: "inbox:*", history: {size: 10, ttl: 5m}}
+`
+
+// workloads returns the rows that can run beside Centrifugo.
+func workloads() []row {
+	var (
+		notify      = workload{namespace: "inbox", topics: backendTopics, sockets: 1}
+		rooms       = workload{namespace: "room", topics: 99, sockets: 10, window: 64, rate: 2000}
+		handler     = workload{namespace: "asked", topics: 64, sockets: 1, window: 1}
+		calmHandler = workload{namespace: "asked", topics: 64, sockets: 1, window: 1, rate: 1000}
+		history     = workload{namespace: "kept", topics: 99, sockets: 10, window: 8}
+		calmHistory = workload{namespace: "kept", topics: 99, sockets: 2, window: 64, rate: 1000}
+	)
+	return []row{
+		{"serve-notify", notify.on(oneServer)},
+		{"serve-rooms", rooms.on(oneServer)},
+		{"serve-handler-calm", calmHandler.on(oneServer)},
+		{"serve-handler", handler.on(oneServer)},
+		{"full-notify", notify.on(fleetInMemory)},
+		{"fleet-rooms", rooms.on(fleetInMemory)},
+		{"full-handler", handler.on(fleetInMemory)},
+		{"history-full", history.on(fleetWithRedis)},
+		{"notify-full", notify.on(fleetWithRedis)},
+		{"history-calm", calmHistory.on(fleetWithRedis)},
+	}
+}
+
+func (w workload) hasHistory() bool { return w.namespace == "kept" || w.namespace == "inbox" }
+
+func (w workload) on(shape layout) steady {
+	return func(t *testing.T, c contender) slice {
+		var (
+			s      *server
+			p      protocol
+			apiKey = rand.Text()
+		)
+		switch {
+		case c == centrifugo:
+			s, p = startCentrifugo(t, shape, apiKey), centrifuge{}
+		case c.folder != "":
+			s, p = startSkein(t, c, shape, apiKey), phoenix{}
+		default:
+			return nil
+		}
+		g := newGenerator(t, w, p, s, apiKey)
+		// Histories fill up, and routers test how the handler treats connections that stay open.
+		g.run(t, time.Duration(sized(2000))*time.Millisecond)
+		return func(d time.Duration) []figure {
+			var latencies []float64
+			all := s.measure(t, 1, func() { latencies = g.run(t, d) })
+			deliveries := float64(len(latencies))
+			return []figure{
+				{name: "messages/s", value: all.perSecond * deliveries / float64(w.sockets)},
+				{name: "latency p50, ms", value: quantile(latencies, 0.5)},
+				{name: "latency p99, ms", value: quantile(latencies, 0.99)},
+				{name: "CPU per delivery, us", value: all.micros / deliveries},
+			}
+		}
+	}
+}
+
+func startSkein(t *testing.T, c contender, shape layout, apiKey string) *server {
+	t.Helper()
+	config := fmt.Sprintf(workloadRules, handlerSecret(), sha256.Sum256([]byte(apiKey)), startEchoHandler(t))
+	switch shape {
+	case fleetInMemory:
+		return twoOfEach(t, c, config)
+	case fleetWithRedis:
+		return withRedis(t, c, config)
+	default:
+		return c.serve(t, config)
+	}
+}
