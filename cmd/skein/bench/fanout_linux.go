@@ -221,7 +221,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 // collect handles deliveries until publishing has ended and all deliveries have arrived,
 // or until no delivery arrives for the grace time.
 func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Time) (ended time.Time, err error) {
-	got, changed := 0, time.Now()
+	got, changed := 0, r.loop.awake()
 	for {
 		if err := r.loop.poll(5 * time.Millisecond); err != nil {
 			return ended, err
@@ -232,16 +232,16 @@ func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Tim
 		if ended.IsZero() {
 			select {
 			case ended = <-done:
-				changed = time.Now()
+				changed = r.loop.awake()
 			default:
 				continue
 			}
 		}
 		if r.fanout.got != got {
-			got, changed = r.fanout.got, time.Now()
+			got, changed = r.fanout.got, r.loop.awake()
 		}
 		expected, acknowledged := r.fanout.progress(o.Sockets)
-		if acknowledged && got >= expected || time.Since(changed) > o.Grace {
+		if acknowledged && got >= expected || r.loop.awake()-changed > o.Grace {
 			return ended, nil
 		}
 	}

@@ -26,6 +26,8 @@ type loop struct {
 	now          time.Duration // of the latest read, since began
 	frames       int           // number of received frames
 	bytes        int           // size of these frames with their headers
+	ran          time.Duration // the latest result of awake
+	ranAt        time.Time     // and its time
 
 	// Called for each event of a socket.
 	onOpen    func(*conn)
@@ -47,6 +49,16 @@ func newLoop(began time.Time) (*loop, error) {
 	return &loop{
 		epoll: fd, events: make([]syscall.EpollEvent, 1024), buf: make([]byte, 256<<10), began: began, heartbeatAt: began,
 	}, nil
+}
+
+// longestStep is more than the time between two calls of [loop.awake] in a process that has CPU time.
+const longestStep = 100 * time.Millisecond
+
+// awake is the clock of timeouts. It omits the pauses of this process, after which unread messages would count as lost.
+func (l *loop) awake() time.Duration {
+	now := time.Now()
+	l.ran, l.ranAt = l.ran+min(now.Sub(l.ranAt), longestStep), now
+	return l.ran
 }
 
 // close closes all sockets without a close frame.

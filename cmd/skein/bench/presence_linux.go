@@ -124,9 +124,9 @@ func (r *run) leaveAll(ctx context.Context, timeout time.Duration, selected func
 // until handles events until done returns true or the timeout has passed. It returns the
 // time when it stopped.
 func (r *run) until(ctx context.Context, timeout time.Duration, done func() bool) (time.Time, error) {
-	for end := time.Now().Add(timeout); ; {
+	for end := r.loop.awake() + timeout; ; {
 		now := time.Now()
-		if done() || now.After(end) {
+		if done() || r.loop.awake() > end {
 			return now, nil
 		}
 		if err := errors.Join(r.loop.poll(10*time.Millisecond), ctx.Err()); err != nil {
