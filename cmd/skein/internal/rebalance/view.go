@@ -143,7 +143,8 @@ func (p planView) sum() string {
 	for _, e := range p.Edges {
 		total += e.Connections
 	}
-	sum := fmt.Sprintf("%d of %d connections in about %s at %s", p.Moves, total, p.Seconds, perSecond(math.Round(p.Rate*10)/10))
+	rate := perSecond(math.Round(p.Rate*10) / 10)
+	sum := fmt.Sprintf("%d of %s in about %s at %s", p.Moves, output.Counted(total, "connection"), p.Seconds, rate)
 	if !p.Needed {
 		sum += ", too few to start automatically"
 	}
