@@ -7,9 +7,11 @@
 // A [Planner] processes a [Sample] of the fleet every second:
 //
 //	fleet.go      finds the edges that serve or drain, their versions and groups
+//	silence.go    remembers edges that have stopped reporting, but still have their clients
 //	moves.go      computes the target, surplus and deficit of each edge, and its moves
 //	weight.go     computes weights that send new clients to edges with a deficit
 //	flow.go       counts how many moved clients reconnected, and to which edges
+//	series.go     decides when moved clients that have not reconnected count as gone
 //	progress.go   stops moves that change nothing
 //	gate.go       finds the reasons to wait with moves
 //	edge_load.go  lowers the share of edges that need more CPU or memory

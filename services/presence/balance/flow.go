@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"slices"
 	"time"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -9,8 +10,9 @@ import (
 // flow tracks recent moves and new connections. It estimates how many moved clients have
 // reconnected, and whether load balancers follow the weights.
 type flow struct {
-	last  map[string]counters // by edge id
-	ticks []tick              // oldest first; all but the first are within the window
+	last   map[string]counters // by edge id
+	ticks  []tick              // oldest first; all but the first are within the window
+	series series
 
 	// Measurement of how load balancers follow the weights.
 	high, low float64 // new connections of edges with a high weight, and with the minimum weight; since the last result
@@ -60,6 +62,9 @@ func (f *flow) step(at time.Time, edges []*fleetv1.Edge, window time.Duration) {
 		}
 	}
 	f.last = latest
+	if len(f.ticks) > 0 {
+		f.series.step(f.ticks[len(f.ticks)-1], t, window)
+	}
 	f.ticks = append(f.ticks, t)
 	for len(f.ticks) > 1 && at.Sub(f.ticks[1].at) > window {
 		f.ticks = f.ticks[1:]
@@ -85,50 +90,69 @@ func (f *flow) arriving() int {
 	return total
 }
 
-// away returns how many moved connections of a pool have not reconnected. After the
-// window they count as gone.
+// away returns how many moved connections of a pool have not reconnected. They count as gone
+// when their [series] ends.
+//
+// A moved client that reconnects looks like a new client, so there are two estimates. Each is
+// too low in some fleets, and low targets cause moves that must be undone:
+//   - The moves of the series that no new connection has followed. New clients hide these.
+//   - The fall of the total within the window. It omits the clients that were already away
+//     at the start of a span. An older total would count the clients that have left by themselves.
 func (f *flow) away(p *pool) int {
-	moved, _, missing := f.since(p.nodes)
-	return min(moved, missing)
+	away := max(0, sumOf(p.nodes, f.series.moved)-sumOf(p.nodes, f.series.opened))
+	for _, s := range f.spans(p.nodes) {
+		away = max(away, min(s.moved, s.missing))
+	}
+	return away
 }
 
 // returned returns how many connections were moved before the last [lateReturn], and how
 // many of these have reconnected.
 func (f *flow) returned(nodes []*node) (moved, back int) {
-	moved, recent, missing := f.since(nodes)
-	moved -= recent
-	return moved, moved - min(moved, max(0, missing-recent))
+	spans := f.spans(nodes)
+	if len(spans) == 0 {
+		return 0, 0
+	}
+	s := spans[0]
+	moved = s.moved - s.recent
+	return moved, moved - min(moved, max(0, s.missing-s.recent))
 }
 
-// since returns the number of connections that the edges moved within the window, the
-// part of them in the last [lateReturn], and how many connections are missing compared
-// with the time before the first of these moves.
-//
-// A moved client that reconnects looks like a new client. Only the total number of
-// connections shows that it has reconnected, independent of the usual rate of new
-// clients.
-func (f *flow) since(nodes []*node) (moved, recent, missing int) {
-	sum := func(counts map[string]int) (total int) {
-		for _, n := range nodes {
-			total += counts[n.GetId()]
+// span is the time from a tick with moves until now.
+type span struct {
+	moved   int
+	recent  int // moves in the last [lateReturn]
+	missing int // connections, compared with the time before the span
+}
+
+// spans returns the spans of some edges within the window, the longest first.
+func (f *flow) spans(nodes []*node) []span {
+	var spans []span
+	var s span
+	latest := f.ticks[len(f.ticks)-1]
+	now := sumOf(nodes, latest.connections)
+	for i, t := range slices.Backward(f.ticks[1:]) {
+		n := sumOf(nodes, t.moved)
+		if n == 0 {
+			continue
 		}
-		return total
-	}
-	before, latest := 0, f.ticks[len(f.ticks)-1]
-	for i, t := range f.ticks[1:] {
-		n := sum(t.moved)
-		if n > 0 && moved == 0 {
-			before = sum(f.ticks[i].connections)
-		}
-		moved += n
+		s.moved += n
 		if latest.at.Sub(t.at) < lateReturn {
-			recent += n
+			s.recent += n
 		}
+		s.missing = max(0, sumOf(nodes, f.ticks[i].connections)-now)
+		spans = append(spans, s)
 	}
-	if moved == 0 {
-		return 0, 0, 0
+	slices.Reverse(spans)
+	return spans
+}
+
+// sumOf adds the counts of some edges.
+func sumOf(nodes []*node, counts map[string]int) (total int) {
+	for _, n := range nodes {
+		total += counts[n.GetId()]
 	}
-	return moved, recent, max(0, before-sum(latest.connections))
+	return total
 }
 
 // respond counts where the latest clients connected. With enough clients, it decides

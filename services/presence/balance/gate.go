@@ -14,7 +14,7 @@ import (
 const (
 	GatePaused     = "paused"     // an operator paused rebalancing
 	GatePlanner    = "planner"    // the edges follow another presence instance
-	GateMembership = "membership" // edges were added or removed recently
+	GateMembership = "membership" // edges were added or removed recently, or an edge is silent
 	GateDrain      = "drain"      // an edge drains, or did so recently
 	GateReturn     = "return"     // too few moved clients have reconnected
 	GateWeights    = "weights"    // load balancers may not have the new weights yet
@@ -81,7 +81,9 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)
 	}
-	if !p.members.known() {
+	if silent := p.silence.edges; len(silent) > 0 {
+		closeGate(GateMembership, "%s has stopped reporting, but may still have its clients", silent[0].GetId())
+	} else if !p.members.known() {
 		closeGate(GateMembership, "edges were added or removed in the last %d seconds", steadySamples)
 	}
 	if f.draining() {
@@ -91,6 +93,8 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	}
 	if moved, back := p.flow.returned(f.nodes); moved >= fewMoves && float64(back) < backShare*float64(moved) {
 		closeGate(GateReturn, "%d of %d moved clients have reconnected", back, moved)
+	} else if p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0 && f.away() >= fewMoves {
+		closeGate(GateReturn, "%d moved clients are away, and no client has connected since", f.away())
 	}
 	for _, pool := range f.pools {
 		if late := pool.weightsPending(p.settings.WeightWait); late != nil && movesOf(pool.nodes) > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -17,11 +18,17 @@ type planRun struct {
 	reason    string
 	began     time.Time
 	predicted int
-	rate      float64           // moves of the fleet per second
-	before    []*fleetv1.Share  // nil until the first step is complete
-	moved     map[string]uint64 // moves of each edge before the run, by id/incarnation
-	moving    int               // steps in which edges were allowed to move connections
-	filled    map[string]bool   // edges with a deficit at the start, by id/incarnation
+	rate      float64          // moves of the fleet per second
+	before    []*fleetv1.Share // nil until the first step is complete
+	moved     uint64           // connections so far
+	moving    int              // steps in which edges were allowed to move connections
+	filled    map[string]bool  // edges with a deficit at the start, by id/incarnation
+
+	// Reasons for other moves than predicted.
+	edges   string // of the membership at the start
+	changed bool   // the edges have changed, not counting silent ones
+	away    int    // moved connections that had not reconnected at the last step
+	gone    int    // moved connections that the planner has stopped waiting for
 }
 
 // keepRecords is the length of the history.
@@ -47,6 +54,7 @@ func (p *Planner) inherits(f *fleet) bool {
 func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
 	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known() || p.stalled(f)
+	waiting = waiting || len(p.silence.edges) > 0
 	switch {
 	case p.plan != nil:
 		p.plan.rate = max(p.plan.rate, p.rate(f, moves))
@@ -56,10 +64,9 @@ func (p *Planner) begin(f *fleet) {
 	case !waiting && p.needed(f):
 		p.plan = &planRun{
 			number: p.number() + 1, trigger: p.trigger(f), reason: p.because(f, moves), began: f.at,
-			predicted: moves, rate: p.rate(f, moves), moved: map[string]uint64{}, filled: map[string]bool{},
+			predicted: moves, rate: p.rate(f, moves), edges: p.members.edges, filled: map[string]bool{},
 		}
 		for _, n := range f.nodes {
-			p.plan.moved[incarnationOf(n)] = n.GetMoved()
 			p.plan.filled[incarnationOf(n)] = n.takes && n.deficit() > 0
 		}
 		p.applied = false
@@ -86,7 +93,7 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	}
 	outcome := p.outcome(f, gates)
 	if outcome == "" {
-		if len(gates) == 0 && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
+		if len(gates) == 0 && movesOf(f.nodes) > 0 && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
 			p.plan.moving++
 		}
 		return
@@ -96,7 +103,8 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 			n.moves = 0 // the remaining few connections stay
 		}
 	}
-	record := p.plan.record(f)
+	outcome += p.plan.deviation()
+	record := p.plan.record()
 	record.Ended, record.Outcome, record.After = timestamppb.New(f.at), outcome, shares(f)
 	p.history = append(p.history, record)
 	p.history = p.history[max(0, len(p.history)-keepRecords):]
@@ -115,6 +123,8 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 		return "stopped: an edge drains"
 	case p.progress.stalled != "":
 		return "stopped: " + p.progress.stalled
+	case len(p.silence.edges) > 0:
+		return "" // the other edges do not show whether the fleet is balanced
 	case moves == 0 && f.away() > 0:
 		return "" // if these clients do not reconnect, there will be more moves
 	case moves == 0 && p.flow.effect == ignored:
@@ -125,16 +135,16 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 		return "balanced"
 	case f.emptying():
 		return ""
-	case waits && near(f) && p.plan.moves(f) > 0:
-		return fmt.Sprintf("balanced except for %d connections", moves)
+	case waits && near(f) && p.plan.moved > 0:
+		return "balanced except for " + counted(moves, "connection")
 	case moves <= p.worth(f) && p.plan.late():
-		return fmt.Sprintf("balanced except for %d connections, because clients connect and disconnect", moves)
+		return "balanced except for " + counted(moves, "connection") + ", because clients connect and disconnect"
 	}
 	return ""
 }
 
 // late reports whether the run takes much longer than predicted, not counting the time
-// when gates were closed or handlers slowed it down.
+// when gates were closed, it waited for the last clients, or handlers slowed it down.
 func (j *planRun) late() bool {
 	const allowance = 10 // steps
 	return float64(j.moving) > 2*float64(j.predicted)/j.rate/StepInterval.Seconds()+allowance
@@ -165,22 +175,62 @@ func (j *planRun) mark(f *fleet) {
 	}
 }
 
-// moves returns the number of connections moved since the start of the run.
-func (j *planRun) moves(f *fleet) uint64 {
-	var sum uint64
-	for _, n := range f.nodes {
-		if before, known := j.moved[incarnationOf(n)]; known && n.GetMoved() > before {
-			sum += n.GetMoved() - before
-		}
+// account adds the moves that edges have just reported to the run, and notes why it may need
+// more than predicted. Edges follow their last hints until the next ones arrive, so the reports
+// just after the end of a run still belong to it.
+func (p *Planner) account(f *fleet) {
+	var moved uint64
+	for _, n := range p.flow.ticks[len(p.flow.ticks)-1].moved {
+		moved += uint64(n) //nolint:gosec // positive
 	}
-	return sum
+	j := p.plan
+	if j == nil {
+		last := len(p.history) - 1
+		if moved > 0 && last >= 0 && f.at.Sub(p.history[last].GetEnded().AsTime()) <= lastReports {
+			p.history[last] = proto.CloneOf(p.history[last])
+			p.history[last].Moved += moved
+		}
+		return
+	}
+	j.moved += moved
+	if len(p.silence.edges) > 0 {
+		return
+	}
+	if p.flow.series.ended {
+		j.gone += j.away
+	}
+	j.away = f.away()
+	j.changed = j.changed || p.members.edges != j.edges
+}
+
+// lastReports is the time after the end of a run in which edges report its last moves.
+const lastReports = 3 * StepInterval
+
+// deviation explains why the moves of the run differ from the prediction, or returns "".
+func (j *planRun) deviation() string {
+	const usual = 1.05 // edges with the minimum weight receive a few moved clients
+	switch {
+	case j.changed:
+		return "; edges were added or removed meanwhile"
+	case j.gone > 0 && float64(j.moved) > usual*float64(j.predicted):
+		return "; more moves than planned, after " + counted(j.gone, "client") + " stayed away for too long"
+	}
+	return ""
+}
+
+// counted returns a number with its noun.
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // record converts the run for the API.
-func (j *planRun) record(f *fleet) *fleetv1.Record {
+func (j *planRun) record() *fleetv1.Record {
 	return &fleetv1.Record{
 		Number: j.number, Trigger: j.trigger, Reason: j.reason, Began: timestamppb.New(j.began),
-		Predicted: uint64(max(j.predicted, 0)), Moved: j.moves(f), Before: j.before,
+		Predicted: uint64(max(j.predicted, 0)), Moved: j.moved, Before: j.before,
 	}
 }
 
@@ -229,7 +279,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 	}
 	text := fmt.Sprintf("%s is %d below its target", emptiest.GetId(), emptiest.deficit())
 	if p.plan == nil && moves <= p.worth(f) && !p.applied {
-		text += fmt.Sprintf("; a rebalance starts above %d moves", p.worth(f))
+		text += "; a rebalance starts above " + counted(p.worth(f), "move")
 	}
 	return text
 }

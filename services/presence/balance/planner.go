@@ -32,6 +32,7 @@ type Planner struct {
 	self     string
 
 	members  membership
+	silence  silence
 	flow     flow
 	pressure pressure
 	progress progress
@@ -56,7 +57,8 @@ func (p *Planner) Apply() { p.applied, p.progress = true, progress{} }
 // until the set of edges has been the same in several samples, because some edges may not
 // have reported yet.
 func (p *Planner) Step(s Sample) Decision {
-	p.flow.step(s.At, s.Edges, p.settings.ReconnectWait)
+	p.silence.step(s)
+	p.flow.step(s.At, slices.Concat(s.Edges, p.silence.edges), p.settings.ReconnectWait)
 	p.pressure.step(s.Edges, p.plan != nil, p.settings)
 	f := newFleet(s, p.pressure.factor)
 	p.members.step(f)
@@ -64,6 +66,7 @@ func (p *Planner) Step(s Sample) Decision {
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
 	}
+	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
 	p.slow(f)
 	p.begin(f)
@@ -239,7 +242,7 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 		Planner: p.self, Phase: p.phase(f, gates), Plan: plan, Gates: gates, Overrides: overrides, Warnings: p.warnings(f),
 	}
 	if p.plan != nil {
-		status.Current = p.plan.record(f)
+		status.Current = p.plan.record()
 	}
 	if n := len(p.history); n > 0 {
 		status.Last = p.history[n-1]

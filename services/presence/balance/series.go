@@ -1,0 +1,44 @@
+package balance
+
+import (
+	"maps"
+	"time"
+)
+
+// series sums up the moves that follow each other, until their missing clients count as gone.
+type series struct {
+	moved, opened map[string]int // by edge id; nil between two series
+	since         time.Time      // start of the wait for the missing clients
+	blocked       bool           // no client has connected since the last move
+	ended         bool           // a series has ended in the last step
+}
+
+// step adds the tick t, which follows the tick before. The wait for the missing clients
+// starts only when some client has connected after the last move. Until then, the clients or
+// the load balancers may be stalled, and moves in place of these clients would be too many.
+func (s *series) step(before, t tick, wait time.Duration) {
+	if s.blocked {
+		wait = max(wait, longestSilence)
+	}
+	s.ended = s.moved != nil && t.at.Sub(s.since) > wait
+	if s.ended {
+		*s = series{ended: true}
+	}
+	if len(t.moved) > 0 {
+		if s.moved == nil {
+			s.moved, s.opened = map[string]int{}, map[string]int{}
+			maps.Copy(s.opened, before.opened) // an arrival can be reported one step before its move
+		}
+		s.since, s.blocked = t.at, true
+	}
+	if s.moved == nil {
+		return
+	}
+	if s.blocked && len(t.opened) > 0 {
+		s.since, s.blocked = t.at, false
+	}
+	for id := range t.connections {
+		s.moved[id] += t.moved[id]
+		s.opened[id] += t.opened[id]
+	}
+}

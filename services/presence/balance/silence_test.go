@@ -1,0 +1,47 @@
+package balance
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+func TestMovesWaitOnlyForAMissingEdgeThatMayHaveClients(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		state     fleetv1.EdgeState
+		reconnect int // clients of the missing edge
+		want      time.Duration
+	}{
+		{"stalled", fleetv1.EdgeState_EDGE_STATE_READY, 0, longestSilence - StepInterval},
+		{"crashed", fleetv1.EdgeState_EDGE_STATE_READY, 700, 0},
+		{"drained", fleetv1.EdgeState_EDGE_STATE_DRAINING, 0, 0},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newWorld(1, 1000, 1000, 1000)
+			w.until(20)
+			w.edges[0].State = tt.state
+			w.tick()
+			w.edges = w.edges[1:]
+			for range tt.reconnect {
+				w.arrive()
+			}
+			silent := func(g *fleetv1.Gate) bool {
+				return g.GetName() == GateMembership && strings.HasPrefix(g.GetReason(), "e01 has stopped reporting")
+			}
+			var waited time.Duration
+			for range 120 {
+				w.tick()
+				if slices.ContainsFunc(w.last.Status.GetGates(), silent) {
+					waited += StepInterval
+				}
+			}
+			if waited != tt.want {
+				t.Errorf("the planner waited %s for the edge, want %s", waited, tt.want)
+			}
+		})
+	}
+}
