@@ -4,7 +4,7 @@
 # .ci/run has make test and these parts. Except for lint, they are selections from the parts of make check.
 gate=(lint scenarios redis messages upgrade browser heavy)
 
-check=(test lint e2e fleet manual clients race deploy cluster compose package release cost)
+check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package release cost)
 rest=("${check[@]:1}")
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
@@ -183,6 +183,12 @@ part_manual() {
 part_clients() {
   suite -parallel 2 ./tests/clients
   suite -parallel 4 ./tests/backends
+}
+
+# The emulator is several times slower than the machine, so these tests have little traffic and run one at a time.
+part_arm64() {
+  quietly .ci/arm64
+  SKEIN_BIN=$root/.tools/arm64 suite -parallel 1 -run '^TestPhoenixJS$/^(tour|channels)\.test' ./tests/e2e
 }
 
 # All containers together can have the share of one busy thread, so other parts would starve them.

@@ -29,6 +29,11 @@ export class Process {
     return this.#child.pid;
   }
 
+  /** status is the exit status; null while the process runs, or if a signal has killed it. */
+  get status() {
+    return this.#child.exitCode;
+  }
+
   async start() {
     this.launch();
     await this.ready();
