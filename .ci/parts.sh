@@ -9,8 +9,8 @@ rest=("${check[@]:1}")
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
 
-# These parts begin after lint has ended, because their containers and guests have no priority over it.
-alone=(compose package release cost kube)
+# These parts begin after lint has ended, because their emulators and containers have no priority over it.
+alone=(arm64 compose package release cost kube)
 
 # Only the part seeds draws a new seed.
 export RAPID_SEED=1
