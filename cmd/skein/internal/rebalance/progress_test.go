@@ -111,6 +111,37 @@ func TestRolloutEndsWhenEveryEdgeReportsIt(t *testing.T) {
 	}
 }
 
+func TestRolloutDoesNotTakeASilentGroupForEmpty(t *testing.T) {
+	const ready = fleetv1.EdgeState_EDGE_STATE_READY
+	green := &fleetv1.Edge{Id: "g1", Group: "green", State: ready, Connections: 10}
+	blue := func(connections uint64) *fleetv1.Edge {
+		return &fleetv1.Edge{Id: "b1", Group: "blue", State: ready, Connections: connections}
+	}
+	silent := []*fleetv1.Gate{{Name: "membership", Reason: "b1 is silent"}}
+	var tr tracker
+	for _, c := range []struct {
+		edges []*fleetv1.Edge
+		gates []*fleetv1.Gate
+		done  bool
+		want  string
+	}{
+		{[]*fleetv1.Edge{blue(90), green}, nil, false, "90 left"},
+		{[]*fleetv1.Edge{green}, silent, false, "blue may have connections left, green has 10: b1 is silent"},
+		{[]*fleetv1.Edge{green}, nil, true, "may have connections left, green has 10: b1 stopped reporting with 90"},
+		{[]*fleetv1.Edge{blue(0), green}, nil, true, "blue has no connections left"},
+		{[]*fleetv1.Edge{green}, nil, true, "blue has no connections left"},
+	} {
+		overrides := &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}}
+		var got output.Update
+		for range confirmations {
+			got = tr.update(c.edges, &fleetv1.Status{Overrides: overrides, Gates: c.gates}, time.Now())
+		}
+		if got.Done != c.done || !strings.Contains(got.Line, c.want) {
+			t.Errorf("got %q and done %v, want %q and %v", got.Line, got.Done, c.want, c.done)
+		}
+	}
+}
+
 func TestRateIsMeasured(t *testing.T) {
 	var tr tracker
 	at := time.Now()

@@ -14,6 +14,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
 func rolloutStatusCommand(out *output.Printer, api *command.Client) *cobra.Command {
@@ -109,6 +110,7 @@ type rolledView struct {
 	PerSec       float64         `json:"moves_per_second"`
 	Seconds      *output.Seconds `json:"seconds_left"` // null if no client moves
 	Gates        []string        `json:"gates"`
+	Doubt        string          `json:"doubt,omitempty"` // why the old group may have more connections than Left
 }
 
 // tracker stores earlier states of a rollout to compute its rate.
@@ -120,6 +122,8 @@ type tracker struct {
 	rate        float64
 	total       uint64 // maximum number of connections of both groups
 	empty       int    // consecutive updates without a connection
+
+	held map[string]uint64 // connections in the last report of each edge of the old group, by id
 }
 
 // update returns the progress of a rollout.
@@ -144,10 +148,35 @@ func (t *tracker) update(edges []*fleetv1.Edge, s *fleetv1.Status, now time.Time
 	if t.rate > 0 {
 		view.Seconds = new(output.Seconds(float64(from.Connections) / t.rate))
 	}
+	view.Doubt = t.unheard(edges, r.From)
+	done := t.emptied(from)
 	for _, g := range s.GetGates() {
 		view.Gates = append(view.Gates, g.GetName())
+		if g.GetName() == balance.GateMembership { // the planner knows whether a missing edge's clients have returned
+			view.Doubt, done = g.GetReason(), false
+		}
 	}
-	return output.Update{Line: view.line(), View: view, Done: t.emptied(from)}
+	return output.Update{Line: view.line(), View: view, Done: done}
+}
+
+// unheard names an edge of the group that stopped reporting while it served clients, or returns "".
+func (t *tracker) unheard(edges []*fleetv1.Edge, group string) string {
+	if t.held == nil {
+		t.held = map[string]uint64{}
+	}
+	missing := maps.Clone(t.held)
+	for _, e := range edges {
+		delete(missing, e.GetId())
+		delete(t.held, e.GetId())
+		if e.GetGroup() == group && e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && e.GetConnections() > 0 {
+			t.held[e.GetId()] = e.GetConnections()
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	id := slices.Min(slices.Collect(maps.Keys(missing)))
+	return fmt.Sprintf("%s stopped reporting with %s", id, output.Counted(missing[id], "connection"))
 }
 
 // emptied reports whether the group has lost all its connections: its edges report
@@ -179,6 +208,9 @@ const barWidth = 20
 
 // line returns the progress bar of a rollout with its numbers.
 func (v rolledView) line() string {
+	if v.Left == 0 && v.Doubt != "" {
+		return fmt.Sprintf("%s may have connections left, %s has %d: %s", v.From, v.To, v.There, v.Doubt)
+	}
 	if v.Left == 0 {
 		return fmt.Sprintf("%s has no connections left, %s has %d. Undo the rollout with: skein rollout abort", v.From, v.To, v.There)
 	}
