@@ -62,7 +62,7 @@ func (f *flow) step(at time.Time, edges []*fleetv1.Edge, window time.Duration) {
 		}
 	}
 	f.last = latest
-	if len(f.ticks) > 0 {
+	if len(f.ticks) > 1 { // the first sample can contain arrivals whose moves are in the second one
 		f.series.step(f.ticks[len(f.ticks)-1], t, window)
 	}
 	f.ticks = append(f.ticks, t)

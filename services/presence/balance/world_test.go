@@ -26,6 +26,7 @@ type world struct {
 	ignore  bool    // load balancers ignore the weights
 	sticky  float64 // share of the clients that always reach the first edge
 	hidden  float64
+	late    []*fleetv1.Edge    // the first edges report one tick late; these are their next reports
 	moves   int                // total
 	carry   map[string]float64 // moves that the rate of an edge still allows
 	credit  map[string]float64 // of an edge at the load balancer
@@ -63,6 +64,9 @@ func (w *world) tick() {
 		e.UptimeMs += 1000
 		e.WeightAgeMs += 1000
 		sample.Edges = append(sample.Edges, proto.CloneOf(e))
+	}
+	for i := range w.late {
+		sample.Edges[i], w.late[i] = w.late[i], sample.Edges[i]
 	}
 	w.last = w.planner.Step(sample)
 	returning := 0
