@@ -81,8 +81,8 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)
 	}
-	if silent := p.silence.edges; len(silent) > 0 {
-		closeGate(GateMembership, "%s has stopped reporting, but may still have its clients", silent[0].GetId())
+	if silent := p.silence.awaited(f); silent != nil {
+		closeGate(GateMembership, "%s has stopped reporting, but may still have its clients", silent.GetId())
 	} else if !p.members.known() {
 		closeGate(GateMembership, "edges were added or removed in the last %d seconds", steadySamples)
 	}

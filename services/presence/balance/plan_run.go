@@ -54,7 +54,7 @@ func (p *Planner) inherits(f *fleet) bool {
 func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
 	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known() || p.stalled(f)
-	waiting = waiting || len(p.silence.edges) > 0
+	waiting = waiting || p.silence.awaited(f) != nil
 	switch {
 	case p.plan != nil:
 		p.plan.rate = max(p.plan.rate, p.rate(f, moves))

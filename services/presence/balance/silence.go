@@ -57,4 +57,16 @@ func (s *silence) step(sample Sample) {
 	}
 }
 
+// awaited returns a silent edge that moves must wait for, or nil. A rollout empties its old group however many
+// clients a silent edge of that group has, so only its end waits for such an edge.
+func (s *silence) awaited(f *fleet) *fleetv1.Edge {
+	emptying := f.emptying()
+	for _, e := range s.edges {
+		if !emptying || e.GetGroup() != f.rollout.GetFrom() {
+			return e
+		}
+	}
+	return nil
+}
+
 func (h heard) count() int { return int(min(h.report.GetConnections(), maxCount)) }

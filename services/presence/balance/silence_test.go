@@ -45,3 +45,24 @@ func TestMovesWaitOnlyForAMissingEdgeThatMayHaveClients(t *testing.T) {
 		})
 	}
 }
+
+// An operator aborts a rollout because an edge of the new version hangs.
+func TestRolloutWaitsForASilentEdgeOfTheOldGroupOnlyAtItsEnd(t *testing.T) {
+	w := newWorld(1, 1000, 1000, 0, 0)
+	for i, group := range []string{"green", "green", "blue", "blue"} {
+		w.edges[i].Group = group
+	}
+	w.until(20)
+	w.edges = w.edges[1:]
+	w.overrides = &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "green", To: "blue", Rate: 500}}
+	for range 30 {
+		w.tick()
+	}
+	if w.edges[0].GetConnections() > 0 {
+		t.Errorf("edges have %v, want no client on the first", w.counts())
+	}
+	s := w.last.Status
+	if gates := s.GetGates(); s.GetCurrent() == nil || len(gates) != 1 || gates[0].GetName() != GateMembership {
+		t.Errorf("run %v with gates %v, want one that waits for the silent edge", s.GetCurrent(), gates)
+	}
+}
