@@ -39,7 +39,6 @@ var elsewhere = []struct {
 	{ref{"docs/deploy.md", "install -d /etc/skein/tls"}, "tests/debian/debian_test.go", "TestPackageUnderSystemd"},
 	{ref{"docs/deploy.md", "install -d -m 0700"}, "tests/debian/debian_test.go", "TestPackageUnderSystemd"},
 	{ref{"docs/releases.md", "make release"}, "tests/release/release_test.go", "TestRelease"},
-	{ref{"docs/releases.md", "git tag"}, "tests/release/release_test.go", "TestRelease"},
 	{ref{"docs/releases.md", "ssh-keygen -q"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
 	{ref{"docs/releases.md", "ssh-keygen -Y"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
 	{ref{"docs/kubernetes.md", "kubectl create namespace"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},

@@ -98,12 +98,13 @@ func (r *rehearsal) fails(t *testing.T, script, want string) {
 	}
 }
 
-// manual returns the block of commands in docs/releases.md that begins with a text.
+// manual returns the block of commands in .ci/README.md that begins with a text.
 func manual(t *testing.T, beginning string) string {
 	t.Helper()
-	block := regexp.MustCompile("(?s)```sh\n(" + regexp.QuoteMeta(beginning) + ".*?)```").FindStringSubmatch(read(t, process.Root(), "docs/releases.md"))
+	page := read(t, process.Root(), ".ci/README.md")
+	block := regexp.MustCompile("(?s)```sh\n(" + regexp.QuoteMeta(beginning) + ".*?)```").FindStringSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/releases.md has no block that begins with %q", beginning)
+		t.Fatalf(".ci/README.md has no block that begins with %q", beginning)
 	}
 	return block[1]
 }
