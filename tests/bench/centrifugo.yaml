@@ -1,4 +1,4 @@
-# The settings of Centrifugo 6 in `make bench CENTRIFUGO=PATH`. Each comment names the page of its manual.
+# The settings of Centrifugo 6 in `make bench CENTRIFUGO=PATH`. Quotes name the pages of its manual.
 # Variables add the addresses, the secrets and, for two nodes, the engine Redis ("Engines and scalability").
 #
 # Everything else has its default. Batched writes need its Pro edition, compression costs CPU time, and

@@ -14,6 +14,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/skein-mesh/skein/tests/process"
@@ -27,19 +29,37 @@ var centrifugo = contender{name: "Centrifugo"}
 
 func centrifugoSettings() string { return filepath.Join(process.Root(), "tests/bench/centrifugo.yaml") }
 
-// describeCentrifugo returns its version and its settings, if it accepts them.
-func describeCentrifugo(t *testing.T) string {
+// centrifugoPath finds the program as a shell would.
+func centrifugoPath(t *testing.T) string {
 	t.Helper()
+	if rest, ok := strings.CutPrefix(*centrifugoProgram, "~/"); ok { // zsh leaves this in an argument of make
+		home, err := os.UserHomeDir()
+		check(t, err)
+		return filepath.Join(home, rest)
+	}
+	if path, err := exec.LookPath(*centrifugoProgram); err == nil && !strings.Contains(*centrifugoProgram, "/") {
+		return path
+	}
+	return fromRoot(*centrifugoProgram)
+}
+
+// describeCentrifugo returns its version and its settings, if it can run the rows with them.
+func describeCentrifugo(t *testing.T, rows []row) string {
+	t.Helper()
+	_, missing := exec.LookPath("redis-server")
+	if missing != nil && slices.ContainsFunc(rows, func(r row) bool { return !strings.HasPrefix(r.name, "serve-") }) {
+		t.Fatal("two nodes of Centrifugo need Redis: install redis-server, or choose ROWS='serve-.*'")
+	}
 	run := func(args ...string) []byte {
-		output, err := exec.CommandContext(t.Context(), fromRoot(*centrifugoProgram), args...).CombinedOutput()
+		output, err := exec.CommandContext(t.Context(), centrifugoPath(t), args...).CombinedOutput()
 		if err != nil {
-			t.Fatalf("CENTRIFUGO must be the path of a program of Centrifugo 6: %s: %v\n%s", args[0], err, output)
+			t.Fatalf("CENTRIFUGO must name a program of Centrifugo 6, but its command %q failed: %v\n%s", args[0], err, output)
 		}
 		return output
 	}
 	version := run("version")
 	if !bytes.HasPrefix(version, []byte("Centrifugo")) {
-		t.Fatalf("CENTRIFUGO must be the path of a program of Centrifugo 6, but its version is %q", version)
+		t.Fatalf("CENTRIFUGO must name a program of Centrifugo 6, but its version is %q", version)
 	}
 	run("checkconfig", "--strict", "--config", centrifugoSettings())
 	settings, err := os.ReadFile(centrifugoSettings())
@@ -66,7 +86,7 @@ func startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
 	for i, address := range s.listen {
 		host, port, err := net.SplitHostPort(address)
 		check(t, err)
-		p := process.New(t, fmt.Sprint("node-", i), fromRoot(*centrifugoProgram), "", "--config", centrifugoSettings())
+		p := process.New(t, fmt.Sprint("node-", i), centrifugoPath(t), "", "--config", centrifugoSettings())
 		p.In(t.TempDir()).With(env...).With("CENTRIFUGO_HTTP_SERVER_ADDRESS="+host, "CENTRIFUGO_HTTP_SERVER_PORT="+port)
 		p.Launch(t)
 		process.Eventually(t, process.Patience, p.ID+" is healthy", func() bool {

@@ -5,6 +5,8 @@ package bench
 import (
 	"fmt"
 	"math"
+	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -78,7 +80,7 @@ func quantile(values []float64, q float64) float64 {
 
 // printHead begins a table in Markdown.
 func printHead(columns []column) {
-	fmt.Printf("\n%s\n\n", maxProcs()) //nolint:forbidigo // the table is the output
+	fmt.Printf("\n%s\n%s\n", maxProcs(), inherited()) //nolint:forbidigo // the table is the output
 	var cells []string
 	for _, c := range columns {
 		cells = append(cells, c.name)
@@ -89,6 +91,19 @@ func printHead(columns []column) {
 	printLine("row", "figure", cells, "target")
 	printLine("---", "---", slices.Repeat([]string{"---"}, len(cells)), "---")
 }
+
+// inherited returns a warning for each variable that changes the settings of a server. Values could be secret.
+func inherited() string {
+	var warnings strings.Builder
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); name != "SKEIN_BIN" && changesServers.MatchString(name) {
+			fmt.Fprintf(&warnings, "warning: the servers inherit %s, which overrides their settings\n", name)
+		}
+	}
+	return warnings.String()
+}
+
+var changesServers = regexp.MustCompile(`^(SKEIN_|CENTRIFUGO_|OTEL_|GOGC$|GOMEMLIMIT$)`)
 
 func printRows(row string, columns []column) {
 	measured := slices.IndexFunc(columns, func(c column) bool { return len(c.runs) > 0 })

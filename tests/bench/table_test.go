@@ -46,18 +46,10 @@ func TestMain(m *testing.M) {
 // sized applies -shrink to a size.
 func sized(n int) int { return max(1, n/max(1, *shrink)) }
 
-// row is a part of the table, which ROWS can select by its name.
-type row struct {
-	name string
-	load comparison
-}
-
 func TestTable(t *testing.T) {
-	rows := workloads()
-	if *centrifugoProgram == "" {
-		rows = append(rows, otherRows()...)
-	} else {
-		fmt.Printf("\n%s", describeCentrifugo(t)) //nolint:forbidigo // it belongs to the table
+	rows := selectRows(t)
+	if *centrifugoProgram != "" {
+		fmt.Printf("\n%s", describeCentrifugo(t, rows)) //nolint:forbidigo // it belongs to the table
 	}
 	printHead(columnsOf(contenders(t)))
 	for _, row := range rows {
@@ -71,6 +63,8 @@ func otherRows() []row {
 		{"full-relay", fullRelay("")},
 		{"full-history", fullRelay(allHistories)},
 		{"full-http", steady(fullHTTP)},
+		{"handler-calm", calmHandler.on(fleetInMemory)},
+		{"notify-calm", calmNotify.on(fleetWithRedis)},
 		{"rooms", rooms(2000)},
 		{"broadcast", steady(broadcast)},
 		{"burst", steady(burst)},

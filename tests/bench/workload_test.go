@@ -37,26 +37,28 @@ namespaces:
   - {topics: "inbox:*", history: {size: 10, ttl: 5m}}
 `
 
-// workloads returns the rows that can run beside Centrifugo.
+var (
+	notify      = workload{namespace: "inbox", topics: backendTopics, sockets: 1}
+	calmNotify  = workload{namespace: "inbox", topics: backendTopics, sockets: 1, rate: 1000}
+	chat        = workload{namespace: "room", topics: 99, sockets: 10, window: 64, rate: 2000}
+	handler     = workload{namespace: "asked", topics: 64, sockets: 1, window: 1}
+	calmHandler = workload{namespace: "asked", topics: 64, sockets: 1, window: 1, rate: 1000}
+	history     = workload{namespace: "kept", topics: 99, sockets: 10, window: 8}
+	calmHistory = workload{namespace: "kept", topics: 99, sockets: 2, window: 64, rate: 1000}
+)
+
+// workloads returns the rows that run beside Centrifugo.
 func workloads() []row {
-	var (
-		notify      = workload{namespace: "inbox", topics: backendTopics, sockets: 1}
-		rooms       = workload{namespace: "room", topics: 99, sockets: 10, window: 64, rate: 2000}
-		handler     = workload{namespace: "asked", topics: 64, sockets: 1, window: 1}
-		calmHandler = workload{namespace: "asked", topics: 64, sockets: 1, window: 1, rate: 1000}
-		history     = workload{namespace: "kept", topics: 99, sockets: 10, window: 8}
-		calmHistory = workload{namespace: "kept", topics: 99, sockets: 2, window: 64, rate: 1000}
-	)
 	return []row{
 		{"serve-notify", notify.on(oneServer)},
-		{"serve-rooms", rooms.on(oneServer)},
+		{"serve-rooms", chat.on(oneServer)},
 		{"serve-handler-calm", calmHandler.on(oneServer)},
 		{"serve-handler", handler.on(oneServer)},
-		{"full-notify", notify.on(fleetInMemory)},
-		{"fleet-rooms", rooms.on(fleetInMemory)},
+		{"fleet-notify", notify.on(fleetInMemory)},
+		{"fleet-rooms", chat.on(fleetInMemory)},
 		{"full-handler", handler.on(fleetInMemory)},
-		{"history-full", history.on(fleetWithRedis)},
-		{"notify-full", notify.on(fleetWithRedis)},
+		{"history-peak", history.on(fleetWithRedis)},
+		{"notify-peak", notify.on(fleetWithRedis)},
 		{"history-calm", calmHistory.on(fleetWithRedis)},
 	}
 }
