@@ -2,8 +2,9 @@ package bench
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
 func TestTimeoutsOmitPausesOfTheProcess(t *testing.T) {
@@ -15,7 +16,7 @@ func TestTimeoutsOmitPausesOfTheProcess(t *testing.T) {
 		"paused":  {step: time.Minute, polls: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				l, err := newLoop(time.Now())
 				if err != nil {
 					t.Fatal(err)

@@ -19,8 +19,8 @@ func TestStarvedProcessesCauseNoExtraMoves(t *testing.T) {
 	for _, who := range []string{theClients, theBalancer, thePresence, "edge-1", "edge-4"} {
 		for _, how := range []starvation{{stop: 4 * s, run: 2 * s, times: 15}, {stop: 40 * s, times: 1}} {
 			t.Run(fmt.Sprintf("%s for %s", who, how.stop), func(t *testing.T) {
-				for _, from := range []time.Duration{14300, 26300, 46300} {
-					how.who, how.from = who, from*time.Millisecond
+				for _, from := range []int{14300, 26300, 46300} {
+					how.who, how.from = who, time.Duration(from)*time.Millisecond
 					w := fillStarved(t, how)
 					if moved, left := w.tally.moved, surplus(w.edges); moved > 2040 || left > 20 {
 						t.Errorf("from %s: %d moves, and %d left; want at most 2040 and 20", how.from, moved, left)
