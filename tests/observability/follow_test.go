@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -263,8 +264,9 @@ func withoutPersonalData(t *testing.T, c collector) {
 	c.with(t, trace, "edge push", "error.type", "push_denied", "messaging.destination.template", "user:*")
 	c.with(t, trace, "edge deliver", "skein.subscribers", "1")
 	c.with(t, trace, "POST /v1/publish")
+	cursor := regexp.MustCompile(`\bs:[0-9a-z]+:[0-9]+\b`) // its epoch is random, and can contain any name
 	for _, s := range c.spans(t) {
-		text := fmt.Sprint(s.Name, s.Attributes, s.Status, s.Events)
+		text := cursor.ReplaceAllString(fmt.Sprint(s.Name, s.Attributes, s.Status, s.Events), "CURSOR")
 		if s.TraceID == trace && (strings.Contains(text, "ada") || strings.Contains(text, "127.")) {
 			t.Errorf("personal data in %s", text)
 		}

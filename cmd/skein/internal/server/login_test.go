@@ -110,7 +110,7 @@ func TestRulesReadTheClaimsOfAConnectHandler(t *testing.T) {
 		c.Text(`["1","2","room:1","say",{}]`)
 		frameWith(t, c, "not allowed by token")
 		joins(t, c, "list")
-		if list := frameWith(t, c, `"name":"Ada"`); strings.Contains(list, "bob") {
+		if list := frameWith(t, c, `"name":"Ada"`); strings.Contains(list, `"bob"`) {
 			t.Errorf("sub is not the user: %s", list)
 		}
 
