@@ -269,9 +269,8 @@ func TestEdgeLosesAllRouters(t *testing.T) {
 			t.Error("the edge closed the channels too early")
 		}
 		eventually(t, 8*time.Second, "phx_error", func() bool { return len(clients[0].payloads(topic, "phx_error")) == 1 })
-		if lonely.Ready() == nil {
-			t.Error("the edge is ready without a router")
-		}
+		// Each stream checks its silence once a second, so the other router can count as lost a second later.
+		eventually(t, 1500*time.Millisecond, "the edge is unready", func() bool { return lonely.Ready() != nil })
 		if status := clients[0].reply(refused); status == "ok" {
 			t.Errorf("push without a router: %q", status)
 		}
