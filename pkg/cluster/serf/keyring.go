@@ -32,6 +32,8 @@ type keyRequest struct {
 	Step Step   `json:"step"`
 	Key  []byte `json:"key,omitempty"` // the key to install
 	ID   string `json:"id,omitempty"`  // id of the key to use or to remove
+	// Known has the ids of the rotation's own key and of all keys that its check found. See [keyring.overtaken].
+	Known []string `json:"known,omitempty"`
 }
 
 // keyReply is the response of a member. It contains the keys after the step.
@@ -81,6 +83,9 @@ func (k keyring) do(r keyRequest) error {
 	if k.file == "" {
 		return errors.New("the keys are in gossip-keys, so a restart would restore the old ones: use gossip-key-file")
 	}
+	if err := k.overtaken(r.Known); err != nil {
+		return err
+	}
 	switch r.Step {
 	case StepCheck:
 		return probeKeys(k.file)
@@ -92,6 +97,18 @@ func (k keyring) do(r keyRequest) error {
 		return k.remove(r.ID)
 	}
 	return fmt.Errorf("step %q is unknown to this version", r.Step)
+}
+
+// overtaken fails if this member has a key that the rotation does not know. A member thus only moves from a key to
+// one that was made later, and a delayed step cannot return it to a key that another rotation removes. Without
+// known keys, as in a check, a removal or a request of 0.9, it never fails.
+func (k keyring) overtaken(known []string) error {
+	for _, id := range k.ids() {
+		if len(known) > 0 && !slices.Contains(known, id) {
+			return fmt.Errorf("another rotation has installed key %s; wait until it ends", id)
+		}
+	}
+	return nil
 }
 
 func (k keyring) install(key []byte) error {

@@ -36,3 +36,45 @@ func TestRemovalDoesNotChangeTheKeysOfAPacketInProgress(t *testing.T) {
 		}
 	}
 }
+
+// The second rotation found the key of the first, and is about to remove it from all members. The steps of the first
+// arrive late at a member that may have restarted meanwhile.
+func TestLateStepsOfAnOvertakenRotationAreRefused(t *testing.T) {
+	old, first, second := bytes.Repeat([]byte{0}, 32), bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	steps := func(key []byte, known ...string) []keyRequest {
+		return []keyRequest{{Step: StepInstall, Key: key, Known: known}, {Step: StepUse, ID: keyID(key), Known: known}}
+	}
+	start := func(file string, keys [][]byte) keyring {
+		ring, err := memberlist.NewKeyring(keys, keys[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return keyring{ring, file}
+	}
+	late := steps(first, keyID(first), keyID(old))
+	for early := range len(late) + 1 {
+		k := start(filepath.Join(t.TempDir(), "key"), [][]byte{old})
+		for _, step := range slices.Concat(late[:early], steps(second, keyID(second), keyID(first), keyID(old))) {
+			if err := k.do(step); err != nil {
+				t.Fatal(err)
+			}
+		}
+		stored, err := readKeys(k.file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, member := range []keyring{k, start(k.file, stored)} {
+			for _, step := range late {
+				if err := member.do(step); err == nil || !reflect.DeepEqual(member.keys(), stored) {
+					t.Errorf("after %d early steps, a late %s leaves %v: %v", early, step.Step, member.ids(), err)
+				}
+			}
+		}
+		// A member of 0.9 sends no known keys.
+		for _, step := range steps(first) {
+			if err := k.do(step); err != nil {
+				t.Errorf("%s without known keys: %v", step.Step, err)
+			}
+		}
+	}
+}

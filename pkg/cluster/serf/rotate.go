@@ -53,7 +53,7 @@ func (s *Serf) Keys(ctx context.Context) ([]MemberKeys, error) {
 // RotateKeys creates a new key, sends it to all members, makes them encrypt with it, and
 // removes all other keys. It stops at the first step that a member does not complete. All
 // members can still communicate then, and the next rotation removes the remaining keys.
-// Only one rotation may run in the fleet at a time.
+// If rotations overlap, one of them or all of them stop.
 func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	if !s.rotating.TryLock() {
 		return Rotation{}, errors.New("this member is already rotating keys")
@@ -77,10 +77,11 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	}
 	old := allKeys(r.Members)
 	s.config.Log.InfoContext(ctx, "gossip: keys are rotated", "new", r.Key, "old", old)
-	if done, err := step(keyRequest{Step: StepInstall, Key: key}); !done {
-		return r, err
+	known := append([]string{r.Key}, old...)
+	if done, err := step(keyRequest{Step: StepInstall, Key: key, Known: known}); !done {
+		return r, errors.Join(err, s.withdraw(ctx, agent, r.Key, r.Members))
 	}
-	if done, err := step(keyRequest{Step: StepUse, ID: r.Key}); !done {
+	if done, err := step(keyRequest{Step: StepUse, ID: r.Key, Known: known}); !done {
 		return r, err
 	}
 	for _, id := range old {
@@ -90,6 +91,23 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	}
 	s.config.Log.InfoContext(ctx, "gossip: keys were rotated", "key", r.Key, "members", len(r.Members))
 	return r, nil
+}
+
+// withdraw removes a key that no member was told to use, so that stopped rotations do not fill the key files. It
+// updates the keys of the members that respond.
+func (s *Serf) withdraw(ctx context.Context, agent *gossip.Serf, id string, members []MemberKeys) error {
+	replies, err := s.queryAll(ctx, agent, keyRequest{Step: StepRemove, ID: id})
+	for _, reply := range replies {
+		i := slices.IndexFunc(members, func(m MemberKeys) bool { return m.Member == reply.Member })
+		switch {
+		case reply.Problem != "":
+			s.config.Log.WarnContext(ctx, "gossip: a member may keep an unused key until the next rotation",
+				"member", reply.Member, "key", id, "problem", reply.Problem)
+		case i >= 0:
+			members[i].Keys = reply.Keys
+		}
+	}
+	return err
 }
 
 func anyProblem(members []MemberKeys) bool {

@@ -3,7 +3,9 @@ package serf_test
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +17,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/clustertest"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -32,17 +35,27 @@ func newRing(f *fleet, ids ...string) *ring {
 	f.t.Helper()
 	r := &ring{fleet: f, files: map[string]string{}}
 	for _, id := range ids {
-		r.files[id] = filepath.Join(f.t.TempDir(), "gossip.key")
-		if err := os.WriteFile(r.files[id], []byte(serf.FormatKeys(key1)), 0o600); err != nil {
-			f.t.Fatal(err)
-		}
-		r.nodes = append(r.nodes, f.start(clustertest.Router(id), r.keyed(id)))
+		r.nodes = append(r.nodes, r.startWithKeys(clustertest.Router(id), 1))
 		f.seeds(r.nodes[0])
 	}
 	for _, n := range r.nodes {
 		f.sees(n, f.within, ids...)
 	}
 	return r
+}
+
+// startWithKeys starts a member whose file has n keys, beginning with key1.
+func (r *ring) startWithKeys(self cluster.Member, n byte) *node {
+	r.t.Helper()
+	keys := []string{key1}
+	for i := range n - 1 {
+		keys = append(keys, base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{i}, 32)))
+	}
+	r.files[self.ID] = filepath.Join(r.t.TempDir(), "gossip.key")
+	if err := os.WriteFile(r.files[self.ID], []byte(serf.FormatKeys(keys...)), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	return r.start(self, r.keyed(self.ID))
 }
 
 func (r *ring) keyed(id string) func(*serf.Config) {
@@ -236,27 +249,72 @@ func TestRotationStopsIfAMemberFails(t *testing.T) {
 	}
 }
 
-// Two operators rotate the keys at the same time. At most one of them succeeds, and the
-// fleet stays connected.
+// Two operators rotate the keys at about the same time, more often than a member can hold keys. Lost packets
+// delay single steps, so that one rotation overtakes the other.
 func TestConcurrentRotations(t *testing.T) {
+	for seed := range uint64(4) {
+		clustertest.Bubble(t, func(t *testing.T) {
+			r := newRing(newFleet(t, clustertest.Options{Delay: 5 * time.Millisecond, Seed: seed}), "a", "b", "c")
+			stop := r.watch()
+			r.network.SetLoss(0.2 * float64(seed%2))
+			for round := range 12 {
+				var both sync.WaitGroup
+				for _, n := range r.nodes[:2] {
+					both.Go(func() { r.rotate(n) })
+					time.Sleep(time.Duration(round%4) * 40 * time.Millisecond)
+				}
+				both.Wait()
+				time.Sleep(3 * time.Second) // virtual time: a member with a wrong key is declared dead
+			}
+			r.network.SetLoss(0)
+			final := r.rotate(r.nodes[2])
+			for id, keys := range r.keys(r.nodes[0]) {
+				if final.Stopped != "" || !slices.Equal(keys, []string{final.Key}) {
+					t.Errorf("seed %d: stopped at %q; %s has %v", seed, final.Stopped, id, keys)
+				}
+			}
+			stop()
+			stopAll(r.nodes)
+		})
+	}
+}
+
+// A member with eight keys takes no other. If such attempts left their keys, soon no member would.
+func TestRotationThatStopsAtTheInstallationLeavesNoKey(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		r := newRing(newFleet(t, clustertest.Options{Delay: 5 * time.Millisecond}), "a", "b", "c")
-		stop := r.watch()
-		for range 5 {
-			var both sync.WaitGroup
-			for _, n := range r.nodes[:2] {
-				both.Go(func() { r.rotate(n) })
-			}
-			both.Wait()
-			time.Sleep(15 * time.Second) // virtual time: all consequences are visible
+		r := newRing(newFleet(t, clustertest.Options{}), "a", "b")
+		full := r.startWithKeys(clustertest.Router("c"), 8)
+		r.sees(r.nodes[0], 3*time.Second, "a", "b", "c")
+		before := r.keys(r.nodes[0])
+		rotation := r.rotate(r.nodes[0])
+		if rotation.Stopped != serf.StepInstall || !strings.Contains(rotation.Members[2].Problem, "8 keys") {
+			t.Errorf("stopped at %q: %v", rotation.Stopped, rotation.Members)
 		}
-		final := r.rotate(r.nodes[2])
-		for id, keys := range r.keys(r.nodes[0]) {
-			if final.Stopped != "" || !slices.Equal(keys, []string{final.Key}) {
-				t.Errorf("stopped at %q; %s has %v", final.Stopped, id, keys)
+		after := r.keys(r.nodes[0])
+		for _, m := range rotation.Members {
+			if want := before[m.Member]; !slices.Equal(after[m.Member], want) || !slices.Equal(m.Keys, want) {
+				t.Errorf("%s had %v, has %v, and is reported with %v", m.Member, want, after[m.Member], m.Keys)
 			}
 		}
-		stop()
+		stopAll(append(r.nodes, full))
+	})
+}
+
+// A query names its sender, up to six members and all known keys, and must fit into a packet.
+func TestRotationWithTheLongestNamesAndTheMostKeys(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		r := newRing(newFleet(t, clustertest.Options{}))
+		var ids []string
+		for _, letter := range "abcdef" {
+			self := clustertest.Router("r")
+			self.ID, self.Incarnation = strings.Repeat(string(letter), cluster.MaxIDLen), math.MaxUint64
+			ids, r.nodes = append(ids, self.ID), append(r.nodes, r.startWithKeys(self, 7))
+			r.seeds(r.nodes[0])
+		}
+		r.sees(r.nodes[0], 10*time.Second, ids...)
+		if rotation := r.rotate(r.nodes[0]); rotation.Stopped != "" || len(rotation.Members) != len(ids) {
+			t.Errorf("stopped at %q: %v", rotation.Stopped, rotation.Members)
+		}
 		stopAll(r.nodes)
 	})
 }
