@@ -347,6 +347,16 @@ test("an action cannot run before the effect of changed arguments is shown", asy
   assert.deepEqual(fake.pushes.map(([event]) => event), ["preview", "preview"]);
 });
 
+test("a rollout is not complete while an edge of the old group does not report", async () => {
+  const scene = scenes.rollout();
+  const [b1, b2] = scene.overview.edges;
+  Object.assign(b1, { connections: 0, gone: new Date().toISOString() });
+  b2.connections = 0;
+  const page = await open(scene);
+  const ends = await page.locator(".rollout .ends span").allTextContents();
+  assert.deepEqual(ends, ["0 on blue", "b1 does not report", "25,700 on green"]);
+});
+
 test("texts of the fleet are shown as text, not as HTML", async () => {
   const evil = `<img src=x onerror="alert(1)">`;
   const scene = scenes.incident();

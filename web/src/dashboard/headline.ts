@@ -134,7 +134,9 @@ export function rolloutPart({ rebalancing, edges = [] }: Overview): Child {
   if (!rollout || !edges.some(({ group, gone }) => group === rollout.from && !gone)) return null;
   const clients = (group: string) => edges.filter((edge) => edge.group === group).reduce((total, edge) => total + (edge.connections ?? 0), 0);
   const [from, to] = [clients(rollout.from), clients(rollout.to)];
-  const left = from === 0 ? "complete" : rollout.rate ? `about ${duration(from / rollout.rate)} left` : "";
+  const silent = edges.find(({ group, gone }) => group === rollout.from && gone); // it may still have its clients
+  const emptied = silent ? `${silent.id} does not report` : "complete";
+  const left = from === 0 ? emptied : rollout.rate ? `about ${duration(from / rollout.rate)} left` : "";
   return el("section", { class: "rollout", "aria-label": "Rollout" },
     el("p", {}, "Rollout from ", id(rollout.from), " to ", id(rollout.to), el("span", { class: "soft" }, rollout.paused ? " paused" : ` ${count(rollout.rate)} clients per second`)),
     el("progress", { max: Math.max(1, from + to), value: to, "aria-label": `${count(to)} of ${count(from + to)} clients are on ${rollout.to}` }),

@@ -58,21 +58,39 @@ func drain(ctx context.Context, out *output.Printer, api *command.Client, edge s
 	if err != nil || f.detach {
 		return err
 	}
-	missed := 0
+	d := drainTracker{edge: edge}
 	return f.follow(ctx, out, api, edge+" continues to drain.", func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		edges, err := c.Edges(ctx)
 		if err != nil {
 			return output.Update{}, err
 		}
-		if l, reports := draining(edges, edge); reports {
-			missed = 0
-			return l, nil
-		}
-		if missed++; missed < confirmations {
-			return output.Update{Line: edge + " does not report to presence.", View: drainView{Edge: edge, State: "missing"}}, nil
-		}
-		return output.Update{Line: edge + " has left the fleet.", View: drainView{Edge: edge, State: "gone"}, Done: true}, nil
+		return d.update(edges), nil
 	})
+}
+
+// drainTracker remembers the last report of an edge that drains.
+type drainTracker struct {
+	edge   string
+	held   uint64 // connections in that report
+	missed int    // updates since then
+}
+
+// update returns the progress of the drain.
+func (d *drainTracker) update(edges []*fleetv1.Edge) output.Update {
+	if i := slices.IndexFunc(edges, func(e *fleetv1.Edge) bool { return e.GetId() == d.edge }); i >= 0 {
+		d.held, d.missed = edges[i].GetConnections(), 0
+		return draining(edges[i])
+	}
+	if d.missed++; d.missed < confirmations {
+		view := drainView{Edge: d.edge, State: "missing"}
+		return output.Update{Line: d.edge + " does not report to presence.", View: view}
+	}
+	view := drainView{Edge: d.edge, State: "gone"}
+	if d.held == 0 {
+		return output.Update{Line: d.edge + " has left the fleet.", View: view, Done: true}
+	}
+	view.Doubt = fmt.Sprintf("%s stopped reporting with %s", d.edge, output.Counted(d.held, "connection"))
+	return output.Update{Line: view.Doubt + ". If it still runs, it may have some left.", View: view, Done: true}
 }
 
 // drainView is the progress of a drain.
@@ -82,26 +100,23 @@ type drainView struct {
 	Connections uint64 `json:"connections"`
 	Limit       string `json:"limit,omitempty"`   // "delay", "spread", "handler", "deadline" or "requests"
 	Handler     string `json:"handler,omitempty"` // with the limits "handler" and "deadline"
+	Doubt       string `json:"doubt,omitempty"`   // why an edge that is gone may still have connections
 }
 
-// draining returns the progress of a drain, or false if the edge does not report.
-func draining(edges []*fleetv1.Edge, id string) (output.Update, bool) {
-	i := slices.IndexFunc(edges, func(e *fleetv1.Edge) bool { return e.GetId() == id })
-	if i < 0 {
-		return output.Update{}, false
-	}
-	e := edges[i]
+// draining returns the progress of an edge that reports.
+func draining(e *fleetv1.Edge) output.Update {
+	id := e.GetId()
 	view := drainView{Edge: id, State: output.Words(e.GetState(), "EDGE_STATE_"), Connections: e.GetConnections()}
 	if pace := e.GetPace(); pace != nil {
 		view.Limit, view.Handler = output.Words(pace.GetLimit(), "PACE_LIMIT_"), pace.GetHandler()
 	}
 	switch {
 	case e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING:
-		return output.Update{Line: fmt.Sprintf("%s does not drain yet: %s", id, output.Counted(e.GetConnections(), "connection")), View: view}, true
+		return output.Update{Line: fmt.Sprintf("%s does not drain yet: %s", id, output.Counted(e.GetConnections(), "connection")), View: view}
 	case e.GetConnections() > 0:
-		return output.Update{Line: fmt.Sprintf("%s drains: %s left%s", id, output.Counted(e.GetConnections(), "connection"), limitOf(e.GetPace())), View: view}, true
+		return output.Update{Line: fmt.Sprintf("%s drains: %s left%s", id, output.Counted(e.GetConnections(), "connection"), limitOf(e.GetPace())), View: view}
 	}
-	return output.Update{Line: id + " has no connections left. Stop it, or let it accept clients again with --undo.", View: view, Done: true}, true
+	return output.Update{Line: id + " has no connections left. Stop it, or let it accept clients again with --undo.", View: view, Done: true}
 }
 
 // limitOf says what limits a drain, as the end of a line. Edges of release 0.3.0 do not report it.

@@ -142,6 +142,22 @@ func TestRolloutDoesNotTakeASilentGroupForEmpty(t *testing.T) {
 	}
 }
 
+func TestDrainDoesNotTakeASilentEdgeForEmpty(t *testing.T) {
+	d := drainTracker{edge: "e1"}
+	for _, connections := range []uint64{90, 30} {
+		d.update([]*fleetv1.Edge{{Id: "e1", State: fleetv1.EdgeState_EDGE_STATE_DRAINING, Connections: connections}})
+		for range confirmations - 1 {
+			if got := d.update(nil); got.Done {
+				t.Fatalf("ended early with %q", got.Line)
+			}
+		}
+	}
+	want := drainView{Edge: "e1", State: "gone", Doubt: "e1 stopped reporting with 30 connections"}
+	if got := d.update(nil); !got.Done || got.View != want || !strings.HasPrefix(got.Line, want.Doubt) {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestRateIsMeasured(t *testing.T) {
 	var tr tracker
 	at := time.Now()
