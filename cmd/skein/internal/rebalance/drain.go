@@ -20,8 +20,10 @@ func DrainCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain EDGE",
 		Short: "Move all clients away from an edge",
-		Long: "Makes an edge reject new clients and close its connections one after the other, so that the clients reconnect to the\n" +
-			"other edges. The command ends when the edge has no connections left. Then stop the edge, or let it accept clients\n" +
+		Long: "Makes an edge reject new clients and close its connections one after the other, " +
+			"so that the clients reconnect to the\n" +
+			"other edges. The command ends when the edge has no connections left. " +
+			"Then stop the edge, or let it accept clients\n" +
 			"again with --undo. The drain survives a restart of presence, and ends with a restart of the edge.\n\n" +
 			"Clients move only as fast as your handlers admit them again, as far as drain-deadline of the edge allows. The\n" +
 			"progress says what limits the speed.",
@@ -43,7 +45,8 @@ func DrainCommand(out *output.Printer, api *command.Client) *cobra.Command {
 
 func undrain(ctx context.Context, out *output.Printer, api *command.Client, edge string) error {
 	return api.WithFleet(ctx, func(c command.Fleet) error {
-		return override(ctx, out, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}}, edge+" accepts clients again.")
+		request := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}}
+		return override(ctx, out, c, request, edge+" accepts clients again.")
 	})
 }
 
@@ -59,7 +62,8 @@ func drain(ctx context.Context, out *output.Printer, api *command.Client, edge s
 		return err
 	}
 	d := drainTracker{edge: edge}
-	return f.follow(ctx, out, api, edge+" continues to drain.", func(ctx context.Context, c command.Fleet) (output.Update, error) {
+	continues := edge + " continues to drain."
+	return f.follow(ctx, out, api, continues, func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		edges, err := c.Edges(ctx)
 		if err != nil {
 			return output.Update{}, err
@@ -110,13 +114,15 @@ func draining(e *fleetv1.Edge) output.Update {
 	if pace := e.GetPace(); pace != nil {
 		view.Limit, view.Handler = output.Words(pace.GetLimit(), "PACE_LIMIT_"), pace.GetHandler()
 	}
+	left := output.Counted(e.GetConnections(), "connection")
 	switch {
 	case e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING:
-		return output.Update{Line: fmt.Sprintf("%s does not drain yet: %s", id, output.Counted(e.GetConnections(), "connection")), View: view}
+		return output.Update{Line: fmt.Sprintf("%s does not drain yet: %s", id, left), View: view}
 	case e.GetConnections() > 0:
-		return output.Update{Line: fmt.Sprintf("%s drains: %s left%s", id, output.Counted(e.GetConnections(), "connection"), limitOf(e.GetPace())), View: view}
+		return output.Update{Line: fmt.Sprintf("%s drains: %s left%s", id, left, limitOf(e.GetPace())), View: view}
 	}
-	return output.Update{Line: id + " has no connections left. Stop it, or let it accept clients again with --undo.", View: view, Done: true}
+	line := id + " has no connections left. Stop it, or let it accept clients again with --undo."
+	return output.Update{Line: line, View: view, Done: true}
 }
 
 // limitOf says what limits a drain, as the end of a line. Edges of release 0.3.0 do not report it.
@@ -128,9 +134,11 @@ func limitOf(pace *fleetv1.Pace) string {
 		return "; limited by drain_spread"
 	case fleetv1.PaceLimit_PACE_LIMIT_HANDLER:
 		left := time.Duration(pace.GetDeadlineMs()) * time.Millisecond //nolint:gosec // from a duration
-		return fmt.Sprintf("; limited by handler %s, for at most %s more (drain_deadline)", pace.GetHandler(), left.Round(time.Second))
+		return fmt.Sprintf("; limited by handler %s, for at most %s more (drain_deadline)",
+			pace.GetHandler(), left.Round(time.Second))
 	case fleetv1.PaceLimit_PACE_LIMIT_DEADLINE:
-		return fmt.Sprintf("; faster than handler %s admits them, so clients wait longer; raise drain_deadline", pace.GetHandler())
+		return fmt.Sprintf("; faster than handler %s admits them, so clients wait longer; raise drain_deadline",
+			pace.GetHandler())
 	case fleetv1.PaceLimit_PACE_LIMIT_REQUESTS:
 		return "; waiting for the replies to their requests"
 	default:
