@@ -105,7 +105,7 @@ func (k keyring) do(r keyRequest) error {
 func (k keyring) overtaken(known []string) error {
 	for _, id := range k.ids() {
 		if len(known) > 0 && !slices.Contains(known, id) {
-			return fmt.Errorf("another rotation has installed key %s; wait until it ends", id)
+			return fmt.Errorf("another rotation has installed key %s; try again after it has ended", id)
 		}
 	}
 	return nil
@@ -119,7 +119,8 @@ func (k keyring) install(key []byte) error {
 	case k.find(keyID(key)) >= 0:
 		return nil
 	case len(keys) >= maxKeys:
-		return fmt.Errorf("there are %d keys already", len(keys))
+		return fmt.Errorf("there are %d keys already: edit the key file to remove those that skein keys list "+
+			"shows first for no member, and restart this member", len(keys))
 	}
 	if err := writeKeys(k.file, append(keys, key)); err != nil {
 		return err

@@ -261,7 +261,7 @@ func TestConcurrentRotations(t *testing.T) {
 				var both sync.WaitGroup
 				for _, n := range r.nodes[:2] {
 					both.Go(func() { r.rotate(n) })
-					time.Sleep(time.Duration(round%4) * 40 * time.Millisecond)
+					time.Sleep(time.Duration(round%4) * 40 * time.Millisecond) // virtual time
 				}
 				both.Wait()
 				time.Sleep(3 * time.Second) // virtual time: a member with a wrong key is declared dead

@@ -127,13 +127,13 @@ func rotate(ctx context.Context, out *output.Printer, router command.Conn) error
 	done := rotated{resp.GetKey(), resp.GetStopped(), keysOf(resp.GetMembers())}
 	text := []any{done.Members}
 	if done.Stopped == "" {
-		text = append(text, "", fmt.Sprintf("All members use key %s only. New members need a copy of a member's key file.", done.Key))
+		text = append(text, "", fmt.Sprintf("All members use key %s only. New and stopped members need a copy of a member's key file.", done.Key))
 	}
 	if err := out.Print(done, text...); err != nil {
 		return err
 	}
 	if done.Stopped != "" {
-		return fmt.Errorf("the rotation stopped at step %s, because a member failed; the fleet still works. Solve the problem above and run the command again", done.Stopped)
+		return fmt.Errorf("the rotation stopped at step %s; the fleet still works. Solve the problem above and run the command again", done.Stopped)
 	}
 	return nil
 }
