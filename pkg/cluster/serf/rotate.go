@@ -53,7 +53,7 @@ func (s *Serf) Keys(ctx context.Context) ([]MemberKeys, error) {
 // RotateKeys creates a new key, sends it to all members, makes them encrypt with it, and
 // removes all other keys. It stops at the first step that a member does not complete. All
 // members can still communicate then, and the next rotation removes the remaining keys.
-// If rotations overlap, one of them or all of them stop.
+// It also stops if another rotation installs a key before all members use this one.
 func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	if !s.rotating.TryLock() {
 		return Rotation{}, errors.New("this member is already rotating keys")
