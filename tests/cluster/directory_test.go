@@ -35,13 +35,6 @@ func (c *fleet) directory(port string) seeds.Strategy {
 	})
 }
 
-// named returns the addresses of a DNS name.
-func (n *network) named(name string) []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Clone(n.names[name])
-}
-
 // Every router is killed and replaced by one with another id and address. Members and
 // edges find the new routers through the directory, and the sockets stay open.
 func TestAllRoutersGetNewAddresses(t *testing.T) {

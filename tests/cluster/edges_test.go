@@ -8,9 +8,12 @@ import (
 )
 
 // addEdge starts an edge on a new host.
-func (c *fleet) addEdge(id string) *edgeNode {
+func (c *fleet) addEdge(id string) *edgeNode { return c.startEdge(id, c.edgeHost()) }
+
+// edgeHost returns a new host for an edge.
+func (c *fleet) edgeHost() string {
 	c.hosts++
-	return c.startEdge(id, fmt.Sprintf("10.1.0.%d", c.hosts))
+	return fmt.Sprintf("10.1.0.%d", c.hosts)
 }
 
 func (c *fleet) startEdge(id, host string) *edgeNode {
@@ -24,7 +27,7 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	}
 	address, agent := host+":4000", host+":4002"
 	e, err := edge.New(cfg, edge.Deps{
-		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
+		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dnsDialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
 		Probe: c.network.dialer(host), Resolve: c.size.resolve,
 	})
 	if err != nil {

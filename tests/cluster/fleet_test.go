@@ -373,7 +373,7 @@ func (c *fleet) name() {
 	c.network.name(c.seedName(), addresses)
 }
 
-// seedName returns a DNS name that resolves to one of the routers.
+// seedName returns a DNS name that has the addresses of all routers.
 func (c *fleet) seedName() string { return "routers" + c.size.site + ".test:5000" }
 
 // restart stops a router, and starts it again on another host.

@@ -94,9 +94,10 @@ func (a addr) String() string { return string(a) }
 var errRefused = errors.New("connection refused")
 
 // dial opens a stream from a host to an address. If the hosts are cut, it waits, like a
-// TCP handshake whose packets are lost.
+// TCP handshake whose packets are lost. A name leads to any one of its addresses, like a load
+// balancer without health checks.
 func (n *network) dial(ctx context.Context, from, address string) (net.Conn, error) {
-	address = n.resolve(address)
+	address = n.resolve(address)[0]
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
@@ -130,24 +131,6 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 // from returns a function that opens streams from a host.
 func (n *network) from(host string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) { return n.dial(ctx, host, address) }
-}
-
-// resolve returns any address of a DNS name. Other addresses stay as they are.
-func (n *network) resolve(address string) string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	all := n.names[address]
-	if len(all) == 0 {
-		return address
-	}
-	return all[n.random.IntN(len(all))]
-}
-
-// name sets the addresses of a DNS name.
-func (n *network) name(name string, addresses []string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.names[name] = addresses
 }
 
 // pipe returns the two ends of a stream.

@@ -65,10 +65,9 @@ func TestEdgesAcceptClientsWithOneUnreachableRouter(t *testing.T) {
 		time.Sleep(35 * time.Second) // virtual time: the agent ports do not send "ready" any more
 		unreachable, served := c.routers[2], c.topicOf(c.routers[0])
 		joined := c.joined(served)
-		next := fmt.Sprintf("10.1.0.%d", c.hosts+1) // address of the edge that starts below
 		cut := func(yes bool) {
-			for _, host := range []string{c.edges[0].host, c.edges[1].host, next} {
-				c.network.cut(host, unreachable.host, yes)
+			for _, e := range c.edges {
+				c.network.cut(e.host, unreachable.host, yes)
 			}
 		}
 		cut(true)
@@ -84,7 +83,7 @@ func TestEdgesAcceptClientsWithOneUnreachableRouter(t *testing.T) {
 				t.Errorf("%s: /readyz on the port for clients returns %q", e.id, response)
 			}
 		}
-		c.addEdge("e3").awaitReady(t)
+		c.addCutEdge("e3", unreachable).awaitReady(t)
 		for _, e := range c.edges {
 			cl := c.connect(e)
 			cl.join(served)
