@@ -37,16 +37,18 @@ const keepRecords = 100
 // needed reports whether the plan has enough moves to start.
 func (p *Planner) needed(f *fleet) bool {
 	moves := movesOf(f.nodes)
-	return moves > 0 && (moves > p.worth(f)+p.flow.arriving() || p.applied || f.emptying() || p.inherits(f))
+	return moves > 0 && (moves > p.worth(f)+p.flow.arriving() || p.applied || f.emptying() || p.inherits)
 }
 
-// inherits reports whether a previous planner has started to move these connections. In
+// inherit notes whether a previous planner has started to move these connections. In
 // this case, edges with a surplus publish the minimum weight. That alone proves nothing,
-// because they also do so after a drain.
-func (p *Planner) inherits(f *fleet) bool {
-	return !p.decided && slices.ContainsFunc(f.serving(), func(n *node) bool {
+// because they also do so after a drain. Any sample up to the first decision counts, because
+// the hints of a crashed planner expire before this one knows the fleet.
+func (p *Planner) inherit(f *fleet) {
+	started := slices.ContainsFunc(f.serving(), func(n *node) bool {
 		return n.moves > 0 && n.GetWeight() == floor && n.GetMoved() > 0 && n.share > 0
 	})
+	p.inherits = !p.decided && (p.inherits || started)
 }
 
 // begin starts a run if the plan has enough moves, and updates the rate of the current

@@ -38,6 +38,7 @@ type Planner struct {
 	progress progress
 	applied  bool // an operator requested a run even if it has few moves
 	decided  bool // the planner has returned hints
+	inherits bool // a previous planner has left a run unfinished
 	plan     *planRun
 	history  []*fleetv1.Record // latest last
 }
@@ -69,6 +70,7 @@ func (p *Planner) Step(s Sample) Decision {
 	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
 	p.slow(f)
+	p.inherit(f)
 	p.begin(f)
 	p.setWeights(f)
 	p.measureResponse(f)

@@ -1,0 +1,33 @@
+package balance
+
+import "testing"
+
+// After a crash, the last hints expire while the next planner still waits for the reports of all edges.
+func TestNewPlannerCompletesARunWhoseHintsExpire(t *testing.T) {
+	for samples := 1; samples <= steadySamples; samples++ {
+		w := newWorld(3, 1000, 1000, 1000, 0)
+		w.perfect = true
+		for w.surplus() > 100 { // a run starts above 150 moves
+			w.tick()
+		}
+		w.replacePlanner("p2")
+		for range samples {
+			w.tick()
+		}
+		for _, e := range w.edges {
+			e.Weight, e.WeightAgeMs = neutral, 0
+		}
+		if !w.until(300) || w.spreadOf() > 0 || w.moves != 750 {
+			t.Errorf("hints expire after %d samples: %d moves end with %v", samples, w.moves, w.counts())
+		}
+
+		before := w.moves
+		w.edges[0].Connections += 40
+		for range 120 {
+			w.tick()
+		}
+		if w.moves > before {
+			t.Errorf("hints expire after %d samples: %d moves for a later, small surplus", samples, w.moves-before)
+		}
+	}
+}
