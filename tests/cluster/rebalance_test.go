@@ -112,6 +112,35 @@ func TestPresenceCrashDuringRebalance(t *testing.T) {
 	})
 }
 
+// After a drain, the weights of edges that have once moved clients look like those of an unfinished rebalance.
+func TestPresenceCrashAfterADrainKeepsTheCooldown(t *testing.T) {
+	for name, test := range map[string]struct {
+		clients int
+		moves   bool // after the cooldown
+	}{"few moves": {12, false}, "many moves": {60, true}} {
+		t.Run(name, func(t *testing.T) {
+			balanced(t, size{edges: 1, routers: 2, presence: 2}, test.clients, func(c *fleet, users *users) {
+				for _, id := range []string{"e2", "e3", "e4"} {
+					c.addEdge(id)
+				}
+				users.converge(test.clients)
+				c.restartEdge(c.edges[3])
+				time.Sleep(2 * time.Second) // virtual time: the edges have the new weights
+				before := users.rejoins()
+				c.killPresence(c.presence[0])
+				time.Sleep(13 * time.Second) // virtual time: most of the cooldown
+				if moves := users.rejoins() - before; moves > 0 {
+					t.Errorf("%d moves during the cooldown", moves)
+				}
+				users.converge(test.clients)
+				if moves := users.rejoins() - before; moves > 0 != test.moves {
+					t.Errorf("%d moves end with %v", moves, users.counts())
+				}
+			})
+		})
+	}
+}
+
 func TestPresencePartitionDuringRebalance(t *testing.T) {
 	balanced(t, size{edges: 3, routers: 2, presence: 2}, 60, func(c *fleet, users *users) {
 		c.addEdge("e4").awaitReady(t)

@@ -100,7 +100,7 @@ func (s *split) play(script string) {
 	}
 }
 
-// addresses returns those of routers. "any" is a load balancer in front of all of them.
+// addresses returns those of routers. "any" is a name for all of them; to probes, it is a load balancer.
 func (s *split) addresses(ids []string, port string) (all []string) {
 	for _, id := range ids {
 		if id == "any" {

@@ -48,7 +48,8 @@ func (p *Planner) inherit(f *fleet) {
 	started := slices.ContainsFunc(f.serving(), func(n *node) bool {
 		return n.moves > 0 && n.GetWeight() == floor && n.GetMoved() > 0 && n.share > 0
 	})
-	p.inherits = !p.decided && (p.inherits || started)
+	rolling := p.members.rolling(f.at, p.settings.DrainCooldown)
+	p.inherits = !p.decided && !rolling && (p.inherits || started)
 }
 
 // begin starts a run if the plan has enough moves, and updates the rate of the current
@@ -280,6 +281,9 @@ func (p *Planner) because(f *fleet, moves int) string {
 		}
 	}
 	text := fmt.Sprintf("%s is %d below its target", emptiest.GetId(), emptiest.deficit())
+	if p.inherits {
+		return text + "; this continues an interrupted rebalance"
+	}
 	if p.plan == nil && moves <= p.worth(f) && !p.applied {
 		text += "; a rebalance starts above " + counted(p.worth(f), "move")
 	}

@@ -18,6 +18,7 @@ type Sample struct {
 	At        time.Time
 	Edges     []*fleetv1.Edge    // the last report of each edge with a valid lease; they must not change
 	Overrides *fleetv1.Overrides // the latest overrides of operators; nil if there are none
+	Drained   time.Time          // when an edge last reported a drain; a new planner continues that cooldown
 }
 
 // Decision is the result of a step.
@@ -62,6 +63,9 @@ func (p *Planner) Step(s Sample) Decision {
 	p.flow.step(s.At, slices.Concat(s.Edges, p.silence.edges), p.settings.ReconnectWait)
 	p.pressure.step(s.Edges, p.plan != nil, p.settings)
 	f := newFleet(s, p.pressure.factor)
+	if !p.members.seen {
+		p.members.drained = s.Drained
+	}
 	p.members.step(f)
 	p.plan.mark(f)
 	for _, pool := range f.pools {

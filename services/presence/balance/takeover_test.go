@@ -1,6 +1,9 @@
 package balance
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // After a crash, the last hints expire while the next planner still waits for the reports of all edges.
 func TestNewPlannerCompletesARunWhoseHintsExpire(t *testing.T) {
@@ -19,6 +22,9 @@ func TestNewPlannerCompletesARunWhoseHintsExpire(t *testing.T) {
 		}
 		if !w.until(300) || w.spreadOf() > 0 || w.moves != 750 {
 			t.Errorf("hints expire after %d samples: %d moves end with %v", samples, w.moves, w.counts())
+		}
+		if reason := w.last.Status.GetLast().GetReason(); !strings.HasSuffix(reason, "an interrupted rebalance") {
+			t.Errorf("hints expire after %d samples: the reason is %q", samples, reason)
 		}
 
 		before := w.moves

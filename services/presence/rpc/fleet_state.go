@@ -31,6 +31,7 @@ type fleetState struct {
 	hints      map[string]hint      // by edge id, of this term
 	hinted     time.Time            // time of the planner's step
 	overrides  *fleetv1.Overrides   // the latest overrides, or nil; immutable
+	drained    time.Time            // of the last report of a draining edge with clients
 	responders map[uint64]responder // by number of the stream
 	version    uint64               // of the reports, at the last change
 	changed    chan struct{}        // closed and replaced when the result of read changes
@@ -81,6 +82,9 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	}
 	if err := b.reports.Report(stream, e, time.Now()); err != nil {
 		return err
+	}
+	if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
+		b.drained = time.Now()
 	}
 	if later > 0 {
 		b.setOverrides(e.GetOverrides())
@@ -144,7 +148,7 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 	if b.planner != b.self {
 		return balance.Sample{}, b.term, false
 	}
-	return balance.Sample{At: now, Edges: b.reports.Edges(now), Overrides: b.overrides}, b.term, true
+	return balance.Sample{At: now, Edges: b.reports.Edges(now), Overrides: b.overrides, Drained: b.drained}, b.term, true
 }
 
 // decide stores the hints that a planner computed from a sample, unless its term has
