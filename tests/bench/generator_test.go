@@ -31,6 +31,7 @@ type generator struct {
 	began      time.Time
 	rooms      []*room
 	publishers []func(context.Context) error // each call publishes one message
+	alarms     []*wait.Alarm                 // one for each publisher
 
 	failed     context.Context // its cause is the first fault
 	fail       context.CancelCauseFunc
@@ -71,6 +72,11 @@ func newGenerator(t *testing.T, w workload, p protocol, s *server, apiKey string
 	}
 	if w.window == 0 {
 		g.addBackend(t, s.http[0], apiKey)
+	}
+	for range g.publishers {
+		alarm, err := wait.NewAlarm(g.failed)
+		check(t, err)
+		g.alarms = append(g.alarms, alarm)
 	}
 	g.run(t, 0)
 	return g
@@ -236,8 +242,11 @@ func (g *generator) awaitTurn(ctx context.Context, began time.Time, d time.Durat
 		return time.Since(began) < d && ctx.Err() == nil
 	}
 	due := time.Duration(n) * time.Second / time.Duration(sized(g.rate))
-	if due < d {
-		wait.Sleep(ctx, time.Until(began.Add(due)))
+	if due >= d {
+		return false
 	}
-	return due < d && ctx.Err() == nil
+	if err := g.alarms[n%len(g.alarms)].Sleep(time.Until(began.Add(due))); err != nil {
+		g.fail(err)
+	}
+	return ctx.Err() == nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
@@ -194,7 +195,11 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	if err != nil {
 		return err
 	}
-	p := &pace{r.fanout.publishers, senders, o.Rate, o.Window, r.clock}
+	alarm, err := wait.NewAlarm(ctx)
+	if err != nil {
+		return err
+	}
+	p := &pace{r.fanout.publishers, senders, o.Rate, o.Window, r.clock, alarm}
 	target, self, err := r.watches()
 	if err != nil {
 		return err
