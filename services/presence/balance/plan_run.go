@@ -27,7 +27,6 @@ type planRun struct {
 	// Reasons for other moves than predicted.
 	edges   string // of the membership at the start
 	changed bool   // the edges have changed, not counting silent ones
-	away    int    // moved connections that had not reconnected at the last step
 	gone    int    // moved connections that the planner has stopped waiting for
 }
 
@@ -199,10 +198,7 @@ func (p *Planner) account(f *fleet) {
 	if len(p.silence.edges) > 0 {
 		return
 	}
-	if p.flow.series.ended {
-		j.gone += j.away
-	}
-	j.away = f.away()
+	j.gone += p.flow.series.gone
 	j.changed = j.changed || p.members.edges != j.edges
 }
 

@@ -10,7 +10,7 @@ type series struct {
 	moved, opened map[string]int // by edge id; nil between two series
 	since         time.Time      // start of the wait for the missing clients
 	blocked       bool           // no client has connected since the last move
-	ended         bool           // a series has ended in the last step
+	gone          int            // missing clients of a series that has ended in the last step
 }
 
 // step adds the tick t, which follows the tick before. The wait for the missing clients
@@ -20,9 +20,9 @@ func (s *series) step(before, t tick, wait time.Duration) {
 	if s.blocked {
 		wait = max(wait, longestSilence)
 	}
-	s.ended = s.moved != nil && t.at.Sub(s.since) > wait
-	if s.ended {
-		*s = series{ended: true}
+	s.gone = 0
+	if s.moved != nil && t.at.Sub(s.since) > wait {
+		*s = series{gone: s.missing()}
 	}
 	if len(t.moved) > 0 {
 		if s.moved == nil {
@@ -41,4 +41,14 @@ func (s *series) step(before, t tick, wait time.Duration) {
 		s.moved[id] += t.moved[id]
 		s.opened[id] += t.opened[id]
 	}
+}
+
+// missing returns the number of moves that no new connection has followed. At least this many clients are away.
+// A fall of the total is no such proof, because edges report at different times, and clients leave by themselves.
+func (s *series) missing() int {
+	missing := 0
+	for id, moved := range s.moved {
+		missing += moved - s.opened[id]
+	}
+	return max(missing, 0)
 }
