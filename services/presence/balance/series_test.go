@@ -28,6 +28,7 @@ func TestNewPlannerDoesNotWaitForClientsThatArrivedBeforeIt(t *testing.T) {
 
 // If an arrival is reported before its move, the total is too high for a step. Its fall is no loss of clients.
 func TestOutcomeBlamesOnlyClientsThatStayAway(t *testing.T) {
+	const blamed = "; more moves than planned, after 2 clients stayed away for too long"
 	type report struct{ moved, opened uint64 } // of the full edge, and of the new one
 	for name, test := range map[string]struct {
 		reports []report
@@ -36,7 +37,7 @@ func TestOutcomeBlamesOnlyClientsThatStayAway(t *testing.T) {
 		"all return":         {[]report{{4, 4}, {4, 4}}, ""},
 		"arrivals are early": {[]report{{4, 4}, {0, 2}, {4, 2}}, ""},
 		"arrivals are late":  {[]report{{4, 2}, {4, 4}, {0, 2}}, ""},
-		"two stay away":      {[]report{{4, 2}, {4, 4}}, "; more moves than planned, after 2 clients stayed away for too long"},
+		"two stay away":      {[]report{{4, 2}, {4, 4}}, blamed},
 	} {
 		w := newWorld(1, 1000, 0)
 		for w.planner.plan == nil {
