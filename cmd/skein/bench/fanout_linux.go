@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"strconv"
 	"sync"
 	"time"
@@ -20,23 +21,26 @@ type fanout struct {
 	heads      [][]byte       // start of the broadcasts of each topic
 	byTopic    [][]*publisher // publishers of each topic
 	publishers []*publisher   // all publishers, alternating between topics
+	first      uint32         // number of each topic's first publisher; random, so that runs can share topics
 
 	got        int // deliveries without duplicates
 	duplicates int
 	disordered int
 	foreign    int
+	otherRuns  int
 	latency    *hdrhistogram.Histogram
 	last       time.Duration // of the latest delivery
 }
 
 func newFanout(o FanoutOptions) *fanout {
 	f := &fanout{byTopic: make([][]*publisher, o.Topics), latency: newHistogram()}
+	f.first = rand.Uint32() //nolint:gosec // no secret
 	for t := range o.Topics {
 		f.heads = append(f.heads, broadcastHead(topicName(t)))
 	}
 	for i := range o.Publishers {
 		t := i % o.Topics
-		p := newPublisher(t, uint32(len(f.byTopic[t])), int(o.Payload))
+		p := newPublisher(t, f.first+uint32(len(f.byTopic[t])), int(o.Payload))
 		f.byTopic[t] = append(f.byTopic[t], p)
 		f.publishers = append(f.publishers, p)
 	}
@@ -58,7 +62,12 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		f.foreign++
 		return true
 	}
-	switch c.tally.take(s.publisher, s.seq) {
+	index := s.publisher - f.first
+	if index >= uint32(len(f.publishers)) {
+		f.otherRuns++
+		return true
+	}
+	switch c.tally.take(index, s.seq) {
 	case outOfOrder:
 		f.disordered++
 	case duplicate:
@@ -97,9 +106,10 @@ func (f *fanout) progress(subscribers int) (expected int, acknowledged bool) {
 
 // result counts the lost messages and returns the result.
 func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.Duration) *Fanout {
+	whole = max(whole, publishing) // at a low rate, the last delivery is long before the end
 	r := &Fanout{
 		Delivered: f.got, Duplicated: f.duplicates, OutOfOrder: f.disordered, Foreign: f.foreign,
-		Seconds: whole.Seconds(), Latency: quantiles(f.latency),
+		Seconds: whole.Seconds(), Latency: quantiles(f.latency), OtherRuns: f.otherRuns,
 	}
 	acknowledged := newHistogram()
 	for _, p := range f.publishers {
@@ -114,6 +124,9 @@ func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.D
 			sent, _, _ := p.counts()
 			r.Lost += c.tally.lost(i, uint32(sent), p.was)
 		}
+	}
+	if o.Rate > 0 {
+		r.Omitted = scheduled(o.Rate, o.Duration) - r.Published - r.Refused - r.Unanswered
 	}
 	r.Expected = r.Published * o.Sockets
 	r.Acknowledged = quantiles(acknowledged)

@@ -26,17 +26,20 @@ func (p *pace) run(ctx context.Context, duration time.Duration) {
 	}
 }
 
+// scheduled returns the number of messages of a run with a fixed rate.
+func scheduled(rate float64, duration time.Duration) int { return max(1, int(rate*duration.Seconds())) }
+
 // steady sends message k at the time k/rate. The publishers take turns. If the window of
 // a publisher is full, its message is omitted and the measured rate is lower.
 func (p *pace) steady(ctx context.Context, duration time.Duration) {
-	began, total := p.clock(), int(p.rate*duration.Seconds())
+	began, total := p.clock(), scheduled(p.rate, duration)
 	for k := 0; k < total && ctx.Err() == nil; {
 		now := p.clock()
 		due := min(total, 1+int((now-began).Seconds()*p.rate))
 		for ; k < due; k++ {
 			p.sendTo(k%len(p.publishers), 1)
 		}
-		next := began + time.Duration(float64(k)/p.rate*float64(time.Second))
+		next := began + time.Duration(min(float64(k)/p.rate, duration.Seconds())*float64(time.Second))
 		if err := p.alarm.Sleep(next - p.clock()); err != nil && ctx.Err() == nil {
 			p.publishers[k%len(p.publishers)].fail(err)
 			return

@@ -32,8 +32,14 @@ func (r *Result) text() [][2]string {
 	r.Join.print(line, "join")
 	if f := r.Fanout; f != nil {
 		line("published", "%d accepted, %d rejected, %d unacknowledged: %.0f/s", f.Published, f.Refused, f.Unanswered, f.PublishedPerSecond)
+		if f.Omitted > 0 {
+			line("", "%d not sent, because the fleet or this generator fell behind; the latencies omit them", f.Omitted)
+		}
 		line("delivered", "%d of %d in %.1f s: %.0f/s", f.Delivered, f.Expected, f.Seconds, f.DeliveriesPerSecond)
 		line("", "%d lost, %d duplicated, %d out of order, %d foreign", f.Lost, f.Duplicated, f.OutOfOrder, f.Foreign)
+		if f.OtherRuns > 0 {
+			line("", "%d more from other generators; the CPU time includes their work, but is divided by own deliveries", f.OtherRuns)
+		}
 		line("latency", "%s", f.Latency)
 		line("acknowledged", "%s", f.Acknowledged)
 	}

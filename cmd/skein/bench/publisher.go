@@ -27,7 +27,7 @@ const (
 // be called concurrently.
 type publisher struct {
 	topic int
-	index uint32 // among the publishers of its topic
+	index uint32 // in its stamps; consecutive among the publishers of its topic
 	size  int    // of a payload
 
 	mu       sync.Mutex // guards the fields below

@@ -52,7 +52,7 @@ type Fanout struct {
 	Published           int     `json:"published"` // accepted by the fleet
 	Refused             int     `json:"refused"`
 	Unanswered          int     `json:"unanswered"`
-	Seconds             float64 `json:"seconds"` // from the first message to the last delivery
+	Seconds             float64 `json:"seconds"` // until the publishing has ended, and the last delivery has arrived
 	PublishedPerSecond  float64 `json:"published_per_second"`
 	Expected            int     `json:"expected"` // deliveries
 	Delivered           int     `json:"delivered"`
@@ -60,7 +60,9 @@ type Fanout struct {
 	Lost                int     `json:"lost"`
 	Duplicated          int     `json:"duplicated"`
 	OutOfOrder          int     `json:"out_of_order"`
-	Foreign             int     `json:"foreign"` // of unexpected topics or publishers
+	Foreign             int     `json:"foreign"`              // of unexpected topics or publishers
+	OtherRuns           int     `json:"other_runs,omitempty"` // deliveries from other generators; not part of Delivered
+	Omitted             int     `json:"omitted,omitempty"`    // messages of the rate that were never sent
 	Latency             Latency `json:"latency_ms"`
 	Acknowledged        Latency `json:"acknowledged_ms"`
 }
