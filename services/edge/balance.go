@@ -100,6 +100,7 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Full:        status.full,
 		WeightAgeMs: millis(now.Sub(status.since)),
 		Planner:     e.hints.Advice(now).Planner,
+		Rebalancing: e.hints.Rebalancing(),
 		Overrides:   e.hints.Overrides(),
 
 		UnreachableRouters: unreachable,

@@ -112,6 +112,22 @@ func TestPresenceCrashDuringRebalance(t *testing.T) {
 	})
 }
 
+func TestRebalanceContinuesAfterAnOutageOfPresence(t *testing.T) {
+	balanced(t, size{edges: 1, routers: 2, presence: 1}, 60, func(c *fleet, users *users) {
+		c.addEdge("e2").awaitReady(t)
+		eventually(t, time.Minute, "moves", func() bool { return users.rejoins() >= 3 })
+		c.killPresence(c.presence[0])
+		time.Sleep(time.Minute) // virtual time: the hints expire
+		before := users.rejoins()
+		c.planning.MinMoves = 30 // the remaining moves start no new run
+		c.addPresence()
+		users.converge(60)
+		if before > 20 || users.spread() > 2 {
+			t.Errorf("%d moves before the outage, and %v at the end", before, users.counts())
+		}
+	})
+}
+
 // After a drain, the weights of edges that have once moved clients look like those of an unfinished rebalance.
 func TestPresenceCrashAfterADrainKeepsTheCooldown(t *testing.T) {
 	for name, test := range map[string]struct {

@@ -61,6 +61,7 @@ type Hints struct {
 	given     map[string]lease // by id of the instance
 	overrides *fleetv1.Overrides
 	advice    Advice // result of the last call of follow
+	running   *bool  // see [Hints.Rebalancing]
 }
 
 // lease is a hint with its expiry time.
@@ -109,6 +110,14 @@ func (h *Hints) Overrides() *fleetv1.Overrides {
 	return h.overrides
 }
 
+// Rebalancing returns whether a rebalance was running at the last hint, or nil if that is unknown.
+// It outlasts the lease, so that the next planner can finish the work.
+func (h *Hints) Rebalancing() *bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.running
+}
+
 // Drained reports whether an operator drains this process of the edge.
 func (h *Hints) Drained() bool {
 	for _, d := range h.Overrides().GetDrains() {
@@ -145,7 +154,11 @@ func (h *Hints) follow(now time.Time) {
 			next.Planner = from
 		}
 	}
-	if hint := h.given[next.Planner].hint; hint != nil && !h.overrides.GetPaused() {
+	hint := h.given[next.Planner].hint
+	if hint != nil {
+		h.running = hint.Rebalancing
+	}
+	if hint != nil && !h.overrides.GetPaused() {
 		next.Weight = min(max(hint.GetWeight(), MinWeight), MaxWeight)
 		next.MovedUntil, next.Rate = hint.GetMovedUntil(), rate(hint.GetRate())
 	}

@@ -36,19 +36,17 @@ const keepRecords = 100
 // needed reports whether the plan has enough moves to start.
 func (p *Planner) needed(f *fleet) bool {
 	moves := movesOf(f.nodes)
-	return moves > 0 && (moves > p.worth(f)+p.flow.arriving() || p.applied || f.emptying() || p.inherits)
+	return moves > 0 && (moves > p.worth(f)+p.flow.arriving() || p.applied || f.emptying() || p.inherits(f))
 }
 
-// inherit notes whether a previous planner has started to move these connections. In
-// this case, edges with a surplus publish the minimum weight. That alone proves nothing,
-// because they also do so after a drain. Any sample up to the first decision counts, because
-// the hints of a crashed planner expire before this one knows the fleet.
-func (p *Planner) inherit(f *fleet) {
-	started := slices.ContainsFunc(f.serving(), func(n *node) bool {
-		return n.moves > 0 && n.GetWeight() == floor && n.GetMoved() > 0 && n.share > 0
+// inherits reports whether a previous planner has left a run unfinished. Edges know that from their
+// last hints. With versions before 0.10, the only sign is that edges with a surplus still publish
+// the minimum weight, which they also do after a drain.
+func (p *Planner) inherits(f *fleet) bool {
+	return !p.decided && slices.ContainsFunc(f.serving(), func(n *node) bool {
+		seems := n.Rebalancing == nil && n.GetWeight() == floor && n.GetMoved() > 0
+		return n.moves > 0 && n.share > 0 && (n.GetRebalancing() || seems)
 	})
-	rolling := p.members.rolling(f.at, p.settings.DrainCooldown)
-	p.inherits = !p.decided && !rolling && (p.inherits || started)
 }
 
 // begin starts a run if the plan has enough moves, and updates the rate of the current
@@ -212,7 +210,7 @@ func (j *planRun) deviation() string {
 	case j.changed:
 		return "; edges were added or removed meanwhile"
 	case j.gone > 0 && float64(j.moved) > usual*float64(j.predicted):
-		return "; more moves than planned, after " + counted(j.gone, "client") + " stayed away for too long"
+		return "; more moves than planned, after at least " + counted(j.gone, "client") + " stayed away for too long"
 	}
 	return ""
 }
@@ -277,7 +275,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 		}
 	}
 	text := fmt.Sprintf("%s is %d below its target", emptiest.GetId(), emptiest.deficit())
-	if p.inherits {
+	if !p.decided && slices.ContainsFunc(f.nodes, (*node).GetRebalancing) {
 		return text + "; this continues an interrupted rebalance"
 	}
 	if p.plan == nil && moves <= p.worth(f) && !p.applied {

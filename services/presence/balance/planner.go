@@ -39,7 +39,6 @@ type Planner struct {
 	progress progress
 	applied  bool // an operator requested a run even if it has few moves
 	decided  bool // the planner has returned hints
-	inherits bool // a previous planner has left a run unfinished
 	plan     *planRun
 	history  []*fleetv1.Record // latest last
 }
@@ -74,7 +73,6 @@ func (p *Planner) Step(s Sample) Decision {
 	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
 	p.slow(f)
-	p.inherit(f)
 	p.begin(f)
 	p.setWeights(f)
 	p.measureResponse(f)
@@ -159,6 +157,7 @@ func (p *Planner) hints(f *fleet, open bool) map[string]*meshv1.Hint {
 	moves := movesOf(f.nodes)
 	for _, n := range f.nodes {
 		h := &meshv1.Hint{Weight: uint32(max(n.weight, floor)), MovedUntil: n.GetMoved(), Reason: n.reason} //nolint:gosec // at most ceiling
+		h.Rebalancing = new(p.plan != nil)
 		if open && p.plan != nil && n.moves > 0 {
 			h.MovedUntil += uint64(n.moves)
 			h.Rate = p.plan.rate * float64(n.moves) / float64(moves)

@@ -28,7 +28,7 @@ func TestNewPlannerDoesNotWaitForClientsThatArrivedBeforeIt(t *testing.T) {
 
 // If an arrival is reported before its move, the total is too high for a step. Its fall is no loss of clients.
 func TestOutcomeBlamesOnlyClientsThatStayAway(t *testing.T) {
-	const blamed = "; more moves than planned, after 2 clients stayed away for too long"
+	const blamed = "; more moves than planned, after at least 2 clients stayed away for too long"
 	type report struct{ moved, opened uint64 } // of the full edge, and of the new one
 	for name, test := range map[string]struct {
 		reports []report

@@ -7,7 +7,7 @@ import (
 
 // After a crash, the last hints expire while the next planner still waits for the reports of all edges.
 func TestNewPlannerCompletesARunWhoseHintsExpire(t *testing.T) {
-	for samples := 1; samples <= steadySamples; samples++ {
+	for samples := 0; samples <= steadySamples; samples++ {
 		w := newWorld(3, 1000, 1000, 1000, 0)
 		w.perfect = true
 		for w.surplus() > 100 { // a run starts above 150 moves
@@ -35,5 +35,35 @@ func TestNewPlannerCompletesARunWhoseHintsExpire(t *testing.T) {
 		if w.moves > before {
 			t.Errorf("hints expire after %d samples: %d moves for a later, small surplus", samples, w.moves-before)
 		}
+	}
+}
+
+func TestNewPlannerCompletesARunOfEdgesThatDoNotReportIt(t *testing.T) {
+	w := newWorld(3, 1000, 1000, 1000, 0)
+	w.perfect = true
+	for w.surplus() > 100 {
+		w.tick()
+	}
+	w.replacePlanner("p2")
+	for _, e := range w.edges {
+		e.Rebalancing = nil
+	}
+	if !w.until(300) || w.spreadOf() > 0 || w.moves != 750 {
+		t.Errorf("%d moves end with %v", w.moves, w.counts())
+	}
+}
+
+// A restarted instance has not seen the drain, whose weights look like those of a run.
+func TestNewPlannerTakesNoDrainForARun(t *testing.T) {
+	w := newWorld(3, 105, 0, 0)
+	w.until(300)
+	w.restart(w.edges[2], 2, release{version: "1"})
+	before := w.moves
+	w.replacePlanner("p1")
+	for range 120 {
+		w.tick()
+	}
+	if before == 0 || w.moves > before {
+		t.Errorf("%d moves before the drain, and %d for its small deficit", before, w.moves-before)
 	}
 }

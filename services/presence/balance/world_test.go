@@ -75,6 +75,7 @@ func (w *world) tick() {
 			if h.GetWeight() != e.GetWeight() {
 				e.Weight, e.WeightAgeMs = h.GetWeight(), 0
 			}
+			e.Rebalancing = h.Rebalancing
 			returning += w.move(e, h)
 		}
 	}

@@ -54,6 +54,7 @@ type edge struct {
 	hint        *meshv1.Hint
 	planner     string
 	hintUntil   time.Duration
+	rebalancing *bool // of the last hint, even if it has expired
 	lastReport  *fleetv1.Edge // the last report
 	reportedAt  time.Duration
 }
@@ -147,6 +148,7 @@ func (e *edge) receiveHint(hint *meshv1.Hint, planner string, now time.Duration)
 		return
 	}
 	e.hint, e.planner, e.hintUntil = hint, planner, now+load.Lease
+	e.rebalancing = hint.Rebalancing
 }
 
 // follow removes an expired hint, and sets the weight. Without a hint, the weight is 100.
@@ -179,7 +181,7 @@ func (e *edge) report(now time.Duration) {
 		Id: e.id, Incarnation: e.incarnation, Version: e.version, State: states[e.state], Group: e.group,
 		Capacity: uint32(e.capacity), Connections: uint64(e.count), Opened: e.opened, Moved: e.moved, //nolint:gosec // not negative, and small
 		Taken: timestamppb.New(epoch().Add(now)), UptimeMs: millis(now - e.began),
-		Weight: uint32(weight), WeightAgeMs: millis(now - e.weightSince),
+		Weight: uint32(weight), WeightAgeMs: millis(now - e.weightSince), Rebalancing: e.rebalancing,
 		Cpu: busy, CpuLimit: 1, Memory: uint64(busy * memory), MemoryLimit: memory,
 		Polled: e.polled, PollAgeMs: millis(now - e.polledAt), Planner: e.planner,
 	}

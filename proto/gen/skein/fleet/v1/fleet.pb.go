@@ -222,7 +222,10 @@ type Edge struct {
 	// Activity of the edge, for operators.
 	Activity *Activity `protobuf:"bytes,31,opt,name=activity,proto3" json:"activity,omitempty"`
 	// Pace says what limits the moves of the edge; unset if nothing is known.
-	Pace          *Pace `protobuf:"bytes,32,opt,name=pace,proto3" json:"pace,omitempty"`
+	Pace *Pace `protobuf:"bytes,32,opt,name=pace,proto3" json:"pace,omitempty"`
+	// Rebalancing is true if a rebalance was running at the last hint, even if that hint has
+	// expired. It is unset before the first hint, and if the edge or the planner is older than 0.10.
+	Rebalancing   *bool `protobuf:"varint,33,opt,name=rebalancing,proto3,oneof" json:"rebalancing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -479,6 +482,13 @@ func (x *Edge) GetPace() *Pace {
 		return x.Pace
 	}
 	return nil
+}
+
+func (x *Edge) GetRebalancing() bool {
+	if x != nil && x.Rebalancing != nil {
+		return *x.Rebalancing
+	}
+	return false
 }
 
 // Pace says what limits the speed of a drain, a rebalance or a rollout at one edge.
@@ -1048,7 +1058,7 @@ var File_skein_fleet_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xe6\a\n" +
+	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\x9d\b\n" +
 	"\x04Edge\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -1084,7 +1094,9 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x04full\x18\x1d \x01(\bR\x04full\x12\x1a\n" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x124\n" +
 	"\bactivity\x18\x1f \x01(\v2\x18.skein.fleet.v1.ActivityR\bactivity\x12(\n" +
-	"\x04pace\x18  \x01(\v2\x14.skein.fleet.v1.PaceR\x04pace\"r\n" +
+	"\x04pace\x18  \x01(\v2\x14.skein.fleet.v1.PaceR\x04pace\x12%\n" +
+	"\vrebalancing\x18! \x01(\bH\x00R\vrebalancing\x88\x01\x01B\x0e\n" +
+	"\f_rebalancing\"r\n" +
 	"\x04Pace\x12/\n" +
 	"\x05limit\x18\x01 \x01(\x0e2\x19.skein.fleet.v1.PaceLimitR\x05limit\x12\x18\n" +
 	"\ahandler\x18\x02 \x01(\tR\ahandler\x12\x1f\n" +
@@ -1198,6 +1210,7 @@ func file_skein_fleet_v1_fleet_proto_init() {
 		return
 	}
 	file_skein_fleet_v1_activity_proto_init()
+	file_skein_fleet_v1_fleet_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

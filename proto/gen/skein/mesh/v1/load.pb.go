@@ -176,7 +176,10 @@ type Hint struct {
 	// Rate is the maximum number of connections to move per second.
 	Rate float64 `protobuf:"fixed64,3,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Reason for the weight and the moves, as readable text.
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Rebalancing is true while a rebalance runs. The edge repeats it in its reports. Planners
+	// before 0.10 leave it unset.
+	Rebalancing   *bool `protobuf:"varint,5,opt,name=rebalancing,proto3,oneof" json:"rebalancing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +242,13 @@ func (x *Hint) GetReason() string {
 	return ""
 }
 
+func (x *Hint) GetRebalancing() bool {
+	if x != nil && x.Rebalancing != nil {
+		return *x.Rebalancing
+	}
+	return false
+}
+
 var File_skein_mesh_v1_load_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_load_proto_rawDesc = "" +
@@ -252,13 +262,15 @@ const file_skein_mesh_v1_load_proto_rawDesc = "" +
 	"\x04hint\x18\x03 \x01(\v2\x13.skein.mesh.v1.HintR\x04hint\x127\n" +
 	"\toverrides\x18\x04 \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x12\x1a\n" +
 	"\binstance\x18\x05 \x01(\tR\binstance\x12\x16\n" +
-	"\x06polled\x18\x06 \x01(\bR\x06polled\"k\n" +
+	"\x06polled\x18\x06 \x01(\bR\x06polled\"\xa2\x01\n" +
 	"\x04Hint\x12\x16\n" +
 	"\x06weight\x18\x01 \x01(\rR\x06weight\x12\x1f\n" +
 	"\vmoved_until\x18\x02 \x01(\x04R\n" +
 	"movedUntil\x12\x12\n" +
 	"\x04rate\x18\x03 \x01(\x01R\x04rate\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason2X\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12%\n" +
+	"\vrebalancing\x18\x05 \x01(\bH\x00R\vrebalancing\x88\x01\x01B\x0e\n" +
+	"\f_rebalancing2X\n" +
 	"\vLoadService\x12I\n" +
 	"\x06Report\x12\x1c.skein.mesh.v1.ReportRequest\x1a\x1d.skein.mesh.v1.ReportResponse(\x010\x01B<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
 
@@ -300,6 +312,7 @@ func file_skein_mesh_v1_load_proto_init() {
 	if File_skein_mesh_v1_load_proto != nil {
 		return
 	}
+	file_skein_mesh_v1_load_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
