@@ -34,7 +34,7 @@ type fanout struct {
 
 func newFanout(o FanoutOptions) *fanout {
 	f := &fanout{byTopic: make([][]*publisher, o.Topics), latency: newHistogram()}
-	f.first = rand.Uint32() //nolint:gosec // no secret
+	f.first = rand.Uint32()
 	for t := range o.Topics {
 		f.heads = append(f.heads, broadcastHead(topicName(t)))
 	}

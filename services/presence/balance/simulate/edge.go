@@ -54,7 +54,7 @@ type edge struct {
 	hint        *meshv1.Hint
 	planner     string
 	hintUntil   time.Duration
-	rebalancing *bool // of the last hint, even if it has expired
+	rebalancing *bool         // of the last hint, even if it has expired
 	lastReport  *fleetv1.Edge // the last report
 	reportedAt  time.Duration
 }
