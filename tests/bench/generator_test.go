@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
@@ -31,7 +32,7 @@ type generator struct {
 	began      time.Time
 	rooms      []*room
 	publishers []func(context.Context) error // each call publishes one message
-	alarms     []*wait.Alarm                 // one for each publisher
+	alarms     []*rawio.Alarm                // one for each publisher
 
 	failed     context.Context // its cause is the first fault
 	fail       context.CancelCauseFunc
@@ -74,7 +75,7 @@ func newGenerator(t *testing.T, w workload, p protocol, s *server, apiKey string
 		g.addBackend(t, s.http[0], apiKey)
 	}
 	for range g.publishers {
-		alarm, err := wait.NewAlarm(g.failed)
+		alarm, err := rawio.NewAlarm(g.failed)
 		check(t, err)
 		g.alarms = append(g.alarms, alarm)
 	}

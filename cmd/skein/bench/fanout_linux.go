@@ -12,7 +12,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
@@ -208,7 +208,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	if err != nil {
 		return err
 	}
-	alarm, err := wait.NewAlarm(ctx)
+	alarm, err := rawio.NewAlarm(ctx)
 	if err != nil {
 		return err
 	}

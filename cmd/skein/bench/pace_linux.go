@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/internal/wait"
 )
 
@@ -14,7 +15,7 @@ type pace struct {
 	rate       float64  // of all publishers together; 0 sends as fast as the windows allow
 	window     int
 	clock      func() time.Duration
-	alarm      *wait.Alarm
+	alarm      *rawio.Alarm
 }
 
 // run publishes for the given duration, or until ctx ends.

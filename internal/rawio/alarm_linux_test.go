@@ -1,9 +1,11 @@
-package wait
+package rawio
 
 import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 func TestAlarmIsNeverEarly(t *testing.T) {
@@ -48,7 +50,7 @@ func BenchmarkAlarm(b *testing.B) {
 			b.Fatal(err)
 		}
 		kernel += time.Since(began)
-		Sleep(b.Context(), d)
+		wait.Sleep(b.Context(), d)
 	}
 	b.ReportMetric(kernel.Seconds()/(b.Elapsed()-kernel).Seconds(), "alarm/timer")
 }
