@@ -113,12 +113,13 @@ services:
     volumes: ["authority:/authority", "certs:/certs", "trust:/trust"]
     mem_limit: 64m
 
+  # The image is skein-router, with the tag SKEIN_ROUTER_TAG or else SKEIN_TAG. So it is for presence and edge.
   router:
     <<: *program
-    image: skein-router:${SKEIN_TAG:-local}
+    extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../images.yaml"}
     build:
       <<: *image
-      args: {SERVICE: skein-router, VERSION: "${SKEIN_TAG:-local}"}
+      args: {SERVICE: skein-router}
     scale: ${SKEIN_ROUTER_COUNT:-3}
     environment:
       <<: *member
@@ -137,10 +138,10 @@ services:
 
   presence:
     <<: *program
-    image: skein-presence:${SKEIN_TAG:-local}
+    extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../images.yaml"}
     build:
       <<: *image
-      args: {SERVICE: skein-presence, VERSION: "${SKEIN_TAG:-local}"}
+      args: {SERVICE: skein-presence}
     scale: ${SKEIN_PRESENCE_COUNT:-2}
     environment:
       <<: *member
@@ -159,10 +160,10 @@ services:
 
   edge:
     <<: *program
-    image: skein-edge:${SKEIN_TAG:-local}
+    extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../images.yaml"}
     build:
       <<: *image
-      args: {SERVICE: skein-edge, VERSION: "${SKEIN_TAG:-local}"}
+      args: {SERVICE: skein-edge}
     scale: ${SKEIN_EDGE_COUNT:-3}
     environment:
       <<: *fleet

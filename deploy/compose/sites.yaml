@@ -26,19 +26,19 @@ x-site: &site
 
 x-router: &router
   <<: *program
-  image: skein-router:${SKEIN_TAG:-local}
+  extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../images.yaml"}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-router}}
   depends_on: [redis]
 
 x-presence: &presence
   <<: *program
-  image: skein-presence:${SKEIN_TAG:-local}
+  extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../images.yaml"}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-presence}}
   depends_on: [redis]
 
 x-edge: &edge
   <<: *program
-  image: skein-edge:${SKEIN_TAG:-local}
+  extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../images.yaml"}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-edge}}
 
 x-member: &member

@@ -51,7 +51,7 @@ func TestOwnApplication(t *testing.T) {
 // service is a part of the output of "config".
 type service struct {
 	Image       string
-	Build       any
+	Build       *struct{ Args map[string]string }
 	Networks    map[string]any
 	Environment map[string]string
 }
