@@ -92,6 +92,9 @@ type Keys struct {
 	Idempotency string // applies only if a history stores the broadcast; may be empty
 	Latest      string // that the handler has named; may be empty
 	Sender      string // id of the connection that pushed, which is the default of Latest
+
+	// Stored receives the position of the broadcast in its history, before its outcome. It may be nil.
+	Stored func(channel.Position)
 }
 
 // Receipt is the outcome of the publishes of one response.

@@ -1,6 +1,15 @@
 package handlers
 
-import "github.com/skein-mesh/skein/internal/callstream"
+import (
+	"context"
+	"sync/atomic"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/channel"
+)
 
 // publishedOnce keeps the calls of one push from publishing a broadcast twice, which only a topic with a history
 // would prevent. A nil one lets everything pass.
@@ -11,13 +20,18 @@ type publishedOnce struct {
 	published []broadcastID
 	earlier   map[broadcastID]bool // of other calls; nil for none
 	owners    []string             // of these
+
+	// publisher is the span of the first call that has published its broadcasts, and cursor is the position of the
+	// first broadcast that a history has stored. Both are nil until then.
+	publisher atomic.Pointer[trace.SpanContext]
+	cursor    atomic.Pointer[channel.Position]
 }
 
 // broadcastID identifies a broadcast among those of one push.
 type broadcastID struct{ topic, key string }
 
 // do calls publish while no other call of the push does. Otherwise one could skip a broadcast that then fails.
-func (o *publishedOnce) do(publish func() callstream.Receipt) callstream.Receipt {
+func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receipt) callstream.Receipt {
 	if o == nil {
 		return publish()
 	}
@@ -40,7 +54,29 @@ func (o *publishedOnce) do(publish func() callstream.Receipt) callstream.Receipt
 		receipt.Owners = withOwner(receipt.Owners, owner)
 	}
 	o.owners = receipt.Owners
+	o.publisher.CompareAndSwap(nil, new(trace.SpanContextFromContext(ctx)))
 	return receipt
+}
+
+// stored implements [callstream.Keys.Stored].
+func (o *publishedOnce) stored(at channel.Position) {
+	if o != nil && at.Epoch != 0 {
+		o.cursor.CompareAndSwap(nil, &at)
+	}
+}
+
+// markDuplicate links the span of a retry to the call that has published the message, if that was another one.
+// Without the link, the retry would look like a push whose broadcasts were lost.
+func (o *publishedOnce) markDuplicate(span trace.Span) {
+	publisher := o.publisher.Load()
+	if !span.IsRecording() || publisher == nil || publisher.Equal(span.SpanContext()) {
+		return
+	}
+	span.AddLink(trace.Link{SpanContext: *publisher})
+	span.SetAttributes(tracing.Repeated.Bool(true))
+	if cursor := o.cursor.Load(); cursor != nil {
+		tracing.Position(span, tracing.MessageID, *cursor)
+	}
 }
 
 // admits reports whether no other call has published a broadcast. Only the function of do may call it.

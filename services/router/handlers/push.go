@@ -68,7 +68,7 @@ func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 	if len(result.resp.GetBroadcasts()) == 0 || !r.edge.Publish && waits { // an edge of an earlier version publishes them
 		return result
 	}
-	result.receipt = from.once.do(func() callstream.Receipt {
+	result.receipt = from.once.do(ctx, func() callstream.Receipt {
 		return awaitOutcomes(r.publishAll(ctx, from, result.resp.GetBroadcasts()), r.extend)
 	})
 	result.resp.Broadcasts = nil

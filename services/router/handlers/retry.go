@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -20,6 +21,7 @@ import (
 func (r call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from origin) pushed {
 	p, turn := r.keyed.arrive(from.scopedKey+from.content, req.GetCaller())
 	defer r.keyed.depart(p)
+	defer p.once.markDuplicate(trace.SpanFromContext(ctx))
 	from.once = &p.once
 	switch {
 	case turn == nil:

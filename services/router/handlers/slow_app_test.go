@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -71,10 +72,11 @@ func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test fu
 	inWorld(t, calls, rooms, func(t *testing.T, w *world) {
 		a := &slowApp{world: w, behave: behave, began: time.Now(), over: make(chan struct{})}
 		a.runs, a.busy, a.most = map[string]int{}, map[string]int{}, map[string]int{}
-		w.publish = func(_ context.Context, b *meshv1.Broadcast, _ callstream.Keys, done func(string, error)) {
+		w.publish = func(_ context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(string, error)) {
 			a.lock.Lock()
 			defer a.lock.Unlock()
 			a.published = append(a.published, b.GetEvent())
+			keys.Stored(channel.Position{Epoch: 1, Offset: uint64(len(a.published))})
 			done("owner", nil)
 		}
 		if over == "http" {

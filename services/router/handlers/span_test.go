@@ -2,17 +2,22 @@ package handlers
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/spantest"
 	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
@@ -51,4 +56,37 @@ func TestSpanShowsTheWaitForAHandler(t *testing.T) {
 		time.Sleep(time.Second) // virtual time
 		recorder.Expect(t, "router await handler, error.type=Canceled", "router await handler, !error.type")
 	})
+}
+
+func TestTheRetryOfASlowPushLinksToTheCallThatPublishedIt(t *testing.T) {
+	for name, after := range map[string]time.Duration{"it makes a second call": 6 * second, "it finds the result": 9 * second} {
+		t.Run(name, func(t *testing.T) {
+			withSlowApp(t, "http", 8, takes(7*second), func(t *testing.T, a *slowApp) {
+				spans := tracetest.NewSpanRecorder()
+				tracer := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)).Tracer("test")
+				push := func() {
+					ctx, span := tracer.Start(t.Context(), "push")
+					defer span.End()
+					req := &handlerv1.PushRequest{Caller: as("ann", 1), Event: "slow", Key: "k"}
+					a.Serve(ctx, &callstream.Call{Request: req, Terms: callstream.Terms{Publish: true, Key: "k"}}, func() {})
+				}
+				go push()
+				time.Sleep(after) // virtual time
+				push()
+				synctest.Wait()
+				pushes := slices.DeleteFunc(spans.Started(), func(s sdktrace.ReadWriteSpan) bool { return s.Name() != "push" })
+				first, retry := pushes[0], pushes[1]
+				if links := retry.Links(); len(links) != 1 || !links[0].SpanContext.Equal(first.SpanContext()) {
+					t.Errorf("got the links %v, want one to the first call", links)
+				}
+				cursor := tracing.MessageID.String(channel.Position{Epoch: 1, Offset: 1}.String())
+				if got := retry.Attributes(); !slices.Contains(got, tracing.Repeated.Bool(true)) || !slices.Contains(got, cursor) {
+					t.Errorf("got the attributes %v, want skein.repeated and the cursor", got)
+				}
+				if len(first.Links())+len(first.Attributes()) > 0 {
+					t.Errorf("the first call has %v and %v, want neither", first.Links(), first.Attributes())
+				}
+			})
+		})
+	}
 }
