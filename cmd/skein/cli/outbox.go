@@ -44,9 +44,10 @@ func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *
 	check.Flags().AddFlag(cmd.Flag("admin"))
 	migrate := &cobra.Command{
 		Use:   "migrate",
-		Short: "Create the table, or bring it to the current format while it is in use",
-		Long: "Creates the table skein_outbox, or brings it to the current format. Run it as the owner of the table. Inserts pause\n" +
-			"until the open transactions with rows have ended, for at most 5s at a time. It can run again after any failure.",
+		Short: "Create the table and the trigger function, or update them while they are in use",
+		Long: "Creates the table skein_outbox and the trigger function skein.changed, or brings them up to date. Run it as the\n" +
+			"owner of the table. If the table needs a new format, inserts pause until the open transactions with rows have\n" +
+			"ended, for at most 5s at a time. It can run again after any failure.",
 		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'",
 		Args:    command.Exactly(),
 		PreRunE: cmd.PreRunE,
@@ -57,7 +58,7 @@ func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *
 	migrate.Flags().AddFlag(cmd.Flag("database"))
 	cmd.AddCommand(&cobra.Command{
 		Use:   "schema",
-		Short: "Print the SQL that creates the table",
+		Short: "Print the SQL that creates the table and the trigger function",
 		Args:  command.Exactly(),
 		RunE:  out.Printing(func() string { return outbox.Schema }),
 	}, migrate, check)

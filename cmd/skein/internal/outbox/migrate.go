@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -23,8 +24,8 @@ const (
 	migrationPatience = 10 * time.Minute
 )
 
-// Migrate creates the table, or brings it to the current format while the application and readers
-// use it. It can run again after any failure. It describes its progress on out.
+// Migrate creates the table and the trigger function, or brings them up to date while the application and readers
+// use them. It can run again after any failure. It describes its progress on out.
 func Migrate(ctx context.Context, url string, out io.Writer) error {
 	to, err := parseURL(url)
 	if err != nil {
@@ -33,6 +34,7 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if to.unchecked() {
 		fmt.Fprintln(out, "warning: the certificate of the database is not checked; "+checkCertificate)
 	}
+	to.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { printNotice(out, notice) }
 	conn, err := pgx.ConnectConfig(ctx, to.ConnConfig)
 	if err != nil {
 		return explain(err)
@@ -42,6 +44,9 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 		return explain(err)
 	}
 	err = migrateInTurn(ctx, conn, to, out)
+	if err == nil {
+		err = installFunction(ctx, conn, to)
+	}
 	switch {
 	case sqlState(err) == lockNotAvailable:
 		return fmt.Errorf("database: %w; transactions keep using skein_outbox for longer than %s, so run this command again when they have ended", err, lastLockWait)
@@ -64,6 +69,24 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	}
 	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
 	return err
+}
+
+// installFunction runs [changedSQL], which reports its result in a notice or a warning.
+func installFunction(ctx context.Context, conn *pgx.Conn, to endpoint) error {
+	begin := beginSQL(to.searchPath) + "SET LOCAL client_min_messages = notice"
+	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, changedSQL, pgx.QueryExecModeSimpleProtocol)
+		return err
+	})
+}
+
+// printNotice prints all warnings, and the notices that RAISE sends. The server's own only list skipped steps.
+func printNotice(out io.Writer, notice *pgconn.Notice) {
+	if notice.SeverityUnlocalized == "WARNING" {
+		fmt.Fprintln(out, "warning:", notice.Message)
+	} else if notice.Routine == "exec_stmt_raise" {
+		fmt.Fprintln(out, notice.Message)
+	}
 }
 
 // migrateInTurn repeats a migration while other transactions are in its way.
@@ -153,7 +176,7 @@ func migrate(ctx context.Context, conn *pgx.Conn, to endpoint, lockWait time.Dur
 			fmt.Fprintln(out, "creating skein_outbox")
 			err = create(ctx, tx, to.schema)
 		case partitioned && (!altered || !indexed): // PostgreSQL cannot build its index concurrently.
-			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+Schema, pgx.QueryExecModeSimpleProtocol)
+			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+outboxSQL, pgx.QueryExecModeSimpleProtocol)
 		case !altered:
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+additionsSQL, pgx.QueryExecModeSimpleProtocol)
 		}
@@ -180,7 +203,7 @@ func create(ctx context.Context, tx pgx.Tx, schema string) error {
 	if err != nil {
 		return err
 	}
-	sql := Schema
+	sql := outboxSQL
 	if missing && schema != "" {
 		sql = "CREATE SCHEMA IF NOT EXISTS " + schema + ";" + sql
 	}

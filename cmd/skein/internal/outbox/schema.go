@@ -1,8 +1,11 @@
 package outbox
 
-// Schema is the SQL that creates the table, or brings one of format 1 up to date. It can run
+// Schema is the SQL that creates the table and the trigger function, or brings them up to date. It can run
 // several times.
-const Schema = tableSQL + "\n" + additionsSQL + "\nCREATE INDEX IF NOT EXISTS skein_outbox_commits ON skein_outbox (xact_id);\n"
+const Schema = outboxSQL + "\n" + changedSQL
+
+// outboxSQL creates format 2, or adds it to a table of format 1.
+const outboxSQL = tableSQL + "\n" + additionsSQL + "\nCREATE INDEX IF NOT EXISTS skein_outbox_commits ON skein_outbox (xact_id);\n"
 
 // tableSQL creates format 1.
 //
