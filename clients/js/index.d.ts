@@ -60,16 +60,57 @@ export class SkeinClient {
   join(topic: string, options?: JoinOptions): SkeinChannel;
   /** Keeps a list equal to the backend's until `leave`: a load replaces it, and a message replaces or deletes one item. */
   list<Item = any>(topic: string, options: ListOptions<Item>): SkeinList<Item>;
+  /** Keeps the result of a route fresh until `leave`. It loads again after each event `changed` in its topics, and once a minute. */
+  query<Data = any>(topics: Topics, options: QueryOptions<Data>): SkeinQuery<Data>;
+}
+
+/** One topic or several. With an empty array, a query only loads and refreshes. */
+export type Topics = string | readonly string[];
+
+/** Headers by name, a `Headers` object, or pairs. A header whose value is null or undefined is left out. */
+export type RequestHeaders = Readonly<Record<string, string | null | undefined>> | Iterable<readonly [string, string]>;
+
+export interface QueryOptions<Data = any> extends Pick<JoinOptions, "params" | "onError"> {
+  /** The URL of any JSON, or a function that returns it. It must not come from a cache or a lagging replica. */
+  load: string | { readonly href: string } | ((signal: AbortSignal) => Data | PromiseLike<Data>);
+  /** The milliseconds from one load to the next if nothing changes. The default is 60,000, and `Infinity` means never. */
+  refresh?: number;
+  /** Further headers for the URL in `load`. A function is called for each request. */
+  headers?: RequestHeaders | (() => RequestHeaders | PromiseLike<RequestHeaders>);
+  /** Set it to `include` to send cookies to a URL of another origin. */
+  credentials?: "include" | "omit" | "same-origin";
+}
+
+/** What `reload` can replace. The data stays, and is stale until the load has succeeded. */
+export interface QueryChanges<Data = any> {
+  load?: QueryOptions<Data>["load"];
+  topics?: Topics;
+}
+
+export interface SkeinQuery<Data = any> {
+  /** The latest result, or undefined while the query is `loading`. An unchanged result keeps its identity. */
+  readonly data: Data | undefined;
+  readonly status: ListStatus;
+  /** Why the query is stale, or what has failed while it is loading. Otherwise null. */
+  readonly error: ListError | null;
+  /** Calls the listener soon, and after changes of `data`, `status` or `error`. The result removes it. */
+  onChange(listener: () => void): () => void;
+  /** Loads again without a pause, for example after the user's own change. */
+  reload(changes?: QueryChanges<Data>): void;
+  /** Ends the query. Other handles of its topics continue. */
+  leave(): void;
 }
 
 /** Each item has an `id`. It can have a numeric `version`, of which the higher wins, and `deleted: true`. */
-export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "onRestore" | "onError"> {
+export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "onRestore" | "onError">, Pick<QueryOptions, "headers" | "credentials"> {
   /** The event whose payload is one item. */
   event: string;
   /** The URL of a JSON array of the items, or a function that returns them. They must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
+  /** The milliseconds from one load to the next, which repairs changes that nobody has published. By default, there is no refresh. */
+  refresh?: number;
 }
 
 /** All that a list needs to know about a deleted item. */
@@ -79,12 +120,13 @@ export interface Deletion {
   readonly deleted: true;
 }
 
-/** A list is `loading` until its first load has succeeded, and later `stale` whenever it may lack a change. */
+/** A list or a query is `loading` until its first load has succeeded, and later `stale` whenever it may lack a change. */
 export type ListStatus = "loading" | "current" | "stale";
 
 export interface ListError {
   /** Such as `not connected`, `catching up`, `logged out`, the reason of a rejected join, or `/messages: status 500`. */
   readonly reason: string;
+  /** A failed request also has its `status`. */
   readonly [field: string]: unknown;
 }
 
@@ -98,6 +140,8 @@ export interface SkeinList<Item = any> {
   readonly channel: SkeinChannel;
   /** Calls the listener soon, and after changes of `items`, `status` or `error`. The messages of a burst share a call. The result removes it. */
   onChange(listener: () => void): () => void;
+  /** Loads again, from now on with another `load` if one is given. The items stay, and are stale meanwhile. */
+  reload(changes?: { load?: ListOptions<Item>["load"] }): void;
   /** Ends the list, like `leave` of its channel. */
   leave(options?: { discard?: boolean }): void;
 }

@@ -317,7 +317,7 @@ function withoutSecrets(error) {
 
 // src/request.js
 
-// The requests that the package makes to the application's backend: for a token, and for the items of a list.
+// The requests that the package makes to the application's backend: for a token, and for the data of a list or a query.
 
 function urlIn(value) {
   const url = typeof value === "string" ? value : Object(value).href;
@@ -336,24 +336,50 @@ async function requestFresh(url, options, expected, read) {
     const cause = withoutSecrets(error);
     throw failure(`${name}: ${Object(cause).message ?? cause}`, { cause });
   });
-  if (!response.ok) throw failure(`${name}: status ${response.status}`, { status: response.status });
-  const value = read(text);
+  const { status } = response;
+  if (!response.ok) throw failure(`${name}: status ${status}`, { status, ...retryAfterOf(response) });
+  const value = read(text, status);
   if (value !== undefined) return value;
   const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
   const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
   throw failure(`${name}: the response is not ${expected}${page}${redirect}`);
 }
 
+function retryAfterOf({ headers }) {
+  const value = headers?.get("retry-after") ?? "";
+  const serverTime = Date.parse(headers?.get("date") ?? "") || Date.now();
+  const milliseconds = /^[\d.]+$/.test(value) ? 1000 * Number(value) : Date.parse(value) - serverTime;
+  return milliseconds > 0 ? { retry_after_ms: milliseconds } : {};
+}
+
 async function fetchPastCaches(url, options) {
-  const headers = { accept: "application/json, */*;q=0.1" };
-  const init = { ...options, headers, cache: ("no-store") };
-  const get = async (target) => {
-    const response = await fetch(target, init);
-    return { response, text: await response.text() };
-  };
-  if (globalThis.navigator?.serviceWorker?.controller) return get(unseen(url));
-  const result = await get(url);
-  return Number(result.response.headers.get("age")) > 0 ? get(unseen(url)) : result;
+  if (mayIgnoreNoStore()) return fetchJSON(unseen(url), options);
+  const result = await fetchJSON(url, options);
+  return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
+}
+
+function mayIgnoreNoStore() {
+  try {
+    const { navigator } = globalThis;
+    return navigator?.product === "ReactNative" || Boolean(navigator?.serviceWorker?.controller);
+  } catch {
+    return false; // a sandboxed frame may not read serviceWorker, and has none
+  }
+}
+
+const refusingRoutes = new Set();
+const maxRefusingRoutes = 1000;
+
+async function fetchJSON(url, options) {
+  const route = withoutQuery(url);
+  const acceptsAny = refusingRoutes.has(route);
+  const headers = { accept: acceptsAny ? "application/json, */*;q=0.1" : "application/json", ...options.headers };
+  const response = await fetch(url, { ...options, headers, cache: "no-store" });
+  const text = await response.text();
+  if (response.status !== 406 || acceptsAny || options.headers?.accept) return { response, text };
+  if (refusingRoutes.size >= maxRefusingRoutes) refusingRoutes.clear();
+  refusingRoutes.add(route);
+  return fetchJSON(url, options);
 }
 
 function jsonIn(text) {
@@ -1382,12 +1408,48 @@ async function storedTopics(store, prefix, report, listed) {
   return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }
 
+// src/list-refetch.js
+
+const longestRefillSpread = 30_000;
+// A list that lacks a tenth of its items is refilled within this time, and one that lacks fewer takes longer.
+const refillSpread = 1200;
+const versionCheckSpread = 5000;
+
+class ListRefetchRules {
+  constructor(refetcher) {
+    this.refetcher = refetcher;
+    this.largest = 0;
+    this.mayBeLimited = false;
+    this.versionCheckedAt = -Infinity;
+  }
+
+  loaded(count, { background }) {
+    this.largest = background ? Math.max(this.largest, count) : count;
+    this.mayBeLimited = count === this.largest;
+  }
+
+  counted(count) {
+    const missing = this.largest - count;
+    if (!this.mayBeLimited || missing <= 0) return false;
+    this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
+    return true;
+  }
+
+  overruled(refresh) {
+    if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
+    this.versionCheckedAt = now();
+    this.refetcher.plan(versionCheckSpread);
+    return true;
+  }
+}
+
 // src/options.js
 
 // Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
 
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
+const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+const ofList = ["event", "sort", ...ofQuery, "onRestore"];
 
 const optionNames = {
   SkeinClient: [
@@ -1395,6 +1457,9 @@ const optionNames = {
   ],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
+  query: ofQuery,
+  "list.reload": ["load"],
+  "query.reload": ["load", "topics"],
   leave: ["discard"],
   send: ["key", "signal"],
   resume: ofLoads,
@@ -1403,12 +1468,13 @@ const optionNames = {
   follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
   useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
   useList: ofList,
+  useQuery: ofQuery,
   usePresence: ["params"],
 };
 
 const synonyms = [
-  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
-  [/order|compar/, "sort"], [/abort/, "signal"],
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
+  [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
 ];
 
 const warnings = new Set();
@@ -1425,12 +1491,12 @@ function warnOfUnknown(caller, options) {
   }
 }
 
-function warnOfSimilarEvent(topic, event, expected) {
+function warnOfSimilarEvent(caller, event, expected) {
   const limit = Math.min(2, expected.length / 4);
   if (Math.abs(event.length - expected.length) > limit) return;
   if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
   const problem = `it listens to "${expected}", and ignores the event "${event}"`;
-  warnOnce(`event ${expected}`, `list "${topic}": ${problem}; did you mean that one?`);
+  warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
 }
 
 function warnOfUnknownField(topic, sort, items) {
@@ -1472,6 +1538,68 @@ function editsBetween(a, b) {
     row = next;
   }
   return row[b.length];
+}
+
+// src/load.js
+
+// The options load, refresh, headers and credentials, which queries and lists share.
+
+function checkLoadOptions(caller, { load, refresh, headers, credentials, onError }, result) {
+  if (typeof load !== "function" && !urlIn(load)) {
+    throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
+  }
+  if (!(typeof (refresh ?? 1) === "number" && (refresh ?? 1) > 0)) {
+    throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
+  }
+  if (!["object", "function"].includes(typeof (headers ?? {}))) {
+    throw new TypeError(`${caller}: headers must be an object, or a function that returns one`);
+  }
+  if (!["include", "omit", "same-origin"].includes(credentials ?? "omit")) {
+    throw new TypeError(`${caller}: credentials must be "include", "omit" or "same-origin"`);
+  }
+  checkFunctions(caller, { onError });
+  if ((refresh ?? Infinity) < 100) {
+    warnOnce("refresh", `${caller}: refresh is in milliseconds, so ${refresh} causes many requests per second`);
+  }
+}
+
+function changesOf(caller, argument) {
+  if (urlIn(argument)) throw new TypeError(`${caller}: pass another URL as { load: url }`);
+  if (!argument || Object.getPrototypeOf(argument) !== Object.prototype) return {};
+  warnOfUnknown(caller, argument);
+  return argument;
+}
+
+async function runLoad(connection, { load, headers, credentials }, signal, { expected, read }) {
+  try {
+    if (typeof load === "function") return await load(signal);
+    const given = typeof headers === "function" ? await headers() : headers;
+    const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
+    return await requestFresh(String(urlIn(load)), options, expected, read);
+  } catch (error) {
+    if (Object(error).status === 401) connection.authenticator?.confirmLogin();
+    throw error;
+  }
+}
+
+function inLowerCase(headers) {
+  const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
+  const present = pairs.filter(([, value]) => value !== undefined && value !== null);
+  return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
+}
+
+function comparableText(value) {
+  let isPlain = true;
+  try {
+    const text = JSON.stringify(value, (_, part) => {
+      const isObject = typeof part === "object" && part !== null && !Array.isArray(part);
+      if (isObject && ![Object.prototype, null].includes(Object.getPrototypeOf(part))) isPlain = false;
+      return part;
+    });
+    return isPlain ? text : null;
+  } catch {
+    return null; // it has a BigInt or a cycle
+  }
 }
 
 // src/order.js
@@ -1523,82 +1651,153 @@ function merged(sorted, added, compare) {
   return result.concat(sorted.slice(next));
 }
 
-// src/rows.js
+// src/device.js
 
-const maxDeletions = 10_000; // that outlast a load which lacks them
-const minGrowth = 10_000; // rows that messages can add to those of a load
+// What a browser reports about its page and its network. Other platforms have none of these events.
 
-const falseTexts = ["0", "f", "false"];
-
-function rowOf(item, source) {
-  const { id, version = null, deleted } = Object(item);
-  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
-    throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
-  }
-  if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
-    throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
-  }
-  if (version !== null && numericOf(version) === undefined) {
-    throw failure(`${source}: the version of item ${id} is not a number`);
-  }
-  const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
-  const undated = isDeleted && version === null;
-  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
+function watchDevice(listener) {
+  const scope = globalThis.window ?? globalThis; // a worker has no window
+  const { document } = scope;
+  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
+  const events = [
+    [scope, "online", () => listener.wake(true)],
+    [scope, "offline", () => listener.offline()],
+    [scope, "pagehide", () => listener.suspend()],
+    [scope, "pageshow", () => listener.wake(false)],
+    [document, "visibilitychange", shown],
+    [document, "resume", shown],
+  ];
+  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
+  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
 }
 
-class Rows {
+function pageIsHidden() {
+  return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
+}
+
+function pageIsHiding() {
+  return globalThis.window?.event?.type === "pagehide";
+}
+
+// src/schedule.js
+
+// When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
+
+// All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
+const changeSpread = 1200;
+// With this many changes since the latest load began, a topic counts as fully busy.
+const busyChanges = 8;
+const shortestRest = 1000;
+const longestRest = 40_000;
+// A load that takes this much longer than the fastest one has waited in a queue, and so has any load above slowLoad.
+const normalVariation = 250;
+const slowLoad = 1000;
+const longestRetry = 10_000;
+const longestRetryAfterRefusal = 60_000;
+const longestRetryAfter = 600_000;
+
+const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
+
+class LoadSchedule {
   constructor() {
-    this.all = (new Map()); // the latest change is last
-    this.capacity = minGrowth;
-    this.sorted = ([]);
-    this.added = (new Set()); // since the latest sort
-    this.changed = false; // since then
+    this.changes = 0;
+    this.changedAt = Infinity;
+    this.plannedAt = Infinity;
+    this.isRequested = false;
+    this.endedAt = Infinity;
+    this.rest = shortestRest;
+    this.fastest = Infinity;
+    this.penalty = 0;
+    this.failures = 0;
+    this.wasRefused = false;
+    this.notBefore = -Infinity;
+    this.random = Math.random();
   }
 
-  get isFull() {
-    return this.all.size > this.capacity;
+  get hasChanges() {
+    return this.changes > 0;
   }
 
-  isAmbiguous(row) {
-    const known = this.all.get(row.id);
-    return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
+  dueAt(refresh) {
+    if (this.isRequested) return -Infinity;
+    const regular = Math.min(this.afterChanges(), this.plannedAt, this.refreshAt(refresh));
+    if (this.failures === 0) return regular;
+    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
+    const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
+    // A change can end a refusal, as when the missing row is created. It cannot repair a failing app.
+    const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
+    return Math.max(due, this.notBefore);
   }
 
-  put(row) {
-    const known = this.all.get(row.id);
-    if (known && isOutdated(row, known)) return;
-    this.changed ||= Boolean(row.item || known?.item);
-    if (known) {
-      row.version ??= known.version;
-      known.item = null;
-      this.added.delete(known);
-      this.all.delete(row.id);
-    }
-    this.all.set(row.id, row);
-    if (row.item) this.added.add(row);
+  outdatedAt(refresh) {
+    return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
   }
 
-  replace(rows) {
-    const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
-    const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
-    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
-    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
-    this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
-    [this.sorted, this.added, this.changed] = [[], new Set(), true];
-    for (const row of rows) this.put(row);
-    this.capacity = this.all.size + Math.max(minGrowth, rows.length);
+  changed(time) {
+    this.changes++;
+    this.changedAt = Math.min(this.changedAt, time);
   }
 
-  sort(compare, { anew }) {
-    const kept = this.sorted.filter(({ item }) => item);
-    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
-    [this.added, this.changed] = [new Set(), false];
+  plan(time, spread) {
+    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(1 / busyChanges));
+    this.plannedAt = Math.min(this.plannedAt, due);
   }
-}
 
-function isOutdated({ version }, known) {
-  if (version === undefined || known.version === undefined) return false;
-  return known.item ? version < known.version : version <= known.version;
+  request(time) {
+    this.isRequested = true;
+    this.plannedAt = Math.min(this.plannedAt, time);
+  }
+
+  reconnected(time) {
+    if (this.failures === 0) return;
+    this.failures = 1;
+    this.endedAt = time;
+  }
+
+  began() {
+    this.changes = 0;
+    this.changedAt = this.plannedAt = this.endedAt = Infinity;
+    this.isRequested = false;
+    this.random = Math.random();
+  }
+
+  succeeded(time, duration) {
+    this.failures = 0;
+    this.penalty *= 0.9;
+    this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    this.ended(time, duration ?? 0);
+  }
+
+  failed(time, duration, error) {
+    const { status, retry_after_ms: retryAfter } = Object(error);
+    this.failures++;
+    this.wasRefused = isRefusal(status);
+    if (!this.wasRefused) this.penalty = Math.min(2 * this.penalty + 3 * shortestRest, longestRest);
+    this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+    this.ended(time, duration ?? 0);
+  }
+
+  ended(time, duration) {
+    const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
+    this.endedAt = time;
+    this.rest = Math.min(shortestRest + 4 * duration + 30 * queued + this.penalty, longestRest);
+  }
+
+  afterChanges() {
+    if (!this.hasChanges) return Infinity;
+    const busy = Math.min(this.changes / busyChanges, 1);
+    // The spread grows during a burst, before any page has seen a slow load.
+    const spread = changeSpread * (1 + Math.min((this.changes - 1) / busyChanges, 1));
+    return Math.max(this.changedAt + this.random * spread, this.restedAt(busy));
+  }
+
+  restedAt(busy) {
+    return this.endedAt === Infinity ? -Infinity : this.endedAt + busy * this.rest * (0.5 + this.random);
+  }
+
+  refreshAt(refresh) {
+    return this.endedAt + refresh * (1 + this.random / 10);
+  }
 }
 
 // src/loader.js
@@ -1650,10 +1849,11 @@ class Loader {
     call?.abort();
   }
 
-  pause() {
+  pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
-    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
+    if (this.reader.finished) return;
+    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
   }
 
   async attempt() {
@@ -1674,7 +1874,7 @@ class Loader {
       else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
       if (call !== this.call) return;
-      this.pause();
+      this.pause(retryTime(Object(error)));
       this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
       reader.report(error);
     }
@@ -2546,30 +2746,6 @@ class ChannelState {
   }
 }
 
-// src/device.js
-
-// What a browser reports about its page and its network. Other platforms have none of these events.
-
-function watchDevice(listener) {
-  const scope = globalThis.window ?? globalThis; // a worker has no window
-  const { document } = scope;
-  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
-  const events = [
-    [scope, "online", () => listener.wake(true)],
-    [scope, "offline", () => listener.offline()],
-    [scope, "pagehide", () => listener.suspend()],
-    [scope, "pageshow", () => listener.wake(false)],
-    [document, "visibilitychange", shown],
-    [document, "resume", shown],
-  ];
-  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
-  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
-}
-
-function pageIsHiding() {
-  return globalThis.window?.event?.type === "pagehide";
-}
-
 // src/connector.js
 
 class Connector {
@@ -2841,6 +3017,7 @@ class Connection {
     this.sizes = new SizeGuard(this.channels);
     this.authenticator = (null); // with getToken
     this.listings = (new WeakMap());
+    this.userListeners = (new Set()); // follow news about the user, at once
     this.opens = 0;
     this.report = reporter(undefined);
     this.onOpen = () => {}; // precedes the joins of each connection
@@ -3024,6 +3201,7 @@ class Connection {
 
   identified() {
     for (const channel of this.channels) channel.identified();
+    for (const listener of [...this.userListeners]) listener();
   }
 }
 
@@ -3196,6 +3374,7 @@ class Screen {
     this.left = false;
     this.listeners = (new Set());
     this.onUnheard = (null); // for an event that no screen listens to
+    this.onProgress = (null); // follows each message that arrives or is handled
     this.observers = (new Set());
     this.shown = ({}); // to the observers
     this.reader = new Reader(channel.wire.topic, options, {
@@ -3240,6 +3419,7 @@ class Screen {
 
   progressed() {
     this.channel.store?.saveCursor();
+    this.onProgress?.();
     if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
   }
 
@@ -3334,20 +3514,348 @@ function handleOf(screen) {
   };
 }
 
+// src/status.js
+
+// What queries and lists tell a page about their state.
+
+const notConnected = "not connected";
+const catchingUp = "catching up";
+
+function rejectionOf(connection, channels) {
+  const closed = channels.find(({ state }) => state === "closed");
+  if (closed) return closed.error?.reason ? closed.error : "channel closed";
+  if (connection.admission.refusal !== null) return connection.admission.refusal;
+  const rejected = connection.isOpen && channels.find(({ error }) => error);
+  if (!rejected) return null;
+  return rejected.error?.reason ? rejected.error : "rejected";
+}
+
+class StatusReporter {
+  constructor(subject) {
+    this.subject = subject;
+    this.latest = null;
+    this.listeners = new Set();
+  }
+
+  get status() {
+    if (!this.subject.hasLoaded()) return "loading";
+    return this.subject.cause() === null ? "current" : "stale";
+  }
+
+  get error() {
+    const cause = this.subject.cause();
+    if (cause === null) return null;
+    const fields = typeof cause === "object" ? Object(cause) : {};
+    const reason = String(fields.reason || fields.message || cause);
+    if (reason === this.latest?.reason) return this.latest;
+    const status = typeof fields.status === "number" && { status: fields.status };
+    this.latest = reason === fields.reason ? fields : { reason, ...status, ...(reason !== cause && { cause }) };
+    return this.latest;
+  }
+
+  onChange(listener) {
+    if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
+    this.notifySoon();
+    return subscribe(this.listeners, { listener, seen: [] });
+  }
+
+  notifySoon() {
+    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+  }
+
+  notify({ statusOnly }) {
+    const { data, report } = this.subject;
+    for (const entry of [...this.listeners]) {
+      const { status, error } = this;
+      if (!this.listeners.has(entry)) continue;
+      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
+      if (hasStatus && (statusOnly || Object.is(data(), entry.seen[2]))) continue;
+      entry.seen = [status, error, data()];
+      callListener(report, entry.listener);
+    }
+  }
+
+  close() {
+    this.listeners.clear();
+  }
+}
+
+// src/refetcher.js
+
+// A page is stale if it has needed a load for this long.
+const toleratedLag = 6000;
+// On a topic that never rests, a page that has fallen behind is current again after this many loads in time.
+const timelyLoads = 4;
+const connectionWait = 3000;
+// Timers stop while a device sleeps, and no event is certain to report its end.
+const clockCheck = 5000;
+const longestRefetch = 320_000;
+
+class Refetcher {
+  constructor(target) {
+    this.target = target;
+    this.schedule = new LoadSchedule();
+    this.running = null;
+    this.failure = null;
+    this.loadsToCatchUp = 0;
+    this.timeLimit = new Patience(longestRefetch);
+    this.duration = 0;
+    this.waitingSince = null;
+    this.timer = undefined;
+    this.unwatch = null;
+  }
+
+  get error() {
+    return this.failure;
+  }
+
+  get lag() {
+    return this.loadsToCatchUp > 0 || now() >= this.staleAt() ? catchingUp : null;
+  }
+
+  changed() {
+    this.schedule.changed(now());
+  }
+
+  plan(spread) {
+    this.schedule.plan(now(), spread);
+  }
+
+  request() {
+    this.schedule.request(now());
+  }
+
+  reconnected() {
+    this.schedule.reconnected(now());
+  }
+
+  abort() {
+    const { running } = this;
+    if (!running) return;
+    this.running = null;
+    this.schedule.request(running.outdatedAt);
+    running.controller?.abort();
+  }
+
+  reset() {
+    this.abort();
+    this.schedule = new LoadSchedule();
+    this.schedule.succeeded(now(), null);
+    this.failure = null;
+    this.loadsToCatchUp = 0;
+  }
+
+  update() {
+    const permission = this.target.mayLoad();
+    const time = now();
+    clearTimeout(this.timer);
+    this.watch(permission !== "never");
+    if (permission !== "soon") this.waitingSince = null;
+    if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
+    if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+
+    const times = this.running ? [this.running.began + this.running.limit] : [];
+    if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
+    if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    const delay = Math.ceil(Math.min(...times) - time);
+    clearTimeout(this.timer); // a function of the page may have called update meanwhile
+    if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+
+  startAt(permission, time) {
+    if (pageIsHidden()) return Infinity;
+    const due = this.schedule.dueAt(this.target.refresh());
+    if (permission === "now" || due > time) return due;
+    this.waitingSince ??= time;
+    return this.waitingSince + connectionWait;
+  }
+
+  staleAt() {
+    const outdatedAt = this.schedule.outdatedAt(this.target.refresh());
+    return Math.min(outdatedAt, this.running?.outdatedAt ?? Infinity) + toleratedLag;
+  }
+
+  watch(wanted) {
+    const wake = () => {
+      this.waitingSince = null; // the connection gets a new chance to show who is logged in
+      this.target.onChange();
+    };
+    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {}, suspend() {} });
+    if (wanted) return;
+    this.unwatch?.();
+    this.unwatch = null;
+  }
+
+  async run() {
+    const began = now();
+    const running = {
+      controller: globalThis.AbortController && new AbortController(),
+      began,
+      limit: this.timeLimit.limit(Math.max(patience, 2 * this.duration)),
+      outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
+    };
+    this.running = running;
+    this.schedule.began();
+    try {
+      const show = await this.target.load(running.controller?.signal);
+      if (running !== this.running) return;
+      show();
+      this.succeeded(running);
+    } catch (error) {
+      if (running !== this.running) return;
+      this.failed(running, error ?? new Error(`${this.target.name()} failed`));
+    }
+    this.target.onChange();
+  }
+
+  succeeded(running) {
+    const time = now();
+    const duration = durationOf(running, time);
+    this.running = this.failure = null;
+    this.duration = duration ?? 0;
+    this.timeLimit.succeeded();
+    // The result of a load that has spanned a sleep is as old as its beginning.
+    this.schedule.succeeded(duration === null ? running.began : time, duration);
+    const wasLate = time >= running.outdatedAt + toleratedLag;
+    if (!this.schedule.hasChanges) this.loadsToCatchUp = 0;
+    else this.loadsToCatchUp = wasLate ? timelyLoads : Math.max(this.loadsToCatchUp - 1, 0);
+  }
+
+  failed(running, error) {
+    const time = now();
+    this.running = null;
+    this.failure = error;
+    this.schedule.failed(time, durationOf(running, time), error);
+    this.target.report(error);
+  }
+
+  timeOut(running) {
+    this.timeLimit.timedOut();
+    this.failed(running, tooSlow(this.target.name(), running.limit));
+    running.controller?.abort();
+  }
+}
+
+function durationOf({ began, limit }, time) {
+  return time - began > limit + clockCheck ? null : time - began;
+}
+
+// src/rows.js
+
+const maxDeletions = 10_000; // that outlast a load which lacks them
+const minGrowth = 10_000; // rows that messages can add to those of a load
+
+const falseTexts = ["0", "f", "false"];
+
+function rowOf(item, source) {
+  const { id, version = null, deleted } = Object(item);
+  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
+    throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
+  }
+  if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
+    throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
+  }
+  if (version !== null && numericOf(version) === undefined) {
+    throw failure(`${source}: the version of item ${id} is not a number`);
+  }
+  const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
+  const undated = isDeleted && version === null;
+  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
+}
+
+class Rows {
+  constructor() {
+    this.all = (new Map()); // the latest change is last
+    this.capacity = minGrowth;
+    this.sorted = ([]);
+    this.added = (new Set()); // since the latest sort
+    this.changed = false; // since then
+    this.count = 0; // of the rows that are not deleted
+    this.puts = 0; // numbers the changes
+  }
+
+  get isFull() {
+    return this.all.size > this.capacity;
+  }
+
+  isAmbiguous(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
+  }
+
+  isOverruled(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.item && isOutdated(row, known));
+  }
+
+  put(row) {
+    const known = this.all.get(row.id);
+    if (known && isOutdated(row, known)) return;
+    this.changed ||= Boolean(row.item || known?.item);
+    this.count += Number(Boolean(row.item)) - Number(Boolean(known?.item));
+    if (known) {
+      row.version ??= known.version;
+      known.item = null;
+      this.added.delete(known);
+      this.all.delete(row.id);
+    }
+    row.putNumber = ++this.puts;
+    this.all.set(row.id, row);
+    if (row.item) this.added.add(row);
+  }
+
+  replace(rows) {
+    const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
+    const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
+    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
+    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
+    this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
+    [this.sorted, this.added, this.changed, this.count] = [[], new Set(), true, 0];
+    for (const row of rows) this.put(row);
+    this.capacity = this.all.size + Math.max(minGrowth, rows.length);
+  }
+
+  takeChangesAfter(puts, time) {
+    const changes = [...this.all.values()].filter(({ putNumber = 0, deletedAt = -Infinity }) => {
+      return putNumber > puts || deletedAt > time;
+    });
+    for (const { id } of changes) this.all.delete(id);
+    return changes;
+  }
+
+  restore(changes) {
+    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
+  }
+
+  sort(compare, { anew }) {
+    const kept = this.sorted.filter(({ item }) => item);
+    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
+    [this.added, this.changed] = [new Set(), false];
+  }
+}
+
+function isOutdated({ version }, known) {
+  if (version === undefined || known.version === undefined) return false;
+  return known.item ? version < known.version : version <= known.version;
+}
+
 // src/list.js
 
 // Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
 const shortestDelay = 10;
 const longestDelay = 250;
 const burstGap = 50; // a message that follows the listeners within this time continues a burst
+// A list is stale once a message has waited this long for an async listener of its channel.
+const toleratedHold = 250;
+// A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
+const replicaLag = 3000;
 
-function checkListOptions(topic, { event, load, sort }) {
+function checkListOptions(topic, options) {
+  const { event, sort } = options;
   if (typeof event !== "string" || event === "") {
     throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
   }
-  if (typeof load !== "function" && !urlIn(load)) {
-    throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
-  }
+  checkLoadOptions(`list "${topic}"`, options, "the items");
   if (!["function", "string"].includes(typeof (sort ?? ""))) {
     throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
   }
@@ -3367,24 +3875,41 @@ class LiveList {
     this.interrupted = false; // an attempt to connect or join has failed
     this.badMessage = (null); // its error, until a load has made up for it
     this.badSort = (null);
-    this.problem = (null); // the latest one, which keeps its identity
+    this.isHeldBack = false; // a message has waited too long for a listener
+    this.holdTimer = (undefined);
 
-    this.listeners = (new Set());
     this.timer = (undefined);
     this.delay = shortestDelay;
     this.notified = -Infinity;
 
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.hasLoaded,
+      cause: () => this.cause(),
+      data: () => this.currentItems(),
+      report: this.report,
+    });
+    this.refetcher = new Refetcher({
+      name: () => `load of "${this.channel.topic}"`,
+      refresh: () => options.refresh ?? Infinity,
+      mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
+      load: (signal) => this.refetch(signal),
+      onChange: () => this.update(),
+      report: this.report,
+    });
+    this.rules = new ListRefetchRules(this.refetcher);
     const { params, onRestore } = options;
     const onLoad = (signal) => {
       const loading = this.load(signal);
       loading.then(() => (this.hasLoaded = true), () => {});
       return loading;
     };
-    const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onProgress = () => this.watchHold(screen.reader.waiting);
     this.channel = channel;
     this.channelState = channel.state;
-    this.replayMark = replayMark;
+    this.replayMark = () => screen.channel.replayMark;
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
@@ -3398,34 +3923,79 @@ class LiveList {
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
-    const { load } = this.options;
     const number = ++this.loads;
-    const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load(signal) : this.request(url, signal));
+    this.refetcher.abort();
+    const rows = await this.fetchRows(signal);
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
-    const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
-    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
-    this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
+    this.rows.replace(rows);
+    this.rules.loaded(this.rows.count, { background: false });
+    this.refetcher.reset();
     this.badMessage = null;
     this.notifyLater();
   }
 
-  request(url, signal) {
-    return requestFresh(url, { signal }, "a JSON array", arrayIn).catch((error) => {
-      if (error.status === 401) this.connection.authenticator?.confirmLogin();
-      throw error;
-    });
+  async refetch(signal) {
+    const { puts } = this.rows;
+    const began = now();
+    const rows = await this.fetchRows(signal);
+    return () => {
+      const before = this.currentItems();
+      const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
+      this.rows.replace(rows);
+      this.rules.loaded(this.rows.count, { background: true });
+      this.rows.restore(changes);
+      this.rules.counted(this.rows.count);
+      const text = comparableText(this.currentItems());
+      if (text !== null && text === comparableText(before)) this.keepItems(before);
+      this.notifyLater();
+    };
+  }
+
+  keepItems(items) {
+    this.rows.sorted.forEach((row, i) => (row.item = items[i]));
+    this.items = items;
+  }
+
+  async fetchRows(signal) {
+    const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
+    const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+    return Array.from(items, (item) => rowOf(item, source));
+  }
+
+  reload(argument) {
+    const { load } = changesOf("list.reload", argument);
+    if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
+    if (load !== undefined) this.options.load = load;
+    this.channel.reload();
   }
 
   receive(payload) {
-    const { channel, rows } = this;
+    const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
+    if (!row.item) row.deletedAt = now();
+    if (rows.isOverruled(row) && rules.overruled(this.options.refresh ?? Infinity)) this.updateSoon();
     if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
     const ambiguous = rows.isAmbiguous(row);
+    const { count } = rows;
     if (!ambiguous) rows.put(row);
     if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
+    if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
     if (rows.changed) this.notifyLater();
+  }
+
+  watchHold(waiting) {
+    if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
+      this.holdTimer ??= setTimeout(() => {
+        this.isHeldBack = true;
+        this.reporter.notifySoon();
+      }, toleratedHold);
+    } else if (this.holdTimer !== undefined) {
+      clearTimeout(this.holdTimer);
+      [this.holdTimer, this.isHeldBack] = [undefined, false];
+      this.reporter.notifySoon();
+    }
   }
 
   rowOfMessage(payload) {
@@ -3458,33 +4028,26 @@ class LiveList {
 
   cause() {
     const { channel, connection, hasLoaded } = this;
-    const { admission, connector, echo } = connection;
-    if (channel.state === "closed") return channel.error?.reason ? channel.error : "channel closed";
-    if (admission.refusal !== null) return admission.refusal;
-    if (channel.error && connection.isOpen) return channel.error.reason ? channel.error : "rejected";
+    const { connector, echo } = connection;
+    const rejection = rejectionOf(connection, [channel]);
+    if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
-      return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+      return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
     }
-    if (echo.inDoubt) return "not connected";
-    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? "catching up" : null);
-    if (echo.replied <= this.replayMark()) return "catching up";
+    if (echo.inDoubt) return notConnected;
+    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
+    if (echo.replied <= this.replayMark() || this.isHeldBack) return catchingUp;
     this.currentItems();
-    return this.badSort;
+    return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
 
-  get error() {
-    const cause = this.cause();
-    if (cause === null) return null;
-    const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = String(fields.reason || fields.message || cause);
-    if (reason === this.problem?.reason) return this.problem;
-    this.problem = reason === fields.reason ? fields : { reason, ...(reason !== cause && { cause }) };
-    return this.problem;
+  optionsChanged() {
+    this.refetcher.update();
+    this.reporter.notify({ statusOnly: false });
   }
 
-  get status() {
-    if (!this.hasLoaded) return "loading";
-    return this.cause() === null ? "current" : "stale";
+  updateSoon() {
+    void Promise.resolve().then(() => this.update());
   }
 
   update() {
@@ -3499,16 +4062,15 @@ class LiveList {
     if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
-    this.notifySoon(); // a page that the user leaves runs no further timer
+    if (state === "closed" || connection.admission.foreign) this.refetcher.abort();
+    this.refetcher.update();
+    this.reporter.notifySoon();
   }
 
   forgetUser() {
     [this.rows, this.items, this.hasLoaded] = [new Rows(), [], false];
     this.loads++;
-  }
-
-  notifySoon() {
-    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+    this.refetcher.reset();
   }
 
   notifyLater() {
@@ -3516,24 +4078,14 @@ class LiveList {
     this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
     this.timer = setTimeout(() => {
       this.timer = undefined;
-      this.notify({ statusOnly: false });
+      this.reporter.notify({ statusOnly: false });
       this.notified = now();
     }, this.delay);
   }
 
-  notify({ statusOnly }) {
-    for (const entry of [...this.listeners]) {
-      const { status, error } = this;
-      if (!this.listeners.has(entry)) continue;
-      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
-      if (hasStatus && (statusOnly || this.currentItems() === entry.seen[2])) continue;
-      entry.seen = [status, error, this.currentItems()];
-      callListener(this.report, entry.listener);
-    }
-  }
-
   leave(options) {
-    this.listeners.clear();
+    this.reporter.close();
+    clearTimeout(this.holdTimer);
     clearTimeout(this.timer);
     this.channel.leave(options);
     this.update();
@@ -3552,16 +4104,13 @@ function handleOfList(list) {
       return list.currentItems();
     },
     get status() {
-      return list.status;
+      return list.reporter.status;
     },
     get error() {
-      return list.error;
+      return list.reporter.error;
     },
-    onChange(listener) {
-      if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
-      list.notifySoon();
-      return subscribe(list.listeners, { listener, seen: [] });
-    },
+    onChange: (listener) => list.reporter.onChange(listener),
+    reload: (changes) => list.reload(changes),
     leave: (options) => list.leave(options),
   };
 }
@@ -4009,6 +4558,258 @@ function whenClosed(conn, callback) {
     clearTimeout(timer);
     conn.onclose = () => {};
     callback();
+  };
+}
+
+// src/query.js
+
+const changeEvent = "changed";
+const defaultRefresh = 60_000;
+const anyJSON = {
+  expected: "JSON",
+  read: (text, status) => (status === 204 ? null : jsonIn(text)),
+};
+
+function checkedTopics(topics) {
+  const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
+  if (!names.every((name) => typeof name === "string" && name !== "")) {
+    throw new TypeError('query: topics must be a string such as "project:1", or an array of such strings');
+  }
+  checkJSON(names, "query: a topic");
+  return names;
+}
+
+class LiveQuery {
+  constructor(connection, topics, options, join) {
+    this.connection = connection;
+    this.options = options;
+    this.join = join;
+    this.joins = new Map();
+    this.result = null;
+    this.login = connection.logins.current;
+    this.invalidations = 0;
+    this.repaired = 0;
+    this.wasConfirmed = false;
+    this.owesLoad = false;
+    this.wasInterrupted = false;
+    this.updateIsPlanned = false;
+    this.hasLeft = false;
+
+    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.result !== null,
+      cause: () => this.cause(),
+      data: () => this.data,
+      report: this.report,
+    });
+    this.refetcher = new Refetcher({
+      name: () => this.name,
+      refresh: () => options.refresh ?? defaultRefresh,
+      mayLoad: () => this.mayLoad(),
+      load: (signal) => this.load(signal),
+      onChange: () => this.update(),
+      report: this.report,
+    });
+    this.subscriptions = [
+      subscribe(connection.connector.listeners, () => this.updateSoon()),
+      subscribe(connection.echo.listeners, () => this.updateSoon()),
+      subscribe(connection.userListeners, () => this.followUser()),
+    ];
+    this.setTopics(topics);
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  get data() {
+    return this.result?.data;
+  }
+
+  reload(argument) {
+    const { load, topics } = changesOf("query.reload", argument);
+    const names = topics === undefined ? null : checkedTopics(topics);
+    if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
+    if (this.hasLeft) return;
+    if (load !== undefined) {
+      this.options.load = load;
+      this.refetcher.reset(); // the failures and the speed of another route do not apply
+      this.invalidations++;
+    }
+    if (names) this.setTopics(names);
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  leave() {
+    this.hasLeft = true;
+    this.reporter.close();
+    for (const end of this.subscriptions) end();
+    for (const { channel } of this.joins.values()) channel.leave();
+    this.refetcher.abort();
+    this.refetcher.update();
+  }
+
+  updateSoon() {
+    if (this.updateIsPlanned) return;
+    this.updateIsPlanned = true;
+    void Promise.resolve().then(() => {
+      this.updateIsPlanned = false;
+      this.update();
+    });
+  }
+
+  get name() {
+    return `load of "${[...this.joins.keys()]}"`;
+  }
+
+  get channels() {
+    return Array.from(this.joins.values(), ({ channel }) => channel);
+  }
+
+  get isConfirmed() {
+    const { admission, echo, isOpen } = this.connection;
+    return isOpen && !echo.inDoubt && !admission.foreign && (admission.greeted || this.joins.size === 0);
+  }
+
+  get hasOtherLogin() {
+    const { credentials, foreign, ownCheck } = this.connection.admission;
+    return foreign || (!this.isConfirmed && credentials !== "" && ownCheck?.allows(credentials) === false);
+  }
+
+  setTopics(topics) {
+    for (const [topic, { channel }] of this.joins) {
+      if (topics.includes(topic)) continue;
+      channel.leave();
+      this.joins.delete(topic);
+    }
+    for (const topic of topics) {
+      if (!this.joins.has(topic)) this.addTopic(topic);
+    }
+  }
+
+  addTopic(topic) {
+    const { params } = this.options;
+    // The channel calls onLoad after its first join and after each gap.
+    const onLoad = () => this.invalidate();
+    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
+    channel.on(changeEvent, () => {
+      // A change that a reconnect replays can be hours old.
+      if (this.isReplaying(screen)) return this.invalidate();
+      this.refetcher.changed();
+      this.updateSoon();
+    });
+    channel.onChange(() => this.updateSoon());
+    this.joins.set(topic, { screen, channel });
+  }
+
+  isReplaying(screen) {
+    return this.connection.echo.replied <= screen.channel.replayMark;
+  }
+
+  invalidate() {
+    this.invalidations++;
+    this.refetcher.changed();
+    this.updateSoon();
+  }
+
+  followUser() {
+    const { logins } = this.connection;
+    const { result } = this;
+    if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
+    if (this.login !== logins.current) {
+      this.login = logins.current;
+      this.invalidations++;
+      this.refetcher.reset();
+      this.refetcher.request();
+    }
+    this.updateSoon();
+  }
+
+  mayLoad() {
+    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
+    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
+    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    return isSettled ? "now" : "soon";
+  }
+
+  async load(signal) {
+    const { connection, invalidations, isConfirmed: confirmed, login } = this;
+    this.owesLoad = !confirmed;
+    const data = await runLoad(connection, this.options, signal, anyJSON);
+    if (data === undefined || typeof Object(data).json === "function") {
+      throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
+    }
+    return () => {
+      const text = comparableText(data);
+      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
+      this.repaired = invalidations;
+    };
+  }
+
+  dataToShow(data, text) {
+    const { result } = this;
+    if (!result || text === null) return data;
+    if (text === result.text) return result.data;
+    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
+  }
+
+  update() {
+    if (this.hasLeft) return;
+    const { connection, refetcher } = this;
+    const { connector, echo } = connection;
+    // A connection that seems open after a sleep may be dead, and another user may have logged in meanwhile.
+    if (this.isConfirmed && connection.hasSlept) connector.wake(false);
+    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
+    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
+    if (this.hasOtherLogin) {
+      this.owesLoad = true;
+      if (this.result?.confirmed === false) this.result = null;
+    }
+    if (this.isConfirmed && !this.wasConfirmed) {
+      refetcher.reconnected();
+      if (this.owesLoad) this.invalidate();
+      this.owesLoad = false;
+    }
+    this.wasConfirmed = this.isConfirmed;
+    for (const { screen, channel } of this.joins.values()) {
+      if (channel.state === "joined") echo.request(screen.channel.replayMark);
+    }
+    refetcher.update();
+    this.reporter.notify({ statusOnly: false });
+  }
+
+  cause() {
+    const { channels, connection, refetcher, result } = this;
+    if (this.hasLeft) return "channel closed";
+    const problem = rejectionOf(connection, channels) ?? refetcher.error;
+    if (problem !== null) return problem;
+    if (!this.isConfirmed || channels.some(({ state }) => state !== "joined")) {
+      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
+    }
+    if (!result) return null;
+    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    const joins = [...this.joins.values()];
+    const isJoining = joins.some(({ screen, channel }) => !channel.loaded || this.isReplaying(screen));
+    return isOutdated || isJoining ? catchingUp : refetcher.lag;
+  }
+}
+
+function handleOfQuery(query) {
+  const { reporter } = query;
+  return {
+    get data() {
+      return query.data;
+    },
+    get status() {
+      return reporter.status;
+    },
+    get error() {
+      return reporter.error;
+    },
+    onChange: (listener) => reporter.onChange(listener),
+    reload: (changes) => query.reload(changes),
+    leave: () => query.leave(),
   };
 }
 
@@ -4551,6 +5352,7 @@ export class SkeinClient {
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
     this.list = client.list.bind(client);
+    this.query = client.query.bind(client);
     this.close = client.close.bind(client);
   }
 }
@@ -4638,14 +5440,26 @@ class Client {
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
-    checkFunctions(`list "${name}"`, { onError: options.onError });
     const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
       const screen = this.addScreen(name, joinOptions, hook);
-      screen.onUnheard = (event) => warnOfSimilarEvent(name, event, options.event);
-      return { channel: handleOf(screen), replayMark: () => screen.channel.replayMark };
+      screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
+      return screen;
     });
-    hook?.onList?.(() => list.notify({ statusOnly: false }));
+    hook?.onOpen?.(() => list.optionsChanged());
     return handleOfList(list);
+  }
+
+  query(topics, options, hook) {
+    const names = checkedTopics(topics);
+    warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
+    checkLoadOptions(`query "${names}"`, options ?? {}, "JSON");
+    checkJSON([options.params], `query "${names}": a parameter`);
+    if (this.closed && !hook) throw new Error(`query "${names}": the client is closed; create a new one`);
+    const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
+      return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
+    });
+    hook?.onOpen?.(() => query.updateSoon());
+    return handleOfQuery(query);
   }
 
   open(name) {

@@ -1,4 +1,4 @@
-import type { ListOptions, PresenceEntries, PresenceEntry, RestoredMessage, SendOptions, SkeinClient, SkeinList, Store } from "./index.js";
+import type { ListOptions, PresenceEntries, PresenceEntry, QueryOptions, RestoredMessage, SendOptions, SkeinClient, SkeinList, SkeinQuery, Store, Topics } from "./index.js";
 
 export type { PresenceEntries, PresenceEntry };
 
@@ -71,7 +71,12 @@ export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record
 ): ChannelHandle<Outgoing>;
 
 export type ListHandle<Item = Record<string, unknown>, Outgoing = Record<string, object>> =
-  Pick<SkeinList<Item>, "items" | "status" | "error"> & Pick<ChannelHandle<Outgoing>, "send" | "push">;
+  Pick<SkeinList<Item>, "items" | "status" | "error"> & Pick<ChannelHandle<Outgoing>, "send" | "push"> & Reloadable;
+
+export interface Reloadable {
+  /** Loads again with the options of the latest render. It ignores its arguments, so it can be an `onClick`. */
+  readonly reload: () => void;
+}
 
 /**
  * Keeps a live list while the component is mounted. Another client, topic or event begins a new list,
@@ -82,6 +87,18 @@ export function useList<Item = Record<string, unknown>, Outgoing = Record<string
   topic: string | null | undefined,
   options: ListOptions<Item>,
 ): ListHandle<Item, Outgoing>;
+
+export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "status" | "error"> & Reloadable;
+
+/**
+ * Keeps the result of a route fresh while the component is mounted. The array of topics can be new in each render.
+ * Another URL in `load` loads again. Without a client, or with null for the topics, the query is `loading`.
+ */
+export function useQuery<Data = unknown>(
+  client: SkeinClient | ChannelSocket | null | undefined,
+  topics: Topics | null | undefined,
+  options: QueryOptions<Data>,
+): QueryHandle<Data>;
 
 /** Joins a topic like `useChannel`, and returns its presence list. It keeps the last list during a reconnect. */
 export function usePresence<Meta = Record<string, unknown>>(

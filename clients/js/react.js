@@ -1,4 +1,4 @@
-// React hooks for channels, lists and presence. Each hook is a screen of a SkeinClient. Rendering has no effect on the client.
+// React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient. Rendering has no effect on the client.
 
 import { useEffect, useMemo, useSyncExternalStore } from "react";
 import { SkeinClient } from "./index.js";
@@ -13,12 +13,17 @@ import { SkeinClient } from "./index.js";
  * @typedef {import("./index.js").ListOptions} ListOptions
  * @typedef {import("./index.js").SkeinList} SkeinList
  * @typedef {Pick<SkeinList, "items" | "status" | "error">} ListState
+ * @typedef {import("./index.js").Topics} Topics
+ * @typedef {import("./index.js").QueryOptions} QueryOptions
+ * @typedef {import("./index.js").SkeinQuery} SkeinQuery
+ * @typedef {Pick<SkeinQuery, "data" | "status" | "error">} QueryState
  * @typedef {import("./src/screen.js").Hook} Hook
  */
 
 const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
 const joining = /** @type {State} */ ({ ...idle, status: "joining" });
 const loading = /** @type {ListState} */ ({ items: [], status: "loading", error: null });
+const noData = /** @type {QueryState} */ ({ data: undefined, status: "loading", error: null });
 const catchingUp = /** @type {const} */ ({ status: "stale", error: { reason: "catching up" } });
 const nobody = /** @type {List} */ ([]);
 
@@ -41,14 +46,33 @@ export function useChannel(source, topic, options = {}) {
  * @param {Source | null | undefined} source
  * @param {string | null | undefined} topic
  * @param {ListOptions} options
- * @returns {ListState & Pick<Member, "send" | "push">}
+ * @returns {ListState & Pick<ListMember, "send" | "push" | "reload">}
  */
 export function useList(source, topic, options) {
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
   useEffect(() => member.rendered(options));
   const state = useSyncExternalStore(member.subscribe, () => member.listState, () => loading);
-  const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load); // until the effect has run
-  return useMemo(() => ({ ...state, ...(isOfOtherURL && catchingUp), send: member.send, push: member.push }), [state, isOfOtherURL, member]);
+  const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load); // until it is applied
+  const { send, push, reload } = member;
+  return useMemo(() => ({ ...state, ...(isOfOtherURL && catchingUp), send, push, reload }), [state, isOfOtherURL, member]);
+}
+
+/**
+ * useQuery keeps the result of a route fresh while the component is mounted.
+ * @param {Source | null | undefined} source
+ * @param {Topics | null | undefined} topics
+ * @param {QueryOptions} options
+ * @returns {QueryState & Pick<QueryMember, "reload">}
+ */
+export function useQuery(source, topics, options) {
+  const member = useMemo(() => new QueryMember(topics ? source : null, topics ?? [], options), [source, !topics]);
+  useEffect(() => member.rendered(topics ?? [], options));
+  const state = useSyncExternalStore(member.subscribe, () => member.state, () => noData);
+  const change = member.changeTo(topics ?? [], options);
+  return useMemo(() => {
+    const isOutdated = change !== "none" && state.status === "current";
+    return { ...(change === "other data" ? noData : { ...state, ...(isOutdated && catchingUp) }), reload: member.reload };
+  }, [state, change, member]);
 }
 
 /**
@@ -189,13 +213,17 @@ class ListMember extends Member {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
     this.listState = loading;
-    this.refresh = () => {};
+    this.showOptions = () => {};
+    this.list = /** @type {SkeinList | null} */ (null); // while it is subscribed
+    this.throttle = new ChangeThrottle("useList", () => this.applyURL());
+    // The caller's effect can precede that of the hook, which passes on the options of the same render.
+    this.reload = () => void Promise.resolve().then(() => this.list?.reload());
 
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
       if (!source || !topic) return () => {};
       const list = this.open(source, topic);
-      this.channel = list.channel;
+      [this.list, this.channel] = [list, list.channel];
       list.onChange(() => {
         const { items, status, error } = list;
         const isBlank = status === "loading" && items.length === 0;
@@ -203,7 +231,8 @@ class ListMember extends Member {
         render();
       });
       return () => {
-        [this.channel, this.listState] = [null, loading];
+        [this.list, this.channel, this.listState] = [null, null, loading];
+        this.throttle.cancel();
         list.leave();
       };
     };
@@ -214,27 +243,250 @@ class ListMember extends Member {
     /** @type {{ list(topic: string, options: ListOptions, hook: Hook): SkeinList }} */
     const client = clientOf(source);
     this.follow();
-    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onList: (refresh) => (this.refresh = refresh) });
+    this.listOptions.load = /** @type {ListOptions} */ (this.options).load;
+    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen: (apply) => (this.showOptions = apply) });
   }
 
-  /** @returns {void} gives the list the options of the latest render */
+  /** @returns {void} gives the list the options of the latest render, except for another URL */
   follow() {
-    const { load, sort, onError } = /** @type {ListOptions} */ (this.options);
+    const { load, sort, refresh, headers, credentials, onError } = /** @type {ListOptions} */ (this.options);
     const { params, onRestore } = optionsOf(this);
-    Object.assign(this.listOptions, { load, sort, onError, params, onRestore });
+    Object.assign(this.listOptions, { sort, refresh, headers, credentials, onError, params, onRestore });
+    if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
   }
 
   /** @type {(options: ListOptions) => void} A function is new in each render, so only another URL causes a load. */
   rendered(options) {
-    const { load, sort } = this.listOptions;
+    const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
     this.follow();
-    if (!this.channel) return;
-    const isNewURL = urlOf(options.load) !== urlOf(load);
-    if (isNewURL) this.channel.reload();
-    if (isNewURL || options.sort !== sort) this.refresh();
+    this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
+    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.showOptions();
+  }
+
+  /** @returns {void} */
+  applyURL() {
+    this.list?.reload({ load: /** @type {ListOptions} */ (this.options).load });
+    this.showOptions();
   }
 }
+
+/** QueryMember is the part of useQuery in a client. Each subscription has its own query, which loads. */
+class QueryMember {
+  /**
+   * @param {Source | null | undefined} source
+   * @param {Topics} topics
+   * @param {QueryOptions} options
+   */
+  constructor(source, topics, options) {
+    /** @private */
+    this.source = source;
+    /**
+     * The arguments of the latest render.
+     * @private
+     */
+    this.latest = { topics, options };
+    /**
+     * The topics that the query has.
+     * @private
+     */
+    this.topicsKey = keyOf(topics);
+    /**
+     * The options that the query has. It reads them at each load.
+     * @private
+     */
+    this.options = { ...options };
+    /**
+     * @private
+     * @type {SkeinQuery | null}
+     */
+    this.query = null;
+    /** @private */
+    this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
+    /** @private */
+    this.render = () => {};
+    /** @private */
+    this.showOptions = () => {};
+    this.state = noData;
+
+    // The caller's effect can precede that of the hook, which passes on the options of the same render.
+    this.reload = () => void Promise.resolve().then(() => this.query?.reload());
+    /** @type {(render: () => void) => () => void} */
+    this.subscribe = (render) => {
+      this.render = render;
+      this.open();
+      return () => {
+        this.throttle.cancel();
+        this.close();
+      };
+    };
+  }
+
+  /**
+   * changeTo compares the arguments of a render with those of the query. Other topics mean another screen, whose
+   * data must not be shown, unless the URL is still the same.
+   * @type {(topics: Topics, options: QueryOptions) => "none" | "topics" | "URL" | "other data"}
+   */
+  changeTo(topics, options) {
+    const url = urlOf(options?.load);
+    const isSameURL = url === urlOf(this.options.load);
+    if (keyOf(topics) === this.topicsKey) return isSameURL ? "none" : "URL";
+    return isSameURL && url !== undefined ? "topics" : "other data";
+  }
+
+  /** @type {(topics: Topics, options: QueryOptions) => void} */
+  rendered(topics, options) {
+    this.latest = { topics, options };
+    if (!this.query) return;
+    const differs = this.changeTo(topics, options) !== "none";
+    if (!differs) this.followOptions();
+    this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  followOptions() {
+    const { load, refresh, headers, credentials, onError } = this.latest.options ?? {};
+    const params = () => currentParams(this.latest.options);
+    const isNewRefresh = !Object.is(refresh, this.options.refresh);
+    Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
+    if (isNewRefresh) this.showOptions();
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  applyChange() {
+    const { topics, options } = this.latest;
+    const change = this.changeTo(topics, options);
+    if (change === "other data") {
+      this.close();
+      this.open();
+    } else {
+      this.query?.reload(change === "URL" ? { load: options.load } : { topics });
+      this.topicsKey = keyOf(topics);
+      this.followOptions();
+    }
+    this.copyState();
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  open() {
+    if (!this.source) return;
+    /** @type {{ query(topics: Topics, options: QueryOptions, hook: Hook): SkeinQuery }} */
+    const client = clientOf(this.source);
+    const { topics, options } = this.latest;
+    this.topicsKey = keyOf(topics);
+    this.followOptions();
+    /** @type {Hook["onOpen"]} */
+    const onOpen = (apply) => (this.showOptions = apply);
+    this.query = client.query(topics, this.options, { caller: "useQuery", options, component: {}, stock: false, onOpen });
+    this.query.onChange(() => this.copyState());
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  close() {
+    this.query?.leave();
+    this.query = null;
+    this.state = noData;
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  copyState() {
+    const { data, status, error } = this.query ?? noData;
+    this.state = keptIfEqual(this.state, { data, status, error });
+    this.render();
+  }
+}
+
+const immediateChanges = 3;
+const changesUntilWarning = 8;
+
+/**
+ * ChangeThrottle applies another URL at once, unless it differs in every render, as it does if it contains the time.
+ * Each load would then cause a render, and each render a load. A URL that follows a text field is not slowed down
+ * for long, because the render after a load repeats it.
+ */
+class ChangeThrottle {
+  /**
+   * @param {string} caller
+   * @param {() => void} apply
+   */
+  constructor(caller, apply) {
+    /** @private */
+    this.caller = caller;
+    /** @private */
+    this.apply = apply;
+    /**
+     * The key of the previous render.
+     * @private
+     * @type {unknown}
+     */
+    this.key = undefined;
+    /**
+     * The number of changes that were applied since two renders in a row had the same key.
+     * @private
+     */
+    this.changes = 0;
+    /**
+     * @private
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
+  }
+
+  /**
+   * The key stands for the arguments of a render, and differs says whether they have yet to be applied.
+   * @type {(key: unknown, differs: boolean) => void}
+   */
+  rendered(key, differs) {
+    if (key === this.key) this.changes = 0;
+    this.key = key;
+    if (!differs) return this.cancel();
+    if (this.changes < immediateChanges) return this.applyNow();
+    this.timer ??= setTimeout(() => this.applyNow(), Math.min(250 * 2 ** (this.changes - immediateChanges), 30_000));
+  }
+
+  /** @returns {void} */
+  cancel() {
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  applyNow() {
+    this.cancel();
+    if (++this.changes === changesUntilWarning) {
+      const advice = "compute values such as the current time outside the render";
+      console.warn(`${this.caller}: the URL or the topics differ in every render, so loads are slowed down; ${advice}`);
+    }
+    this.apply();
+  }
+}
+
+/**
+ * keyOf returns a text that is equal for the same topics in any order.
+ * @type {(topics: Topics) => string}
+ */
+const keyOf = (topics) => JSON.stringify([...new Set([topics].flat())].sort());
+
+/** @type {(options: { params?: object }) => object} */
+const currentParams = ({ params }) => (typeof params === "function" ? params() : params) ?? {};
 
 /** @type {(load: ListOptions["load"]) => string | undefined} */
 const urlOf = (load) => (typeof load === "string" ? load : Object(load).href);

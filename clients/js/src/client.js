@@ -5,10 +5,12 @@ import { callListener, checkFunctions, patience, reporter, within } from "./call
 import { labelOf } from "./guess.js";
 import { Item, checkStore, writesOf } from "./item.js";
 import { LiveList, checkListOptions, handleOfList } from "./list.js";
+import { checkLoadOptions } from "./load.js";
 import { checkJSON } from "./message.js";
 import { oldTopics } from "./old-pages.js";
 import { warnOfSimilarEvent, warnOfUnknown } from "./options.js";
 import { adoptSocket } from "./phoenix-socket.js";
+import { LiveQuery, checkedTopics, handleOfQuery } from "./query.js";
 import { Screen, handleOf, subscribe } from "./screen.js";
 import { ChannelStore, prefixOfUser } from "./store.js";
 import { SharedTopic } from "./topic.js";
@@ -38,6 +40,7 @@ export class SkeinClient {
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
     this.list = client.list.bind(client);
+    this.query = client.query.bind(client);
     this.close = client.close.bind(client);
   }
 }
@@ -139,14 +142,27 @@ class Client {
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
-    checkFunctions(`list "${name}"`, { onError: options.onError });
     const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
       const screen = this.addScreen(name, joinOptions, hook);
-      screen.onUnheard = (event) => warnOfSimilarEvent(name, event, options.event);
-      return { channel: handleOf(screen), replayMark: () => screen.channel.replayMark };
+      screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
+      return screen;
     });
-    hook?.onList?.(() => list.notify({ statusOnly: false }));
+    hook?.onOpen?.(() => list.optionsChanged());
     return handleOfList(list);
+  }
+
+  /** @type {(topics: api.Topics, options: api.QueryOptions, hook?: Hook) => api.SkeinQuery} */
+  query(topics, options, hook) {
+    const names = checkedTopics(topics);
+    warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
+    checkLoadOptions(`query "${names}"`, options ?? {}, "JSON");
+    checkJSON([options.params], `query "${names}": a parameter`);
+    if (this.closed && !hook) throw new Error(`query "${names}": the client is closed; create a new one`);
+    const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
+      return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
+    });
+    hook?.onOpen?.(() => query.updateSoon());
+    return handleOfQuery(query);
   }
 
   /** @type {(name: string) => SharedTopic} */

@@ -39,6 +39,7 @@ export class Connection {
     this.sizes = new SizeGuard(this.channels);
     this.authenticator = /** @type {Authenticator | null} */ (null); // with getToken
     this.listings = /** @type {WeakMap<Store, Listing>} */ (new WeakMap());
+    this.userListeners = /** @type {Set<() => void>} */ (new Set()); // follow news about the user, at once
     this.opens = 0;
     this.report = reporter(undefined);
     this.onOpen = () => {}; // precedes the joins of each connection
@@ -246,6 +247,7 @@ export class Connection {
   /** @returns {void} */
   identified() {
     for (const channel of this.channels) channel.identified();
+    for (const listener of [...this.userListeners]) listener();
   }
 }
 

@@ -22,6 +22,11 @@ export function watchDevice(listener) {
   return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
 }
 
+/** @returns {boolean} */
+export function pageIsHidden() {
+  return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
+}
+
 /** @returns {boolean} whether the caller runs in a listener of pagehide */
 export function pageIsHiding() {
   return globalThis.window?.event?.type === "pagehide";

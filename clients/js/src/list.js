@@ -1,11 +1,15 @@
 import { anotherUser } from "./admission.js";
 import { callListener } from "./callback.js";
 import { now } from "./clock.js";
+import { ListRefetchRules } from "./list-refetch.js";
+import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
 import { warnOfNoHistory, warnOfUnknownField } from "./options.js";
 import { byId, orderOf } from "./order.js";
-import { failure, jsonIn, requestFresh, urlIn, withoutQuery } from "./request.js";
+import { Refetcher } from "./refetcher.js";
+import { failure, jsonIn, urlIn, withoutQuery } from "./request.js";
 import { Rows, rowOf } from "./rows.js";
-import { subscribe } from "./screen.js";
+import { handleOf, subscribe } from "./screen.js";
+import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Connection } from "./connection.js" */
@@ -14,15 +18,18 @@ import { subscribe } from "./screen.js";
 const shortestDelay = 10;
 const longestDelay = 250;
 const burstGap = 50; // a message that follows the listeners within this time continues a burst
+// A list is stale once a message has waited this long for an async listener of its channel.
+const toleratedHold = 250;
+// A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
+const replicaLag = 3000;
 
 /** @type {(topic: string, options: api.ListOptions) => void} */
-export function checkListOptions(topic, { event, load, sort }) {
+export function checkListOptions(topic, options) {
+  const { event, sort } = options;
   if (typeof event !== "string" || event === "") {
     throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
   }
-  if (typeof load !== "function" && !urlIn(load)) {
-    throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
-  }
+  checkLoadOptions(`list "${topic}"`, options, "the items");
   if (!["function", "string"].includes(typeof (sort ?? ""))) {
     throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
   }
@@ -30,13 +37,14 @@ export function checkListOptions(topic, { event, load, sort }) {
 
 /**
  * LiveList keeps the items of a topic equal to those of the backend. It relies on the promises of
- * join: a load begins after all earlier messages, and later ones wait until it has ended.
+ * join: a load begins after all earlier messages, and later ones wait until it has ended. A refresh or
+ * a refill runs in the background instead: messages apply at once, and again on top of its result.
  */
 export class LiveList {
   /**
    * @param {Connection} connection
    * @param {api.ListOptions} options those of a hook follow its renders
-   * @param {(options: api.JoinOptions) => { channel: api.SkeinChannel, replayMark: () => number }} join
+   * @param {(options: api.JoinOptions) => import("./screen.js").Screen} join
    */
   constructor(connection, options, join) {
     this.connection = connection;
@@ -51,15 +59,30 @@ export class LiveList {
     this.interrupted = false; // an attempt to connect or join has failed
     this.badMessage = /** @type {unknown} */ (null); // its error, until a load has made up for it
     this.badSort = /** @type {unknown} */ (null);
-    this.problem = /** @type {api.ListError | null} */ (null); // the latest one, which keeps its identity
+    this.isHeldBack = false; // a message has waited too long for a listener
+    this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
 
-    this.listeners = /** @type {Set<{ listener: () => unknown, seen: unknown[] }>} */ (new Set());
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
     this.delay = shortestDelay;
     this.notified = -Infinity;
 
     /** @type {(error: unknown) => void} */
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.hasLoaded,
+      cause: () => this.cause(),
+      data: () => this.currentItems(),
+      report: this.report,
+    });
+    this.refetcher = new Refetcher({
+      name: () => `load of "${this.channel.topic}"`,
+      refresh: () => options.refresh ?? Infinity,
+      mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
+      load: (signal) => this.refetch(signal),
+      onChange: () => this.update(),
+      report: this.report,
+    });
+    this.rules = new ListRefetchRules(this.refetcher);
     const { params, onRestore } = options;
     /** @type {(signal: AbortSignal) => Promise<void>} The channel learns of a success in the very next microtask. */
     const onLoad = (signal) => {
@@ -67,10 +90,12 @@ export class LiveList {
       loading.then(() => (this.hasLoaded = true), () => {});
       return loading;
     };
-    const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onProgress = () => this.watchHold(screen.reader.waiting);
     this.channel = channel;
     this.channelState = channel.state;
-    this.replayMark = replayMark;
+    this.replayMark = () => screen.channel.replayMark;
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
@@ -86,36 +111,85 @@ export class LiveList {
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
-    const { load } = this.options;
     const number = ++this.loads;
-    const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load(signal) : this.request(url, signal));
+    this.refetcher.abort();
+    const rows = await this.fetchRows(signal);
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
-    const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
-    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
-    this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
+    this.rows.replace(rows);
+    this.rules.loaded(this.rows.count, { background: false });
+    this.refetcher.reset();
     this.badMessage = null;
     this.notifyLater();
   }
 
-  /** @type {(url: string, signal?: AbortSignal) => Promise<unknown[]>} */
-  request(url, signal) {
-    return requestFresh(url, { signal }, "a JSON array", arrayIn).catch((error) => {
-      if (error.status === 401) this.connection.authenticator?.confirmLogin();
-      throw error;
-    });
+  /** @type {(signal: AbortSignal) => Promise<() => void>} loads in the background */
+  async refetch(signal) {
+    const { puts } = this.rows;
+    const began = now();
+    const rows = await this.fetchRows(signal);
+    return () => {
+      const before = this.currentItems();
+      const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
+      this.rows.replace(rows);
+      this.rules.loaded(this.rows.count, { background: true });
+      this.rows.restore(changes);
+      this.rules.counted(this.rows.count);
+      const text = comparableText(this.currentItems());
+      if (text !== null && text === comparableText(before)) this.keepItems(before);
+      this.notifyLater();
+    };
+  }
+
+  /** @type {(items: readonly any[]) => void} puts equal items back, so that an unchanged list does not render */
+  keepItems(items) {
+    this.rows.sorted.forEach((row, i) => (row.item = items[i]));
+    this.items = items;
+  }
+
+  /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
+  async fetchRows(signal) {
+    const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
+    const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+    return Array.from(items, (item) => rowOf(item, source));
+  }
+
+  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => void} */
+  reload(argument) {
+    const { load } = changesOf("list.reload", argument);
+    if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
+    if (load !== undefined) this.options.load = load;
+    this.channel.reload();
   }
 
   /** @type {(payload: unknown) => void} */
   receive(payload) {
-    const { channel, rows } = this;
+    const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
+    if (!row.item) row.deletedAt = now();
+    if (rows.isOverruled(row) && rules.overruled(this.options.refresh ?? Infinity)) this.updateSoon();
     if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
     const ambiguous = rows.isAmbiguous(row);
+    const { count } = rows;
     if (!ambiguous) rows.put(row);
     if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
+    if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
     if (rows.changed) this.notifyLater();
+  }
+
+  /** @type {(waiting: import("./reader.js").Incoming[]) => void} notices items that wait behind an async listener */
+  watchHold(waiting) {
+    if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
+      this.holdTimer ??= setTimeout(() => {
+        this.isHeldBack = true;
+        this.reporter.notifySoon();
+      }, toleratedHold);
+    } else if (this.holdTimer !== undefined) {
+      clearTimeout(this.holdTimer);
+      [this.holdTimer, this.isHeldBack] = [undefined, false];
+      this.reporter.notifySoon();
+    }
   }
 
   /** @type {(payload: unknown) => import("./rows.js").Row} After an exception, join reports it and loads again. */
@@ -151,35 +225,28 @@ export class LiveList {
   /** @returns {unknown} why the items may differ from the backend's; null also during an undisturbed first load */
   cause() {
     const { channel, connection, hasLoaded } = this;
-    const { admission, connector, echo } = connection;
-    if (channel.state === "closed") return channel.error?.reason ? channel.error : "channel closed";
-    if (admission.refusal !== null) return admission.refusal;
-    if (channel.error && connection.isOpen) return channel.error.reason ? channel.error : "rejected";
+    const { connector, echo } = connection;
+    const rejection = rejectionOf(connection, [channel]);
+    if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
-      return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+      return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
     }
-    if (echo.inDoubt) return "not connected";
-    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? "catching up" : null);
-    if (echo.replied <= this.replayMark()) return "catching up";
+    if (echo.inDoubt) return notConnected;
+    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
+    if (echo.replied <= this.replayMark() || this.isHeldBack) return catchingUp;
     this.currentItems();
-    return this.badSort;
+    return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
 
-  /** @returns {api.ListError | null} */
-  get error() {
-    const cause = this.cause();
-    if (cause === null) return null;
-    const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = String(fields.reason || fields.message || cause);
-    if (reason === this.problem?.reason) return this.problem;
-    this.problem = reason === fields.reason ? fields : { reason, ...(reason !== cause && { cause }) };
-    return this.problem;
+  /** @returns {void} shows the effect of a hook's new options at once */
+  optionsChanged() {
+    this.refetcher.update();
+    this.reporter.notify({ statusOnly: false });
   }
 
-  /** @returns {api.ListStatus} */
-  get status() {
-    if (!this.hasLoaded) return "loading";
-    return this.cause() === null ? "current" : "stale";
+  /** @returns {void} */
+  updateSoon() {
+    void Promise.resolve().then(() => this.update());
   }
 
   /** @returns {void} follows a change of the channel or the connection */
@@ -195,18 +262,16 @@ export class LiveList {
     if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
-    this.notifySoon(); // a page that the user leaves runs no further timer
+    if (state === "closed" || connection.admission.foreign) this.refetcher.abort();
+    this.refetcher.update();
+    this.reporter.notifySoon();
   }
 
   /** @returns {void} A channel drops its response when another user has logged in, who must not see these items. */
   forgetUser() {
     [this.rows, this.items, this.hasLoaded] = [new Rows(), [], false];
     this.loads++;
-  }
-
-  /** @returns {void} */
-  notifySoon() {
-    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+    this.refetcher.reset();
   }
 
   /** @returns {void} */
@@ -215,26 +280,15 @@ export class LiveList {
     this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
     this.timer = setTimeout(() => {
       this.timer = undefined;
-      this.notify({ statusOnly: false });
+      this.reporter.notify({ statusOnly: false });
       this.notified = now();
     }, this.delay);
   }
 
-  /** @type {(options: { statusOnly: boolean }) => void} calls the listeners that have yet to see something */
-  notify({ statusOnly }) {
-    for (const entry of [...this.listeners]) {
-      const { status, error } = this;
-      if (!this.listeners.has(entry)) continue;
-      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
-      if (hasStatus && (statusOnly || this.currentItems() === entry.seen[2])) continue;
-      entry.seen = [status, error, this.currentItems()];
-      callListener(this.report, entry.listener);
-    }
-  }
-
   /** @type {(options?: { discard?: boolean }) => void} */
   leave(options) {
-    this.listeners.clear();
+    this.reporter.close();
+    clearTimeout(this.holdTimer);
     clearTimeout(this.timer);
     this.channel.leave(options);
     this.update();
@@ -255,16 +309,13 @@ export function handleOfList(list) {
       return list.currentItems();
     },
     get status() {
-      return list.status;
+      return list.reporter.status;
     },
     get error() {
-      return list.error;
+      return list.reporter.error;
     },
-    onChange(listener) {
-      if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
-      list.notifySoon();
-      return subscribe(list.listeners, { listener, seen: [] });
-    },
+    onChange: (listener) => list.reporter.onChange(listener),
+    reload: (changes) => list.reload(changes),
     leave: (options) => list.leave(options),
   };
 }

@@ -1,4 +1,4 @@
-import { backoff } from "./backoff.js";
+import { backoff, retryTime } from "./backoff.js";
 import { isPromise, tooSlow } from "./callback.js";
 import { now } from "./clock.js";
 import { Patience } from "./patience.js";
@@ -60,11 +60,12 @@ export class Loader {
     call?.abort();
   }
 
-  /** @returns {void} */
-  pause() {
+  /** @type {(shortest?: number) => void} */
+  pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
-    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
+    if (this.reader.finished) return;
+    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
   }
 
   /** @returns {Promise<void>} */
@@ -86,7 +87,7 @@ export class Loader {
       else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
       if (call !== this.call) return;
-      this.pause();
+      this.pause(retryTime(Object(error)));
       this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
       reader.report(error);
     }

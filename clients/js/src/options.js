@@ -1,7 +1,8 @@
 // Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
 
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
+const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+const ofList = ["event", "sort", ...ofQuery, "onRestore"];
 
 /** @type {Record<string, string[]>} */
 const optionNames = {
@@ -10,6 +11,9 @@ const optionNames = {
   ],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
+  query: ofQuery,
+  "list.reload": ["load"],
+  "query.reload": ["load", "topics"],
   leave: ["discard"],
   send: ["key", "signal"],
   resume: ofLoads,
@@ -18,13 +22,14 @@ const optionNames = {
   follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
   useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
   useList: ofList,
+  useQuery: ofQuery,
   usePresence: ["params"],
 };
 
 /** @type {[RegExp, string][]} words that mean an option, but are not spelled like it */
 const synonyms = [
-  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
-  [/order|compar/, "sort"], [/abort/, "signal"],
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
+  [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
 ];
 
 /** @type {Set<string>} */
@@ -46,13 +51,13 @@ export function warnOfUnknown(caller, options) {
   }
 }
 
-/** @type {(topic: string, event: string, expected: string) => void} A list with a mistyped event would look current. */
-export function warnOfSimilarEvent(topic, event, expected) {
+/** @type {(caller: string, event: string, expected: string) => void} A mistyped event would go unnoticed. */
+export function warnOfSimilarEvent(caller, event, expected) {
   const limit = Math.min(2, expected.length / 4);
   if (Math.abs(event.length - expected.length) > limit) return;
   if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
   const problem = `it listens to "${expected}", and ignores the event "${event}"`;
-  warnOnce(`event ${expected}`, `list "${topic}": ${problem}; did you mean that one?`);
+  warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
 }
 
 /** @type {(topic: string, sort: unknown, items: readonly object[]) => void} Such a list would be sorted by id. */
@@ -73,7 +78,7 @@ export function warnOfNoHistory(topic) {
 }
 
 /** @type {(subject: string, text: string) => void} */
-function warnOnce(subject, text) {
+export function warnOnce(subject, text) {
   if (!warnings.has(subject)) console.warn(text);
   warnings.add(subject);
 }

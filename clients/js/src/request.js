@@ -1,4 +1,4 @@
-// The requests that the package makes to the application's backend: for a token, and for the items of a list.
+// The requests that the package makes to the application's backend: for a token, and for the data of a list or a query.
 
 import { randomKey } from "./message.js";
 import { withoutSecrets } from "./secrets.js";
@@ -19,12 +19,21 @@ export const failure = (reason, more) => Object.assign(new Error(reason), { reas
 const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
 
 /**
+ * @typedef {object} RequestOptions
+ * @property {AbortSignal} [signal]
+ * @property {"include" | "omit" | "same-origin"} [credentials]
+ * @property {Record<string, string>} [headers] with names in lower case
+ *
+ * @typedef {{ response: Response, text: string }} Fetched
+ */
+
+/**
  * requestFresh returns what read makes of the body of a successful response. Its error has the status of any other.
  * @template T
  * @param {string} url
- * @param {{ signal?: AbortSignal, credentials?: "include" | "omit" | "same-origin" }} options
+ * @param {RequestOptions} options
  * @param {string} expected describes the body in an error
- * @param {(text: string) => T | undefined} read returns undefined for another body
+ * @param {(text: string, status: number) => T | undefined} read returns undefined for another body
  * @returns {Promise<T>}
  */
 export async function requestFresh(url, options, expected, read) {
@@ -33,8 +42,9 @@ export async function requestFresh(url, options, expected, read) {
     const cause = withoutSecrets(error);
     throw failure(`${name}: ${Object(cause).message ?? cause}`, { cause });
   });
-  if (!response.ok) throw failure(`${name}: status ${response.status}`, { status: response.status });
-  const value = read(text);
+  const { status } = response;
+  if (!response.ok) throw failure(`${name}: status ${status}`, { status, ...retryAfterOf(response) });
+  const value = read(text, status);
   if (value !== undefined) return value;
   const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
   const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
@@ -42,22 +52,59 @@ export async function requestFresh(url, options, expected, read) {
 }
 
 /**
- * With no-store, a browser skips its cache and asks proxies to do the same, and React Native changes
- * the URL. A header of our own would cause a CORS preflight. Service workers and CDNs can ignore all
- * that. A new URL gets past them, but some backends reject its parameter, so it needs a cause.
- * @type {(url: string, options: object) => Promise<{ response: Response, text: string }>}
+ * Retry-After is a number of seconds or a date. A date is compared with the server's own clock if possible.
+ * @type {(response: Response) => { retry_after_ms?: number }}
+ */
+function retryAfterOf({ headers }) {
+  const value = headers?.get("retry-after") ?? "";
+  const serverTime = Date.parse(headers?.get("date") ?? "") || Date.now();
+  const milliseconds = /^[\d.]+$/.test(value) ? 1000 * Number(value) : Date.parse(value) - serverTime;
+  return milliseconds > 0 ? { retry_after_ms: milliseconds } : {};
+}
+
+/**
+ * With no-store, a browser skips its cache and asks proxies to do the same. A header of our own would cause a CORS
+ * preflight. Service workers, CDNs and Expo can ignore that option. A new URL gets past them, but some backends
+ * reject its parameter, so it needs a cause.
+ * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
  */
 async function fetchPastCaches(url, options) {
-  const headers = { accept: "application/json, */*;q=0.1" };
-  const init = { ...options, headers, cache: /** @type {const} */ ("no-store") };
-  /** @type {(target: string) => Promise<{ response: Response, text: string }>} */
-  const get = async (target) => {
-    const response = await fetch(target, init);
-    return { response, text: await response.text() };
-  };
-  if (globalThis.navigator?.serviceWorker?.controller) return get(unseen(url));
-  const result = await get(url);
-  return Number(result.response.headers.get("age")) > 0 ? get(unseen(url)) : result;
+  if (mayIgnoreNoStore()) return fetchJSON(unseen(url), options);
+  const result = await fetchJSON(url, options);
+  return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
+}
+
+/** @returns {boolean} */
+function mayIgnoreNoStore() {
+  try {
+    const { navigator } = globalThis;
+    return navigator?.product === "ReactNative" || Boolean(navigator?.serviceWorker?.controller);
+  } catch {
+    return false; // a sandboxed frame may not read serviceWorker, and has none
+  }
+}
+
+/**
+ * The routes that have refused to respond with JSON, such as those in the browser pipeline of Phoenix.
+ * @type {Set<string>}
+ */
+const refusingRoutes = new Set();
+const maxRefusingRoutes = 1000;
+
+/**
+ * fetchJSON accepts other types only after the status 406, because Rails takes such a request for a page view.
+ * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
+ */
+async function fetchJSON(url, options) {
+  const route = withoutQuery(url);
+  const acceptsAny = refusingRoutes.has(route);
+  const headers = { accept: acceptsAny ? "application/json, */*;q=0.1" : "application/json", ...options.headers };
+  const response = await fetch(url, { ...options, headers, cache: "no-store" });
+  const text = await response.text();
+  if (response.status !== 406 || acceptsAny || options.headers?.accept) return { response, text };
+  if (refusingRoutes.size >= maxRefusingRoutes) refusingRoutes.clear();
+  refusingRoutes.add(route);
+  return fetchJSON(url, options);
 }
 
 /** @type {(text: string) => unknown} returns undefined for text that is not JSON */

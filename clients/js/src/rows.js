@@ -7,6 +7,8 @@ import { failure } from "./request.js";
  * @property {import("./order.js").Numeric} [number] the id, if it is one
  * @property {import("./order.js").Numeric} [version] the highest one that is known
  * @property {any} item null if it is deleted, or a later row has replaced this one
+ * @property {number} [putNumber] orders the row among the changes of its list
+ * @property {number} [deletedAt] when the message with its deletion arrived
  * @property {boolean} undated it is a deletion without a version of its own
  */
 
@@ -41,6 +43,8 @@ export class Rows {
     this.sorted = /** @type {Row[]} */ ([]);
     this.added = /** @type {Set<Row>} */ (new Set()); // since the latest sort
     this.changed = false; // since then
+    this.count = 0; // of the rows that are not deleted
+    this.puts = 0; // numbers the changes
   }
 
   /** @returns {boolean} whether a load should decide which rows are still needed */
@@ -54,17 +58,25 @@ export class Rows {
     return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
   }
 
+  /** @type {(row: Row) => boolean} reports whether put ignores the row, because its item has a higher version */
+  isOverruled(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.item && isOutdated(row, known));
+  }
+
   /** @type {(row: Row) => void} */
   put(row) {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
     this.changed ||= Boolean(row.item || known?.item);
+    this.count += Number(Boolean(row.item)) - Number(Boolean(known?.item));
     if (known) {
       row.version ??= known.version;
       known.item = null;
       this.added.delete(known);
       this.all.delete(row.id);
     }
+    row.putNumber = ++this.puts;
     this.all.set(row.id, row);
     if (row.item) this.added.add(row);
   }
@@ -80,9 +92,27 @@ export class Rows {
     // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
-    [this.sorted, this.added, this.changed] = [[], new Set(), true];
+    [this.sorted, this.added, this.changed, this.count] = [[], new Set(), true, 0];
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
+  }
+
+  /**
+   * takeChangesAfter removes and returns the rows that were put after a number of puts, or deleted after a time.
+   * A load may lack these changes, so replace must not see them.
+   * @type {(puts: number, time: number) => Row[]}
+   */
+  takeChangesAfter(puts, time) {
+    const changes = [...this.all.values()].filter(({ putNumber = 0, deletedAt = -Infinity }) => {
+      return putNumber > puts || deletedAt > time;
+    });
+    for (const { id } of changes) this.all.delete(id);
+    return changes;
+  }
+
+  /** @type {(changes: Row[]) => void} puts those rows on top of the load; a deletion without a version still wins */
+  restore(changes) {
+    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
   }
 
   /** @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void} compare may throw */

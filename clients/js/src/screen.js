@@ -15,7 +15,7 @@ import { currentParams } from "./websocket.js";
  * @property {object} options as the application has passed them
  * @property {(event: string) => MessageListener[]} [listenersOf]
  * @property {() => boolean} [listens]
- * @property {(refresh: () => void) => void} [onList] gets a function that shows the effect of new options at once
+ * @property {(apply: () => void) => void} [onOpen] gets a function that shows the effect of new options at once
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
  * @property {{ login?: import("./login.js").Login }} component keeps its state while it is hidden, and remembers whose that is
  * @property {api.Store} [store]
@@ -40,6 +40,7 @@ export class Screen {
     this.left = false;
     this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
     this.onUnheard = /** @type {((event: string) => void) | null} */ (null); // for an event that no screen listens to
+    this.onProgress = /** @type {(() => void) | null} */ (null); // follows each message that arrives or is handled
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
     this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }} */ ({}); // to the observers
     this.reader = new Reader(channel.wire.topic, options, {
@@ -89,6 +90,7 @@ export class Screen {
   /** @returns {void} The observers come later, because onLoad may have yet to follow an onGap that has returned. */
   progressed() {
     this.channel.store?.saveCursor();
+    this.onProgress?.();
     if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
   }
 

@@ -1,0 +1,215 @@
+// When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
+
+// All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
+const changeSpread = 1200;
+// With this many changes since the latest load began, a topic counts as fully busy.
+const busyChanges = 8;
+const shortestRest = 1000;
+const longestRest = 40_000;
+// A load that takes this much longer than the fastest one has waited in a queue, and so has any load above slowLoad.
+const normalVariation = 250;
+const slowLoad = 1000;
+const longestRetry = 10_000;
+const longestRetryAfterRefusal = 60_000;
+const longestRetryAfter = 600_000;
+
+/** @type {(status: unknown) => boolean} */
+const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
+
+/**
+ * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it
+ * takes slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy.
+ */
+export class LoadSchedule {
+  constructor() {
+    /**
+     * The number of changes since the latest load began.
+     * @private
+     */
+    this.changes = 0;
+    /**
+     * The time of the first of these changes.
+     * @private
+     */
+    this.changedAt = Infinity;
+    /**
+     * The time by which a load should begin even without a change.
+     * @private
+     */
+    this.plannedAt = Infinity;
+    /**
+     * Whether the page has asked for a load, which skips every pause.
+     * @private
+     */
+    this.isRequested = false;
+    /**
+     * When the latest load ended. No refresh is due before the first one has.
+     * @private
+     */
+    this.endedAt = Infinity;
+    /**
+     * The average pause on a fully busy topic.
+     * @private
+     */
+    this.rest = shortestRest;
+    /**
+     * The duration of the fastest successful load.
+     * @private
+     */
+    this.fastest = Infinity;
+    /**
+     * The part of the pause that failed loads have caused. It doubles with a failure, and shrinks slowly.
+     * @private
+     */
+    this.penalty = 0;
+    /**
+     * The number of failed loads in a row.
+     * @private
+     */
+    this.failures = 0;
+    /**
+     * Whether the latest load had a status such as 404, which says nothing about the app's health.
+     * @private
+     */
+    this.wasRefused = false;
+    /**
+     * The time that the app has named with Retry-After.
+     * @private
+     */
+    this.notBefore = -Infinity;
+    /**
+     * This page's place among all pages until its next load, from 0 to 1.
+     * @private
+     */
+    this.random = Math.random();
+  }
+
+  /** @returns {boolean} */
+  get hasChanges() {
+    return this.changes > 0;
+  }
+
+  /**
+   * dueAt returns the time of the next load.
+   * @param {number} refresh
+   * @returns {number}
+   */
+  dueAt(refresh) {
+    if (this.isRequested) return -Infinity;
+    const regular = Math.min(this.afterChanges(), this.plannedAt, this.refreshAt(refresh));
+    if (this.failures === 0) return regular;
+    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
+    const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
+    // A change can end a refusal, as when the missing row is created. It cannot repair a failing app.
+    const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
+    return Math.max(due, this.notBefore);
+  }
+
+  /**
+   * outdatedAt returns the time from which the page needs a load that has yet to begin.
+   * @param {number} refresh
+   * @returns {number}
+   */
+  outdatedAt(refresh) {
+    return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
+  }
+
+  /** @type {(time: number) => void} */
+  changed(time) {
+    this.changes++;
+    this.changedAt = Math.min(this.changedAt, time);
+  }
+
+  /**
+   * plan asks for a load at a random moment within the spread, which is at least that of a change.
+   * @type {(time: number, spread: number) => void}
+   */
+  plan(time, spread) {
+    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(1 / busyChanges));
+    this.plannedAt = Math.min(this.plannedAt, due);
+  }
+
+  /** @type {(time: number) => void} */
+  request(time) {
+    this.isRequested = true;
+    this.plannedAt = Math.min(this.plannedAt, time);
+  }
+
+  /**
+   * reconnected shortens the pause after failures, because the network may have caused them.
+   * @type {(time: number) => void}
+   */
+  reconnected(time) {
+    if (this.failures === 0) return;
+    this.failures = 1;
+    this.endedAt = time;
+  }
+
+  /** @returns {void} */
+  began() {
+    this.changes = 0;
+    this.changedAt = this.plannedAt = this.endedAt = Infinity;
+    this.isRequested = false;
+    this.random = Math.random();
+  }
+
+  /**
+   * The duration is null if the load says nothing about the app's speed.
+   * @type {(time: number, duration: number | null) => void}
+   */
+  succeeded(time, duration) {
+    this.failures = 0;
+    this.penalty *= 0.9;
+    this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    this.ended(time, duration ?? 0);
+  }
+
+  /** @type {(time: number, duration: number | null, error: unknown) => void} */
+  failed(time, duration, error) {
+    const { status, retry_after_ms: retryAfter } = Object(error);
+    this.failures++;
+    this.wasRefused = isRefusal(status);
+    if (!this.wasRefused) this.penalty = Math.min(2 * this.penalty + 3 * shortestRest, longestRest);
+    this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+    this.ended(time, duration ?? 0);
+  }
+
+  /**
+   * @private
+   * @type {(time: number, duration: number) => void}
+   */
+  ended(time, duration) {
+    const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
+    this.endedAt = time;
+    this.rest = Math.min(shortestRest + 4 * duration + 30 * queued + this.penalty, longestRest);
+  }
+
+  /**
+   * @private
+   * @returns {number}
+   */
+  afterChanges() {
+    if (!this.hasChanges) return Infinity;
+    const busy = Math.min(this.changes / busyChanges, 1);
+    // The spread grows during a burst, before any page has seen a slow load.
+    const spread = changeSpread * (1 + Math.min((this.changes - 1) / busyChanges, 1));
+    return Math.max(this.changedAt + this.random * spread, this.restedAt(busy));
+  }
+
+  /**
+   * restedAt returns the end of the pause after the latest load. The topic is busy from 0 to 1.
+   * @private
+   * @type {(busy: number) => number}
+   */
+  restedAt(busy) {
+    return this.endedAt === Infinity ? -Infinity : this.endedAt + busy * this.rest * (0.5 + this.random);
+  }
+
+  /**
+   * @private
+   * @type {(refresh: number) => number}
+   */
+  refreshAt(refresh) {
+    return this.endedAt + refresh * (1 + this.random / 10);
+  }
+}
