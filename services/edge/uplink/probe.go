@@ -42,11 +42,12 @@ const (
 
 // prober keeps a probe for each address that may lead to another group of routers.
 type prober struct {
-	uplink   *Uplink
-	probes   map[string]*probe         // by address; owned by [Uplink.Run], like foreign
-	foreign  map[ring.Member]time.Time // since when each router has belonged to another group
-	request  atomic.Pointer[meshv1.ProbeRequest]
-	findings atomic.Value // a map by subject
+	uplink    *Uplink
+	probes    map[string]*probe         // by address; owned by [Uplink.Run], like foreign
+	foreign   map[ring.Member]time.Time // since when each router has belonged to another group
+	stranding stranding                 // owned by [Uplink.Run]
+	request   atomic.Pointer[meshv1.ProbeRequest]
+	findings  atomic.Value // a map by subject
 }
 
 // probe calls one address.
@@ -74,7 +75,8 @@ func (p *prober) reconcile(ctx context.Context) {
 	}
 	serves, own, others := u.core.served()
 	request := &meshv1.ProbeRequest{Edge: u.cfg.ID, Serves: serves}
-	wanted := p.targets(slices.Concat(u.deps.Seeds.Addresses(), others), own)
+	seeds := u.deps.Seeds.Addresses()
+	wanted := p.targets(slices.Concat(seeds, others), own)
 	outside, foreign, found := map[ring.Member]bool{}, map[ring.Member]time.Time{}, map[string]*adminv1.Finding{}
 	for _, address := range wanted {
 		response, _ := p.probes[address].result()
@@ -92,7 +94,10 @@ func (p *prober) reconcile(ctx context.Context) {
 	}
 	p.foreign = foreign
 	u.core.setOutside(outside)
-	p.report(ctx, found)
+	stranded := p.stranding.update(time.Now(), u.cfg.ID, serves, p.destinations(seeds, own))
+	p.stranding.log(ctx, u.deps.Log, time.Now(), stranded)
+	request.Stranded = stranded != nil
+	p.report(ctx, found, stranded)
 	if len(request.GetReaches()) > 0 { // its own routers need to know that it lists both groups
 		wanted = append(wanted, own...)
 	}
@@ -109,6 +114,23 @@ func (p *prober) targets(addresses, own []string) (all []string) {
 		if address := addresses[i]; !slices.Contains(own, address) && !slices.Contains(all, address) {
 			_, further := p.probes[address].result()
 			all, addresses = append(all, address), append(addresses, further...)
+		}
+	}
+	return all
+}
+
+// destinations says where the seeds lead, and each address of their hosts.
+func (p *prober) destinations(seeds, own []string) (all []destination) {
+	for _, seed := range seeds {
+		resolved := p.probes[seed].addresses()
+		for _, address := range append([]string{seed}, resolved...) {
+			response, _ := p.probes[address].result()
+			d := destination{name: address, own: slices.Contains(own, address), others: response.GetGroup()}
+			if address == seed && !slices.Contains(resolved, seed) {
+				d.name += strings.Join(resolved, " ")
+			}
+			d.own = d.own || response != nil && len(d.others) == 0
+			all = append(all, d)
 		}
 	}
 	return all
@@ -132,15 +154,19 @@ func (p *prober) keep(ctx context.Context, wanted []string) {
 	}
 }
 
-// report publishes the findings, and logs the new ones.
-func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding) {
-	logged, _ := p.findings.Swap(found).(map[string]*adminv1.Finding)
+// report publishes the findings, and logs the new ones of routers. stranded may be nil.
+func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding, stranded *adminv1.Finding) {
+	logged, _ := p.findings.Load().(map[string]*adminv1.Finding)
 	for subject, f := range found {
 		if logged[subject] == nil {
 			p.uplink.deps.Log.WarnContext(ctx, "the option routers leads to two groups of routers",
 				"problem", f.GetText(), "fix", f.GetAdvice())
 		}
 	}
+	if stranded != nil {
+		found[stranded.GetSubject()] = stranded
+	}
+	p.findings.Store(found)
 }
 
 // run repeats a probe until ctx ends. Errors are normal, because a list may have old and spare addresses.
@@ -232,4 +258,14 @@ func (pr *probe) result() (response *meshv1.ProbeResponse, further []string) {
 		further = slices.Clone(pr.resolved)
 	}
 	return pr.response, slices.AppendSeq(further, maps.Keys(pr.leads))
+}
+
+// addresses returns those of the probed host. pr may be nil. The caller must not change the slice.
+func (pr *probe) addresses() []string {
+	if pr == nil {
+		return nil
+	}
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	return pr.resolved
 }

@@ -58,19 +58,21 @@ func NewSplitGuard(m cluster.Membership, log *slog.Logger, started <-chan struct
 // Run follows gossip, ends the streams of backends while this router refuses them, and logs a split.
 func (s *SplitGuard) Run(ctx context.Context) error {
 	logged := ownership.Whole
+	var stranded strandedLog
 	for now := range wait.Ticks(ctx, splitInterval) {
 		s.Groups.Update(s.routers(), now)
 		v := s.Groups.Verdict()
 		if err := s.refusal(v); err != nil {
 			s.streams.End(err)
 		}
+		stranded.update(ctx, s.log, now, v)
 		switch {
 		case v.Standing == logged:
 		case v.Split():
 			logged = v.Standing
 			s.log.WarnContext(ctx, "two groups of routers do not know each other", "routers", v.Own, "others", v.Other,
 				"refusing", v.Standing == ownership.Outside, "problem", describeSplit(v), "fix", splitAdvice)
-		case v.Standing <= ownership.Neighbour && logged != ownership.Whole:
+		case v.Standing <= ownership.Neighbour && logged != ownership.Whole && len(v.Stranded) == 0:
 			logged = ownership.Whole
 			s.log.InfoContext(ctx, "edges report no split of the routers any more")
 		}
@@ -161,6 +163,8 @@ func (s *SplitGuard) warning(ctx context.Context, v *ownership.Verdict) *string 
 	switch {
 	case v.Standing >= ownership.Unbridged:
 		return new(describeSplit(v))
+	case len(v.Stranded) > 0:
+		return new(describeStranded(v))
 	case v.Unused && !s.subscribed.Load():
 		const text = "has never met an edge or another router, so clients miss its publishes; " +
 			"start an edge, or check the option join, and bridge if it has one"
@@ -196,8 +200,7 @@ func splitFinding(v *ownership.Verdict) *adminv1.Finding {
 
 // Findings describes a split for skein doctor.
 func (s *SplitGuard) Findings() []*adminv1.Finding {
-	if f := splitFinding(s.Groups.Verdict()); f != nil {
-		return []*adminv1.Finding{f}
-	}
-	return nil
+	v := s.Groups.Verdict()
+	all := []*adminv1.Finding{splitFinding(v), strandedFinding(v)}
+	return slices.DeleteFunc(all, func(f *adminv1.Finding) bool { return f == nil })
 }

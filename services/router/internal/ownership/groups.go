@@ -40,6 +40,7 @@ type Verdict struct {
 	Standing   Standing
 	Lasted     time.Duration // of the standing
 	Own, Other []string      // the sorted ids of the routers in both groups
+	Stranded   []string      // the sorted ids of the edges that serve the other group, although they do not list it
 	Unused     bool          // for [UnusedTime] since its start, this router has had no edge and no peer
 }
 
@@ -198,7 +199,7 @@ func (g *Groups) judge(now time.Time) {
 	v := &Verdict{Own: g.own}
 	var reaches []string // what the edges of this group list
 	served, local := false, false
-	for _, w := range g.edges {
+	for id, w := range g.edges {
 		routers, remote, connected := g.otherGroup(w), false, false
 		if len(routers) > 0 && g.Sites != nil {
 			remote, connected = g.Sites.Locate(routers)
@@ -206,6 +207,9 @@ func (g *Groups) judge(now time.Time) {
 		w.other = len(routers) > 0 && !connected
 		if w.other {
 			local = local || !remote
+			if w.probe.GetStranded() {
+				v.Stranded = append(v.Stranded, id)
+			}
 			for _, r := range routers {
 				v.Other = append(v.Other, r.ID)
 			}
@@ -214,6 +218,7 @@ func (g *Groups) judge(now time.Time) {
 		}
 	}
 	v.Other = slices.Compact(slices.Sorted(slices.Values(v.Other)))
+	slices.Sort(v.Stranded)
 	mutual := slices.ContainsFunc(reaches, func(id string) bool { return slices.Contains(v.Other, id) })
 	switch {
 	case len(v.Other) == 0:

@@ -30,7 +30,10 @@ type ProbeRequest struct {
 	// Serves has the ids and incarnations of the ready routers in the view that it has adopted.
 	Serves []*Member `protobuf:"bytes,2,rep,name=serves,proto3" json:"serves,omitempty"`
 	// Reaches has the ids of the routers of other groups that its probes have found.
-	Reaches       []string `protobuf:"bytes,3,rep,name=reaches,proto3" json:"reaches,omitempty"`
+	Reaches []string `protobuf:"bytes,3,rep,name=reaches,proto3" json:"reaches,omitempty"`
+	// Stranded is set if its option routers has led only to other groups for some seconds. Edges before 0.11 leave it
+	// unset.
+	Stranded      bool `protobuf:"varint,4,opt,name=stranded,proto3" json:"stranded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +87,13 @@ func (x *ProbeRequest) GetReaches() []string {
 		return x.Reaches
 	}
 	return nil
+}
+
+func (x *ProbeRequest) GetStranded() bool {
+	if x != nil {
+		return x.Stranded
+	}
+	return false
 }
 
 // ProbeResponse is empty if the router knows one of the routers that the edge serves, or knew it before a partition.
@@ -164,11 +174,12 @@ var File_skein_mesh_v1_probe_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_probe_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/mesh/v1/probe.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x18skein/mesh/v1/view.proto\"k\n" +
+	"\x19skein/mesh/v1/probe.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x18skein/mesh/v1/view.proto\"\x87\x01\n" +
 	"\fProbeRequest\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12-\n" +
 	"\x06serves\x18\x02 \x03(\v2\x15.skein.mesh.v1.MemberR\x06serves\x12\x18\n" +
-	"\areaches\x18\x03 \x03(\tR\areaches\"\xa1\x01\n" +
+	"\areaches\x18\x03 \x03(\tR\areaches\x12\x1a\n" +
+	"\bstranded\x18\x04 \x01(\bR\bstranded\"\xa1\x01\n" +
 	"\rProbeResponse\x12+\n" +
 	"\x05group\x18\x01 \x03(\v2\x15.skein.mesh.v1.MemberR\x05group\x12\x18\n" +
 	"\aoutside\x18\x02 \x01(\bR\aoutside\x12\x16\n" +

@@ -1,0 +1,99 @@
+package uplink
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/checks"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+const (
+	// strandedTime is how long an edge is stranded before it reports that. A name can list a new router before that
+	// router has met the others in gossip.
+	strandedTime = 6 * time.Second
+	// strandedReminder is the time between two lines in the log.
+	strandedReminder = time.Minute
+
+	strandedAdvice = "Restart this edge, so that it connects to the routers that it lists. " +
+		"If it already serves the right routers, correct its option routers or the DNS records instead."
+)
+
+// destination is what the edge knows about one address in its option routers.
+type destination struct {
+	// name identifies the address. It changes when DNS gives its host other addresses, so that a correction takes
+	// effect at once.
+	name string
+	// own is true if the address leads to the routers that the edge serves, or to a site that they are connected to.
+	own bool
+	// others has the routers of another group, if the address leads there.
+	others []*meshv1.Member
+}
+
+// stranding finds out whether an edge is stranded: it serves one group of routers, but its option routers leads only
+// to another. The edge never moves for that reason, because the option may be what is wrong.
+type stranding struct {
+	// lastOwn says when each destination last led to the edge's own routers. It still counts for [leadTime], because
+	// its router may be restarting, and a load balancer reaches only one router with each probe.
+	lastOwn map[string]time.Time
+	// since is when the edge became stranded, and is zero while it is not.
+	since time.Time
+	// logged is when the log last said so, and is zero while there is no finding.
+	logged time.Time
+}
+
+// update takes the latest results of the probes, and returns the finding of a stranded edge, or nil.
+func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, listed []destination) *adminv1.Finding {
+	lastOwn := map[string]time.Time{}
+	var others []*meshv1.Member
+	for _, d := range listed {
+		others = append(others, d.others...)
+		if d.own {
+			lastOwn[d.name] = now
+		} else if last, ok := s.lastOwn[d.name]; ok {
+			lastOwn[d.name] = last
+		}
+	}
+	maps.DeleteFunc(lastOwn, func(_ string, last time.Time) bool { return now.Sub(last) > leadTime })
+	s.lastOwn = lastOwn
+	switch {
+	case len(lastOwn) > 0 || len(others) == 0 || len(serves) == 0:
+		s.since = time.Time{}
+	case s.since.IsZero():
+		s.since = now
+	case now.Sub(s.since) >= strandedTime:
+		return checks.FleetSplit.Finding(checks.Details{
+			Subject: edge,
+			Text: fmt.Sprintf("edge %s serves the routers %v, but its option routers leads only to the separate group %v; "+
+				"restart this edge", edge, sortedIDs(serves), sortedIDs(others)),
+			Meaning: "Its clients receive the messages of the first group, and miss those of the second.",
+			Advice:  strandedAdvice,
+		})
+	}
+	return nil
+}
+
+// log repeats a finding for as long as it lasts, and then notes its end. f is the result of [stranding.update].
+func (s *stranding) log(ctx context.Context, log *slog.Logger, now time.Time, f *adminv1.Finding) {
+	switch {
+	case f != nil && now.Sub(s.logged) >= strandedReminder:
+		s.logged = now
+		log.WarnContext(ctx, "this edge serves other routers than it lists", "problem", f.GetText(), "fix", f.GetAdvice())
+	case f == nil && !s.logged.IsZero():
+		s.logged = time.Time{}
+		log.InfoContext(ctx, "this edge no longer serves other routers than it lists")
+	}
+}
+
+func sortedIDs(routers []*meshv1.Member) (ids []string) {
+	for _, r := range routers {
+		ids = append(ids, r.GetId())
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
