@@ -17,12 +17,15 @@ import (
 )
 
 const (
-	// A check costs a round trip, so a distant router is checked less often.
-	quietTrips         = 30 // round trips without a call, after which the connection is checked
+	// A connection needs a health check after it has been unused for quietTrips round trips, but for at least
+	// minQuiet and at most maxQuiet. A check costs a round trip, so a distant router is checked less often.
+	quietTrips         = 30
 	minQuiet, maxQuiet = time.Second, 5 * time.Second
 
-	headStart = 250 * time.Millisecond // of a check before a second connection, beyond its round trip
-	maxTrip   = time.Second            // is also assumed until the first response
+	// headStart is how much longer than a round trip a check may take before the link opens a second connection.
+	headStart = 250 * time.Millisecond
+	// maxTrip is the longest round trip that the link believes, and its estimate until the first response.
+	maxTrip = time.Second
 )
 
 // link is the connection to one router. It implements [grpc.ClientConnInterface].
@@ -36,14 +39,23 @@ type link struct {
 	dial   func() (*grpc.ClientConn, error)
 	checks sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
+	mu sync.Mutex // guards the fields below
+	// current is the connection for new calls. It is never nil.
 	current *grpc.ClientConn
-	users   map[*grpc.ClientConn]int // calls, streams and checks of each open connection; one more for the current one
-	used    time.Time                // when the latest call began
-	trip    time.Duration            // a faster call lowers it, and a slower check raises it
-	checked chan struct{}            // is closed when calls can stop waiting for the check; nil without one
-	gauged  *grpc.ClientConn
-	closed  bool
+	// users counts the calls, streams and checks of each open connection, and one more for the current connection.
+	// A connection closes when its count reaches zero, so a replaced one still finishes its calls.
+	users map[*grpc.ClientConn]int
+	// used is when the latest call began. A long pause since then makes the next call start a check.
+	used time.Time
+	// trip estimates the round trip to the router. A faster call lowers it, and a slower check raises it.
+	trip time.Duration
+	// checked is nil unless a check is running. Calls wait until it is closed, which happens as soon as the link
+	// knows which connection to use.
+	checked chan struct{}
+	// gauged is the last connection whose round trip [link.gauge] has measured, so that it measures each only once.
+	gauged *grpc.ClientConn
+	// closed is true after Close. The link then starts no check, and keeps its current connection.
+	closed bool
 }
 
 func newLink(dial func() (*grpc.ClientConn, error)) (*link, error) {

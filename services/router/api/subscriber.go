@@ -24,17 +24,32 @@ var (
 // prefix can match any number of them.
 const maxFeeds = 50_000
 
-// subscriber queues the messages of one call of Subscribe. It implements [exchange.Sink].
+// subscriber queues the messages of one call of Subscribe. It implements [exchange.Sink]. The exchange calls its
+// methods, which never wait, and the goroutine of the call takes the messages from the queue and sends them.
+//
+// A subscriber passes through three states:
+//
+//  1. It is pending while some routers lack one of its filters. It discards messages, because it could not tell
+//     whether others are missing between them, and the backend has not been promised any yet.
+//  2. It is established when all routers have all filters. From then on, it queues every message.
+//  3. It has ended when a message may be missing, because the queue was full or a source was interrupted. It
+//     queues nothing more, so that the backend never receives a message that follows a gap.
 type subscriber struct {
+	// gate selects the routers whose messages arrive while the subscription moves from one router to another.
 	gate        fanout.Gate
 	out         *queue.Queue[delivery]
-	established chan struct{} // closed when every router has received all filters
-	ended       chan struct{} // closed when messages may be missing
+	established chan struct{} // is closed in the second state
+	ended       chan struct{} // is closed in the third state
 
-	mu      sync.Mutex       // guards the fields below
-	pending int              // filters that not all routers have received
-	reason  error            // set before ended is closed
-	feeds   map[string]*feed // named topics, and those that had a message with a position
+	mu sync.Mutex // guards the fields below
+	// pending counts the filters that not all routers have received. It is zero from the second state on.
+	pending int
+	// reason is nil until the third state, and then the error for the backend.
+	reason error
+	// feeds follows the history of each topic, so that a missed message can be read from there. The topics that the
+	// request names always have a feed. A topic that only a prefix matches gets one with its first stored message,
+	// and loses it when there are maxFeeds of them.
+	feeds map[string]*feed
 }
 
 var (
@@ -88,7 +103,8 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 		f = newFeed(b.GetTopic())
 		s.feeds[f.topic] = f
 	}
-	return s.push(delivery{entryOf(b), f}) || !errors.Is(s.reason, errSlow) // false counts as a full queue
+	// The exchange counts false as a full queue, so a subscriber that has ended for another reason returns true.
+	return s.push(delivery{entryOf(b), f}) || !errors.Is(s.reason, errSlow)
 }
 
 // Announce implements [fanout.Follower]. Without a feed, it is unknown which messages of the
@@ -97,14 +113,15 @@ func (s *subscriber) Announce(topic string, at channel.Position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch f := s.feeds[topic]; {
-	case s.pending > 0:
-	case f == nil && at.Epoch == 0:
+	case s.pending > 0: // nothing has been promised yet
+	case f == nil && at.Epoch == 0: // messages may be missing, and no feed knows where to continue
 		s.end(errInterrupted)
-	case f != nil && (at.Epoch == 0 || at != f.queued):
+	case f != nil && (at.Epoch == 0 || at != f.queued): // the feed reads what it has missed from the history
 		s.push(delivery{entry{At: at, Announcement: true}, f})
 	}
 }
 
+// push queues a delivery, and reports whether the subscription continues. The caller holds mu.
 func (s *subscriber) push(d delivery) bool {
 	if s.reason == nil && s.out.Push(d) != nil {
 		s.end(errSlow)
