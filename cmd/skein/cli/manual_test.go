@@ -111,12 +111,8 @@ func TestDocumentedOptionsExist(t *testing.T) {
 	}
 	named := regexp.MustCompile("`(?:--([a-z][a-z0-9-]*[a-z0-9])|([a-z]+(?:[_-][a-z]+)+))[`: ]")
 	pages := guides(t)
-	changelog, err := os.ReadFile("../../../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	upgrades := regexp.MustCompile("(?s)### Upgrade from .*?\n## ").FindAllString(string(changelog), -1)
-	pages["CHANGELOG.md"] = strings.Join(upgrades, "\n")
+	const earlier = "docs/reference/earlier-releases.md" // the help omits the names in its table
+	pages[earlier] = regexp.MustCompile("(?s)## Earlier names.*?\n## ").ReplaceAllString(pages[earlier], "")
 	for page, text := range pages {
 		for _, match := range named.FindAllStringSubmatch(text, -1) {
 			if name := match[1] + match[2]; !known[name] && !strings.HasPrefix(name, "skein") { // programs and metrics
