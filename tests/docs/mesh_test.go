@@ -21,8 +21,10 @@ import (
 // readmeMesh starts the three services, publishes over gRPC, and follows the message in a collector.
 func readmeMesh(r *reader) {
 	traces, shell := collect(r.t), r.open("shell")
+	shell.paste(r.t, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318\n")
 	r.next(shell)
-	r.until(shell, "skein doctor", "checked 1 router, 1 presence instance and 1 edge")
+	r.until(shell, "curl --silent http://127.0.0.1:4000/", "<title>")
+	r.until(shell, "bin/skein doctor", "checked 1 router, 1 presence instance and 1 edge")
 
 	conn, err := wsclient.Open(r.t.Context(), "127.0.0.1:4000")
 	if err != nil {
@@ -35,22 +37,21 @@ func readmeMesh(r *reader) {
 			r.t.Fatalf("received %s (%v), want %s", frame, err, wanted)
 		}
 	}
-	if err := conn.Text(`["1","1","room:1","phx_join",{}]`); err != nil {
+	if err := conn.Text(`["1","1","room:lobby","phx_join",{}]`); err != nil {
 		r.t.Fatal(err)
 	}
 	receive(`"ok"`)
 
 	publish := r.blocks[0].text
 	r.next(shell)
-	receive(`"tick"`)
+	receive(`"Hello over gRPC"`)
 
-	r.next(shell)
-	shell.paste(r.t, publish)
-	receive(`"tick"`)
+	shell.paste(r.t, "bin/skein trace room:lobby --for 5m\n"+publish)
+	receive(`"Hello over gRPC"`)
 	process.Eventually(r.t, timeout, "one trace leads from the router to the edge", func() bool {
 		return traces.has("router publish", "router fan-out", "edge deliver")
 	})
-	shell.paste(r.t, "kill -9 %1 %2 %3; wait\n")
+	r.next(shell)
 }
 
 // collector receives traces over OTLP.

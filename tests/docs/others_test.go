@@ -11,6 +11,8 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
+const readmeFleet = "docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml"
+
 // elsewhere lists blocks that other tests run, unchanged or with other ports.
 var elsewhere = []struct {
 	ref
@@ -18,8 +20,10 @@ var elsewhere = []struct {
 	file, test string
 }{
 	{ref{readme, "make dev        #"}, "tests/e2e/cli_test.go", "TestDev"},
-	{ref{readme, "docker compose"}, "tests/compose/compose_test.go", "TestFleet"},
-	{ref{readme, "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
+	{ref{readme, readmeFleet + " up"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, readmeFleet + " --profile observability up"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, "deploy/compose/replace"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, readmeFleet + " --profile observability down"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/install.md", "make -C ../skein go-client"}, "tests/deploy/install_test.go", "TestGoClientInheritsNoDependencyOfTheServices"},
 	{ref{"docs/install.md", "git config"}, "tests/deploy/install_test.go", "TestGoClientFromAGitURL"},
 	{ref{"docs/your-web-app.md", "skein keys token"}, "tests/docs/webapp_test.go", "TestWebApp"},

@@ -26,8 +26,8 @@ var stories = []story{
 		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/traces.md", "skein trace room:lobby"}},
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},
-	{"the backend of the README", []ref{{readme, "flask run"}}, readmeBackend},
-	{"the mesh of the README", blocksOf(readme, "export OTEL_", "grpcurl", "skein trace"), readmeMesh},
+	{"a small backend", []ref{{smallBackendPage, "flask run"}}, smallBackend},
+	{"the mesh of the README", blocksOf(readme, "make build", "grpcurl", "kill %1"), readmeMesh},
 	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{

@@ -11,15 +11,17 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// readmeBackend saves the Python of the README as it is printed, and uses all its routes.
-func readmeBackend(r *reader) {
-	page, err := os.ReadFile(filepath.Join(process.Root(), readme))
+const smallBackendPage = "docs/small-backend.md"
+
+// smallBackend saves the Python of that page as it is printed, and uses all its routes.
+func smallBackend(r *reader) {
+	page, err := os.ReadFile(filepath.Join(process.Root(), smallBackendPage))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	code := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
 	if code == nil {
-		r.t.Fatal("the README has no backend")
+		r.t.Fatal("the page has no backend")
 	}
 	if err := os.WriteFile(filepath.Join(r.dir, "app.py"), code[1], 0o600); err != nil {
 		r.t.Fatal(err)
