@@ -1,7 +1,7 @@
 # The images are PREFIXskein-edge:TAG, PREFIXskein-router:TAG and PREFIXskein-presence:TAG.
 image:
   prefix: ""            # registry and path, with a slash at the end: registry.example/
-  tag: ""               # default: appVersion of the chart
+  tag: ""               # default: appVersion of the chart. A service can have its own, as in router.image.tag
 
 # Where the certificates for gRPC between services come from:
 #   secrets        Secrets that you create: skein-router-tls, skein-presence-tls, skein-edge-tls
@@ -29,6 +29,7 @@ reload:
 
 # Edges serve client connections.
 edge:
+  image: {tag: ""}      # default: image.tag
   replicas: 3           # not used with autoscaling
   drainDelay: 3         # seconds that load balancers need to notice that an edge stops; 45 for those of clouds
   drainSpread: null     # seconds over which an edge closes its connections; null is as fast as your handlers allow, within 45
@@ -45,6 +46,7 @@ edge:
 
 # Routers deliver messages between edges.
 router:
+  image: {tag: ""}      # default: image.tag
   replicas: 3
   settings: {}          # {http: ":5002"} enables the HTTP API
   env: []
@@ -58,6 +60,7 @@ router:
 
 # Presence instances track online users and balance the connections.
 presence:
+  image: {tag: ""}      # default: image.tag
   replicas: 2
   settings: {}
   env: []
@@ -73,6 +76,7 @@ presence:
 # the URL from the key "database" of the Secret skein-outbox. With tls: secrets, it needs skein-outbox-tls.
 outbox:
   enabled: false
+  image: {tag: ""}      # default: image.tag
   replicas: 2
   settings: {}          # options of skein outbox, such as {poll: 100ms}
   env: []

@@ -5,7 +5,10 @@
 {{- end }}
 
 {{- define "skein.image" -}}
-{{ (first .).Values.image.prefix }}skein-{{ last . }}:{{ (first .).Values.image.tag | default (first .).Chart.AppVersion }}
+{{- $root := first . }}{{ $name := last . }}
+{{- $own := (index $root.Values $name).image | default dict }}{{/* --reuse-values omits new values */}}
+{{- $program := eq $name "outbox" | ternary "skein" (print "skein-" $name) -}}
+{{ $root.Values.image.prefix }}{{ $program }}:{{ coalesce $own.tag $root.Values.image.tag $root.Chart.AppVersion }}
 {{- end }}
 
 {{/* Prints the YAML of the first argument. The fields of the second one replace its fields. */}}

@@ -24,7 +24,7 @@ spec:
       {{- include "skein.pod" (list $ "outbox") | nindent 6 }}
       containers:
         - name: outbox
-          image: {{ .Values.image.prefix }}skein:{{ .Values.image.tag | default .Chart.AppVersion }}
+          image: {{ include "skein.image" (list $ "outbox") }}
           args: [outbox]
           ports:
             - {name: admin, containerPort: {{ include "skein.port" (list $ "outbox" "admin" 7001) }}}
