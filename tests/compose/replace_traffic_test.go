@@ -1,0 +1,152 @@
+//go:build e2e
+
+package compose
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+const updatePage = "docs/update-one-service.md"
+
+// TestOneServiceIsUpdatedUnderTraffic follows the page while 200 clients chat through the backend. The fleet
+// starts with the files and programs of this checkout, or with those of the last release.
+func TestOneServiceIsUpdatedUnderTraffic(t *testing.T) {
+	t.Run("this version", func(t *testing.T) { updateUnderTraffic(t, process.Root()) })
+	t.Run("last release", func(t *testing.T) {
+		folder, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
+		if err != nil {
+			t.Fatal("build the last release: ", err)
+		}
+		updateUnderTraffic(t, strings.TrimSpace(string(folder)))
+	})
+}
+
+func updateUnderTraffic(t *testing.T, from string) {
+	const files = "-f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml"
+	m := startMachine(t)
+	m.importHAProxy(t)
+	m.importValkey(t)
+	m.importBackend(t, "skein-go-chat:local")
+	m.importBackend(t, "built-chat")
+	m.removeContainers(t)
+	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000", "COMPOSE=docker-compose")
+	m.useCheckout(t, from)
+	m.run(t, "docker compose "+files+" build keys router presence edge; docker compose "+files+" up -d --no-build")
+	m.until(t, "docker compose "+files+" run --rm -T skein members | grep '3 routers agree'")
+	m.useCheckout(t, process.Root())
+
+	n := m.startNodeInside(t)
+	var room group
+	for i := range 200 {
+		params := map[string]string{"name": fmt.Sprint("user", i)}
+		if i%2 == 0 { // the others have a stock client, which neither resumes nor retries
+			params["reliable"] = "yes"
+		}
+		room = append(room, n.visit(t, "127.0.0.1:4000", "room:lobby", params))
+	}
+	room.present(t)
+	lost, speeches := room.lost(), speak(t, room[0], "say")
+	example := block(t, updatePage, "deploy/compose/replace")
+	for _, update := range []struct{ service, script, image string }{
+		{"chat", example, "skein-go-chat:local"},
+		{"router", block(t, updatePage, "export SKEIN_ROUTER_TAG"), "skein-router:fix-1"},
+		{"presence", "SKEIN_PRESENCE_TAG=fix-2 " + strings.Replace(example, " chat", " presence", 1), "skein-presence:fix-2"},
+	} {
+		before := m.inventory(t)
+		out := m.run(t, update.script)
+		wantReplaced(t, before, m.inventory(t), update.service)
+		if strings.Count(out, "with the image "+update.image+"\n") != len(before[update.service]) {
+			t.Errorf("want the image %s for each container, got:\n%s", update.image, tail(out, 10))
+		}
+		room.stayed(t, lost, update.service+" was updated")
+	}
+	texts := speeches()
+	if err := room.receive(process.Patience, texts...); err != nil {
+		t.Errorf("%v of %d messages", err, len(texts))
+	}
+	_ = room.await(0, func() error {
+		for _, v := range room {
+			if slices.ContainsFunc(v.notes, func(note string) bool { return strings.HasPrefix(note, "gap") }) {
+				t.Errorf("visitor %d had a gap: %q", v.id, v.notes)
+			}
+		}
+		return nil
+	})
+	t.Logf("%d clients received %d messages each, and reconnected %d times", len(room), len(texts), room.lost()-lost)
+}
+
+// useCheckout puts the files and programs of a folder into the checkout, as a pull and a build would. Its
+// images then need no compiler, which would come from a registry.
+func (m *machine) useCheckout(t *testing.T, folder string) {
+	t.Helper()
+	m.run(t, fmt.Sprintf(`cp -R %[1]q/bin %[1]q/deploy . && chmod -R a+rX .
+		sed -i 's/^ARG BINARIES=.*/ARG BINARIES=prebuilt/' deploy/docker/Dockerfile
+		mkdir -p examples/go-chat
+		printf 'FROM built-chat\nENV RELEASE=%%s\n' $RANDOM >examples/go-chat/Dockerfile`, folder))
+}
+
+// startNodeInside is [startNode] in the network of the machine.
+func (m *machine) startNodeInside(t *testing.T) *node {
+	t.Helper()
+	runtime.LockOSThread() // a child inherits the network of its thread; after a failure, the thread ends
+	open := func(path string) int {
+		file, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = file.Close() }) // opened only for reading
+		return int(file.Fd())
+	}
+	outside, inside := open("/proc/thread-self/ns/net"), open(fmt.Sprintf("/proc/%d/ns/net", m.pid))
+	if err := unix.Setns(inside, unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	n := startNode(t)
+	if err := unix.Setns(outside, unix.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	runtime.UnlockOSThread()
+	return n
+}
+
+// inventory has the containers of each service. Each entry changes when its container restarts.
+type inventory map[string][]string
+
+func (m *machine) inventory(t *testing.T) inventory {
+	t.Helper()
+	all := inventory{}
+	for line := range strings.Lines(m.run(t, `docker inspect $(docker ps -aq) --format \
+		'{{index .Config.Labels "com.docker.compose.service"}} {{.Id}} {{.State.StartedAt}}' | sort`)) {
+		service, container, _ := strings.Cut(line, " ")
+		all[service] = append(all[service], container)
+	}
+	return all
+}
+
+// wantReplaced checks that these services have as many containers as before, all new, and that no other has changed.
+func wantReplaced(t *testing.T, before, after inventory, services ...string) {
+	t.Helper()
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for service := range all {
+		was, is := before[service], after[service]
+		ok := slices.Equal(was, is)
+		if slices.Contains(services, service) {
+			ok = len(is) == max(len(was), 1) && !slices.ContainsFunc(is, func(c string) bool { return slices.Contains(was, c) })
+		}
+		if !ok {
+			t.Errorf("%s had the containers %q, and now has %q; want new ones only for %q", service, was, is, services)
+		}
+	}
+}
