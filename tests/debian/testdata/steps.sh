@@ -132,6 +132,21 @@ last_release_runs() {
   systemctl start "${fleet[@]}"
 }
 
+# A socket stays open while the router of the last release restarts, and while it gets the new program.
+router_is_updated_alone() {
+  local others router
+  others=$(pid skein-edge)/$(pid skein-presence) router=$(pid skein-router)
+  connect
+  follow update-one-service.md editor
+  replaced skein-router "$router"
+  follow update-one-service.md dpkg-deb
+  cmp "/proc/$(pid skein-router)/exe" new/usr/bin/skein-router
+  not cmp -s {new,}/usr/bin/skein-edge
+  [ "$(pid skein-edge)/$(pid skein-presence)" = "$others" ]
+  eventually curl --silent --fail --output /dev/null http://127.0.0.1:4001/readyz
+  delivers news:1
+}
+
 upgrade_needs_no_step() {
   apt install ./skein-*-amd64.deb
   for unit in skein "${fleet[@]}"; do
@@ -156,7 +171,8 @@ steps=(
   server_stays_down_with_invalid_settings server_ends_tls
   fleet_starts fleet_gets_keys_after_its_first_start fleet_reloads fleet_rotates_its_gossip_key fleet_survives_crashes
   purge_keeps_only_certificates
-  last_release_runs upgrade_needs_no_step fleet_rotates_its_gossip_key removal_stops_all_and_keeps_the_keys
+  last_release_runs router_is_updated_alone upgrade_needs_no_step
+  fleet_rotates_its_gossip_key removal_stops_all_and_keeps_the_keys
 )
 for step in "${steps[@]}"; do
   echo "== $step, after $SECONDS s"
