@@ -66,6 +66,7 @@ const [secrets, servers] = blocks("your-web-app", "sh");
 const [flask, serve] = servers.split("\n");
 const [rules] = blocks("your-web-app", "yaml");
 const backend = blocks("your-web-app", "python").join("\n");
+const briefTokens = backend.replace("+ 600", "+ 5"); // they expire during the tests
 const [app, ready] = ["http://127.0.0.1:8000", "http://127.0.0.1:4000/readyz"];
 const notice = "app: Your export is ready";
 /** @type {Page} */
@@ -101,7 +102,7 @@ test("the first page chats without a backend", async (t) => {
 test("users log in, see each other and chat", async () => {
   sh(secrets);
   writeFileSync("skein.yaml", rules);
-  writeFileSync("app.py", backend.replace("+ 600", "+ 5")); // tokens expire during the tests
+  writeFileSync("app.py", briefTokens);
   writeFileSync("static/chat.js", `${blocks("your-web-app", "js").join("")}window.client = client`);
   await start(flask, app);
   await start(serve, ready);
@@ -136,9 +137,42 @@ test("topics and handlers are private", async () => {
   await eve.close();
 });
 
-test("a page renews its token on the open socket", async () => {
+test("a member notices nothing of a renewal, even if the app is down at that moment", async () => {
   const [socket] = await Promise.all([bob.waitForEvent("websocket"), bob.reload()]);
-  await socket.waitForEvent("framesent", ({ payload }) => payload.includes('"skein:token"'));
+  const renewal = () => socket.waitForEvent("framesent", ({ payload }) => payload.includes('"skein:token"'));
+  await renewal();
+  const frames = [];
+  for (const event of ["framesent", "framereceived"]) socket.on(event, ({ payload }) => frames.push(payload));
+  const failure = bob.waitForEvent("requestfailed", (request) => request.url().includes("/token"));
+  await stops.get(flask)();
+  await failure;
+  await Promise.all([renewal(), start(flask, app)]);
+  await renewal();
+  assert.deepEqual(frames.filter((frame) => /phx_(error|close|join)|presence_/.test(frame)), []);
+  assert.ok(!socket.isClosed());
+});
+
+test("a removal without a disconnect ends the access with the token", async () => {
+  const sql = (text) => sh(`/usr/bin/python3 -c 'import app, sys; app.query(sys.argv[1])' "${text}"`);
+  const [ban, unban] = ["INSERT INTO bans VALUES ('room:1', 'bob')", "DELETE FROM bans"];
+  sql(ban);
+  await shows(bob, "em", "not your room");
+
+  // Tokens that never list the room stand for a membership that begins and ends between two renewals.
+  await stops.get(flask)();
+  writeFileSync("app.py", `${briefTokens}\nsorted = lambda rooms: []`);
+  await start(flask, app);
+  sql(unban);
+  await bob.reload();
+  await lists(bob, "ada: one");
+  sql(ban);
+  await shows(bob, "em", "not your room");
+
+  sql(unban);
+  await stops.get(flask)();
+  writeFileSync("app.py", briefTokens);
+  await start(flask, app);
+  await Promise.all([ada.reload(), bob.reload()]);
 });
 
 test("a retry is stored once, and a page that was offline gets it from the history", async () => {
