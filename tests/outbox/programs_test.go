@@ -116,8 +116,11 @@ func serve(tb testing.TB, name string, args ...string) *program {
 	return p
 }
 
-// installed returns the path of a program that Debian keeps outside PATH.
+// installed returns the path of a program that Debian keeps outside PATH. PG_BINDIR selects another PostgreSQL.
 func installed(tb testing.TB, pattern string) string {
+	if dir := os.Getenv("PG_BINDIR"); dir != "" {
+		pattern = strings.Replace(pattern, "/usr/lib/postgresql/*/bin", dir, 1)
+	}
 	if found, _ := filepath.Glob(pattern); len(found) > 0 {
 		return found[len(found)-1]
 	}

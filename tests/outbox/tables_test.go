@@ -9,12 +9,18 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// TestLiveTables runs the blocks of docs/live-tables.md. It needs npm ci in tests/phoenixjs.
+// TestLiveTables runs the pages about live tables, and the trigger that users wrote for 0.10.0. It needs npm ci in
+// tests/phoenixjs.
 func TestLiveTables(t *testing.T) {
 	t.Parallel()
-	script := process.Root() + "/tests/phoenixjs/live-tables.mjs"
-	out, err := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", script).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	for _, name := range []string{"live-tables.mjs", "django-and-rails.mjs", "rows-trigger.mjs"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			script := process.Root() + "/tests/phoenixjs/" + name
+			out, err := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", script).CombinedOutput()
+			if err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+		})
 	}
 }

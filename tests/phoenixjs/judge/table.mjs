@@ -56,7 +56,7 @@ export class Table extends Guide {
   async prepare(world) {
     const { rules, python } = await super.prepare(world);
     const [folder, database] = [Table.#folder, `seed${world.random.seed}`];
-    const block = (language) => this.blocks(language, "live-tables")[0];
+    const block = (language) => this.blocks(language, "../tests/phoenixjs/testdata/rows-trigger")[0];
     const url = `postgres:///${database}?user=postgres&host=${folder}`;
     await Table.#server.query(`CREATE DATABASE ${database}`);
     await run("skein", ["outbox", "migrate", "--database", `${url}&schema=skein`]);

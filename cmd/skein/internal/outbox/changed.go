@@ -63,28 +63,24 @@ END
 $install$;
 `
 
-// changedSource is the body of the trigger function. Decision 0047 explains why it neither converts a row to JSON,
-// nor reads a table or the catalog.
+// changedSource is the body of the trigger function. It reads only the columns of its topics, with dynamic SQL. A
+// conversion of the row to JSON would be faster, but fails for some values, and runs the casts of the table's owner
+// with the rights of the definer.
 const changedSource = `
 -- Installed by skein outbox migrate, which replaces any edit.
 DECLARE
-  well_formed CONSTANT text := '^([^{}]|[{][^{}]+[}])+$';
-  patterns text[] := '{}';
-  columns text[] := '{}';
   topics text[] := '{}';
   problems text[] := '{}';
   pattern text;
   parts text[]; -- Fixed texts alternate with the names of columns.
-  name text;
-  value_list text;
-  type_list text;
-  fallback_list text;
-  texts text[];
-  types regtype[];
-  place integer;
-  topic text;
-  size integer;
+  printer regproc;
+  value text;
+  old_value text;
+  new_value text;
+  old_topic text;
+  new_topic text;
   item text;
+  size integer;
   digest bigint;
   setting text;
   seen text;
@@ -92,67 +88,59 @@ BEGIN
   IF TG_WHEN = 'INSTEAD OF' THEN
     RAISE wrong_object_type USING MESSAGE = 'skein.changed cannot write the view ' || TG_TABLE_NAME
       || '; attach it to the tables of the view instead';
-  END IF;
-  -- This operator compares bytes, so it also works for types without equality.
-  IF TG_LEVEL = 'ROW' AND TG_OP = 'UPDATE' AND OLD *= NEW THEN
+  ELSIF TG_OP = 'UPDATE' AND OLD *= NEW THEN -- This compares bytes, so it also works for types without equality.
     RETURN NEW;
-  END IF;
-
-  IF TG_NARGS = 0 THEN
+  ELSIF TG_NARGS = 0 THEN
     problems := ARRAY['it names no topic; pass one, as in changed(''project:{project_id}'')'];
   END IF;
+
+  <<patterns>>
   FOREACH pattern IN ARRAY coalesce(TG_ARGV, '{}') LOOP
-    parts := string_to_array(replace(pattern, '}', '{'), '{');
-    IF pattern !~ well_formed THEN
+    IF pattern !~ '^(?:[^{}]|[{][^{}]+[}])+$' THEN
       problems := problems || format('%L is not a topic; write it like ''project:{project_id}''', pattern);
-    ELSIF TG_LEVEL = 'STATEMENT' AND cardinality(parts) > 1 THEN
-      problems := problems || format('%L needs a row; create the trigger FOR EACH ROW', pattern);
-    ELSE
-      patterns := patterns || pattern;
-      FOR i IN 2 .. cardinality(parts) BY 2 LOOP
-        CONTINUE WHEN parts[i] = ANY (columns);
-        columns := columns || parts[i];
-        name := quote_ident(parts[i]::name);
-        -- A cast could run a function of the table's owner with our rights, and concat runs none.
-        value_list := concat_ws(',', value_list, format('CASE num_nulls(%s) WHEN 0 THEN concat(%1$s) END', name));
-        type_list := concat_ws(',', type_list, format('pg_typeof(coalesce(%s, NULL))', name));
-        fallback_list := concat_ws(',', fallback_list, 'NULL::void AS ' || name);
-      END LOOP;
+      CONTINUE;
     END IF;
-  END LOOP;
+    parts := string_to_array(replace(pattern, '}', '{'), '{');
+    old_topic := parts[1];
+    new_topic := parts[1];
+    FOR i IN 2 .. cardinality(parts) BY 2 LOOP
+      IF TG_LEVEL = 'STATEMENT' THEN
+        problems := problems || format('%L needs a row; create the trigger FOR EACH ROW', pattern);
+        CONTINUE patterns;
+      END IF;
+      -- The snapshot of a long transaction can show a column that is gone, so the last condition has no snapshot.
+      SELECT typoutput INTO printer FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+      WHERE attrelid = TG_RELID AND attname = parts[i]::name AND attnum > 0
+        AND (pg_identify_object_as_address('pg_class'::regclass, attrelid, attnum)).object_names[3] = attname;
+      IF NOT FOUND THEN
+        problems := problems || format('%L needs the column %I, which the table lacks; correct the trigger',
+          pattern, parts[i]);
+        CONTINUE patterns;
+      END IF;
 
-  FOR is_new IN (TG_OP = 'INSERT')::integer .. (TG_OP <> 'DELETE')::integer LOOP
-    IF value_list IS NOT NULL THEN
-      -- A name that the row lacks refers to the outer query, where it has a type that no column can have.
-      EXECUTE format('SELECT r.* FROM (SELECT %s) f, LATERAL (SELECT ARRAY[%s], ARRAY[%s] FROM (SELECT ($1).*) r) r',
-        fallback_list, value_list, type_list) INTO texts, types USING CASE is_new WHEN 1 THEN NEW ELSE OLD END;
-    END IF;
-    FOREACH pattern IN ARRAY patterns LOOP
-      parts := string_to_array(replace(pattern, '}', '{'), '{');
-      topic := parts[1];
-      FOR i IN 2 .. cardinality(parts) BY 2 LOOP
-        place := array_position(columns, parts[i]);
-        IF types[place] = 'void'::regtype THEN
-          problems := problems || format('%L needs the column %I, which the table lacks; correct the trigger',
-            pattern, parts[i]);
-        END IF;
-        topic := topic || CASE types[place]
-          WHEN 'boolean'::regtype THEN texts[place]::boolean::text
-          WHEN 'character'::regtype THEN rtrim(texts[place])
-          ELSE texts[place] END || parts[i + 1];
-      END LOOP;
-      CONTINUE WHEN topic IS NULL;
+      -- Unlike a cast, concat runs no function that the table's owner could have written.
+      value := 'CASE WHEN (%1$s).%2$I IS NOT NULL THEN ' || CASE printer
+        WHEN 'boolout'::regproc THEN 'CASE concat((%1$s).%2$I) WHEN ''t'' THEN ''true'' ELSE ''false'' END'
+        WHEN 'bpcharout'::regproc THEN 'rtrim(concat((%1$s).%2$I))'
+        ELSE 'concat((%1$s).%2$I)' END || ' END';
+      EXECUTE 'SELECT ' || format(CASE TG_OP WHEN 'INSERT' THEN 'NULL' ELSE value END, '$1', parts[i]::name)
+        || ', ' || format(CASE TG_OP WHEN 'DELETE' THEN 'NULL' ELSE value END, '$2', parts[i]::name)
+        INTO old_value, new_value USING OLD, NEW;
+      old_topic := old_topic || old_value || parts[i + 1];
+      new_topic := new_topic || new_value || parts[i + 1];
+    END LOOP;
 
-      size := octet_length(topic);
+    FOREACH item IN ARRAY array_remove(ARRAY[nullif(old_topic, new_topic), new_topic], NULL) LOOP
+      size := octet_length(item);
       IF getdatabaseencoding() <> 'UTF8' THEN
         BEGIN
-          size := octet_length(convert_to(topic, 'UTF8'));
+          size := octet_length(convert_to(item, 'UTF8'));
         EXCEPTION WHEN data_exception THEN
           size := 0;
         END;
       END IF;
-      IF size BETWEEN 1 AND 1024 AND topic <> 'phoenix' THEN
-        topics := topics || topic;
+      IF size BETWEEN 1 AND 1024 AND item <> 'phoenix' THEN
+        topics := topics || item;
       ELSE
         problems := problems || format('%L gives an invalid topic; a topic has 1 to 1024 bytes of UTF-8, '
           'and is not phoenix', pattern);
@@ -165,22 +153,20 @@ BEGIN
   END IF;
 
   -- A transaction publishes each topic once, and warns of each problem once. It remembers their digests in 64 local
-  -- settings, which roll back together with the messages. A full setting forgets its oldest digest.
-  place := 0;
-  FOREACH item IN ARRAY topics || problems LOOP
-    place := place + 1;
-    IF place > cardinality(topics) THEN
-      item := format('the trigger %I on %I.%I skips a message: %s', TG_NAME, TG_TABLE_SCHEMA, TG_TABLE_NAME, item);
-    END IF;
+  -- settings, which roll back together with the messages. A full setting forgets its oldest digest. Searching the
+  -- outbox instead would make serializable transactions conflict.
+  FOR i IN 1 .. cardinality(topics) + cardinality(problems) LOOP
+    item := coalesce(topics[i], format('the trigger %I on %I.%I skips a message: %s',
+      TG_NAME, TG_TABLE_SCHEMA, TG_TABLE_NAME, problems[i - cardinality(topics)]));
     digest := hashtextextended(OUTBOX_NAME || item, pg_current_xact_id()::text::bigint);
     setting := 'skein.changed_' || (digest & 63)::text;
     seen := coalesce(current_setting(setting, true), '');
     CONTINUE WHEN strpos(seen, to_hex(digest)) > 0;
     seen := set_config(setting, left(to_hex(digest) || ' ' || seen, 4096), true);
-    IF place > cardinality(topics) THEN
-      RAISE WARNING 'skein.changed: %', item;
-    ELSE
+    IF i <= cardinality(topics) THEN
       INSERT INTO OUTBOX_TABLE (topic, event) VALUES (item, 'changed');
+    ELSE
+      RAISE WARNING 'skein.changed: %', item;
     END IF;
   END LOOP;
 

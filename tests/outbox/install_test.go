@@ -1,0 +1,162 @@
+//go:build e2e
+
+package outbox
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// block returns the SQL block of a page that begins with start.
+func block(tb testing.TB, page, start string) string {
+	tb.Helper()
+	text, err := os.ReadFile(process.Root() + "/docs/" + page + ".md")
+	must(tb, err)
+	match := regexp.MustCompile("(?s)```sql\n(" + regexp.QuoteMeta(start) + ".*?)```").FindSubmatch(text)
+	if match == nil {
+		tb.Fatalf("%s lacks a block with %s", page, start)
+	}
+	return string(match[1])
+}
+
+func printedSchema(tb testing.TB) string {
+	sql, err := exec.Command(built("skein"), "outbox", "schema").Output()
+	must(tb, err)
+	return string(sql)
+}
+
+func expectOutput(t *testing.T, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) {
+		t.Errorf("got the output %q, want %q", got, want)
+	}
+}
+
+func TestFunctionIsInstalledBesideItsOutbox(t *testing.T) {
+	t.Parallel()
+	d, schema := newAppServer(t), printedSchema(t)
+	format1, err := os.ReadFile("testdata/format1.sql")
+	must(t, err)
+	format2, _, _ := strings.Cut(schema, "-- The trigger function")
+	const inSkein = "CREATE SCHEMA skein; SET LOCAL search_path = skein;"
+	migration := strings.Replace(block(t, "reference/triggers", "CREATE SCHEMA"), "-- the output of", schema+"--", 1)
+	for name, c := range map[string]struct{ before, parameters, function, outbox string }{
+		"format 1":             {inSkein + string(format1), "&schema=skein", "skein", "skein"},
+		"format 2":             {inSkein + format2, "&schema=skein", "skein", "skein"},
+		"a migration, twice":   {migration + migration, "&schema=skein", "skein", "skein"},
+		"public":               {format2, "", "skein", "public"},
+		"public beside skein":  {migration, "", "public", "public"},
+		"a name with quotes":   {migration, `&schema=It's%20%22B%22`, `"It's ""B"""`, `"It's ""B"""`},
+		"a moved table":        {schema + manual(t, "`(CREATE SCHEMA.*?)`"), "&schema=skein", "skein", "skein"},
+		"a renamed schema":     {migration + "ALTER SCHEMA skein RENAME TO b", "&schema=b", "b", "b"},
+		"an outdated function": {migration + outdated, "&schema=skein", "skein", "skein"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := d.emptyApp(t, "")
+			s.exec(c.before)
+			expectOutput(t, s.migrate(c.parameters), "the trigger function is "+c.function+".changed()")
+			s.exec(strings.Replace(tasks, "skein.", c.function+".", 1), "INSERT INTO tasks VALUES (1, 1)")
+			s.expectTopics(c.outbox, "project:1")
+			s.expectWarnings()
+		})
+	}
+}
+
+const outdated = `CREATE OR REPLACE FUNCTION skein.changed() RETURNS trigger LANGUAGE plpgsql
+	AS 'BEGIN RETURN NULL; END -- Installed by skein outbox'`
+
+func TestTwoOutboxesGetTheSameTopic(t *testing.T) {
+	t.Parallel()
+	s := newAppServer(t).app(t)
+	s.migrate("&schema=second")
+	s.exec(tasks+strings.NewReplacer("live", "other", "skein.", "second.").Replace(live("tasks", "'project:1'")),
+		"INSERT INTO tasks VALUES (1, 1)")
+	s.expectTopics("skein", "project:1")
+	s.expectTopics("second", "project:1")
+	s.follow(change{"DROP TABLE second.skein_outbox; DELETE FROM tasks", "project:1", "second.skein_outbox is gone"})
+}
+
+func TestInstallationBlocksNoWriteAndRunsConcurrently(t *testing.T) {
+	t.Parallel()
+	s := newAppServer(t).app(t)
+	s.exec(tasks)
+	for _, before := range []string{outdated, "DROP FUNCTION skein.changed CASCADE"} {
+		s.exec(before, "BEGIN; LOCK tasks, skein.skein_outbox IN ROW EXCLUSIVE MODE")
+		var migrations []*program
+		for range 6 {
+			migrations = append(migrations, s.startMigration("&schema=skein"))
+		}
+		for _, p := range migrations {
+			p.end(0)
+			if got, want := p.output.String(), "the trigger function is skein.changed()\nskein_outbox has format 2\n"; got != want {
+				t.Errorf("got the output %q, want %q", got, want)
+			}
+		}
+		s.exec("COMMIT")
+	}
+}
+
+func TestInstallationByOtherRoles(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s := d.app(t)
+	s.exec("GRANT USAGE ON SCHEMA skein TO stranger")
+	expectOutput(t, s.migrate("&schema=skein&role=stranger"), "the trigger function is skein.changed()")
+	s.exec("DROP FUNCTION skein.changed")
+	expectOutput(t, s.migrate("&schema=skein&role=stranger"), "warning: cannot install the trigger function")
+
+	// The function of a superuser would give its rights to the triggers of the outbox's owner.
+	s.as("postgres").migrate("&schema=skein")
+	if s.number("SELECT count(*) FROM pg_proc WHERE proname = 'changed' AND proowner = 'app'::regrole") != 1 {
+		t.Error("the function does not belong to the owner of the table")
+	}
+
+	s.exec("DROP FUNCTION skein.changed; CREATE FUNCTION skein.changed() RETURNS int LANGUAGE sql AS 'SELECT 7'")
+	expectOutput(t, s.migrate("&schema=skein"), "another function is named skein.changed()")
+	if s.number("SELECT skein.changed()") != 7 {
+		t.Error("the application's function was replaced")
+	}
+
+	expectOutput(t, d.emptyApp(t, "").migrate("&role=writer"), "the trigger function is public.changed()")
+	d.exec("CREATE ROLE skein")
+	expectOutput(t, d.emptyApp(t, "").migrate(""), "the trigger function is public.changed()")
+}
+
+func TestTriggersSurviveARestore(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s, restored := d.app(t), d.emptyApp(t, "")
+	s.follow(change{tasks + "INSERT INTO tasks VALUES (1, 1)", "project:1", ""})
+	dump, err := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/pg_dump"), s.url).Output()
+	must(t, err)
+	restore := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/psql"), "-v", "ON_ERROR_STOP=1",
+		restored.as("postgres").url)
+	restore.Stdin = bytes.NewReader(dump)
+	if out, err := restore.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	restored.follow(change{"UPDATE tasks SET project_id = 2", "project:1|project:2", ""})
+	if restored.number("SELECT has_function_privilege('stranger', 'skein.changed()', 'EXECUTE')::int") != 0 {
+		t.Error("every role can attach the restored function")
+	}
+}
+
+func TestReaderNeedsNoFunction(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	s := r.subscribe()
+	d.exec("DROP SCHEMA skein CASCADE")
+	d.reader(r.grpc).ready()
+	d.insert("room:1", 1, 1)
+	d.awaitNone("true")
+	d.migrate().end(0)
+	d.exec("CREATE TABLE t (id int);" + live("t", "'room:{id}'") + "INSERT INTO t VALUES (1), (1)")
+	d.awaitNone("true")
+	s.await("room:1", 2)
+}
