@@ -42,7 +42,7 @@ type Process struct {
 // New returns a process without ports. It logs to stderr.
 func New(ctx context.Context, o Options, stderr io.Writer) (*Process, error) {
 	if o.ID == "" {
-		o.ID = cluster.NewID()
+		o.ID = defaultID(ctx, o.Name)
 	}
 	identity := telemetry.Identity{Service: o.Name, ID: o.ID, Version: version.Version}
 	tel, err := telemetry.New(ctx, o.Telemetry, identity, stderr)
