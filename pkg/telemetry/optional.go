@@ -35,7 +35,8 @@ func (o *optional) absent() bool { return o != nil && !o.found.Load() }
 
 // seek returns when the name has resolved, or ctx ends.
 func (o *optional) seek(ctx context.Context, log *slog.Logger, lookup func(context.Context, string) ([]string, error)) {
-	backoff := wait.Backoff{First: time.Second, Max: 10 * time.Second}
+	// A user who has just added the collector expects a trace of the next message.
+	backoff := wait.Backoff{First: time.Second, Max: 2 * time.Second}
 	for {
 		_, err := lookup(ctx, o.host)
 		if err == nil {

@@ -63,8 +63,8 @@ func TestAnOptionalCollectorIsSoughtWithBackoff(t *testing.T) {
 			}
 			return []string{"127.0.0.1"}, nil
 		})
-		if took := time.Since(began); o.absent() || took > 70*time.Second || lookups > 10 {
-			t.Errorf("absent is %t after %v and %d lookups, want false within 70s and 10", o.absent(), took, lookups)
+		if took := time.Since(began); o.absent() || took > 62*time.Second || lookups > 32 {
+			t.Errorf("absent is %t after %v and %d lookups, want false within 62s and 32", o.absent(), took, lookups)
 		}
 	})
 }
