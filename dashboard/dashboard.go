@@ -24,6 +24,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // Deps are the dependencies of a dashboard.
@@ -36,6 +37,8 @@ type Deps struct {
 	Ticket   string          // if it is set, users need it once to log in; see [Dashboard.URL]
 	Hosts    hostcheck.Names // allowed names in URLs, in addition to that of [settings.Dashboard]
 	Log      *slog.Logger
+
+	Revise func(*fleetv1.Overview) // changes each overview before the pages get it; may be nil
 }
 
 // Dashboard serves the pages. Create it with [New], and call Run once.

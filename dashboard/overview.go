@@ -145,6 +145,9 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 			break
 		}
 		timeout.Reset(staleAfter)
+		if d.deps.Revise != nil {
+			d.deps.Revise(resp.GetOverview())
+		}
 		var next fields
 		if next, err = fieldsOf(rounded(resp.GetOverview())); err != nil {
 			return err

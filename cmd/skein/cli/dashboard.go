@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"os/exec"
 	"runtime"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/skein-mesh/skein/dashboard/settings"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
+	"github.com/skein-mesh/skein/services/presence/overview"
 )
 
 func dashboardCommand(out *output.Printer, api *command.Client) *cobra.Command {
@@ -62,14 +64,18 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 		ticket = dashboard.NewTicket()
 		path = dashboard.TicketPath(ticket)
 	}
-	page, err := dashboard.New(settings.Dashboard{}, dashboard.Deps{
+	deps := dashboard.Deps{
 		Listener: listener, Ticket: ticket, Name: conn.Target(),
 		Fleet: dashboard.Fleet{
 			Presence: api.Presence, Router: api.Router,
 			Dial: func(address string) (*grpc.ClientConn, error) { return api.Connect(ctx, address) },
 		},
 		Log: slog.New(slog.NewTextHandler(out.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-	})
+	}
+	if f.noLogin && localDemo(os.Getenv) {
+		deps.Revise = overview.ExcuseExampleKeys
+	}
+	page, err := dashboard.New(settings.Dashboard{}, deps)
 	if err != nil {
 		return err
 	}
@@ -85,6 +91,13 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 		return nil
 	})
 	return lifecycle.Run(ctx, page, greet)
+}
+
+// localDemo reports whether this is the dashboard of deploy/compose/compose.yaml, and only its machine can reach
+// that fleet. A container cannot see where its ports are published, so the file passes on its own variables.
+func localDemo(getenv func(string) string) bool {
+	return cluster.Loopback(getenv("SKEIN_PUBLISH")) && cluster.Loopback(getenv("SKEIN_PUBLISH_DASHBOARD")) &&
+		getenv("SKEIN_TRUSTED_PROXIES") == ""
 }
 
 // openBrowser opens a URL with the program of the operating system.

@@ -56,6 +56,7 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 func trouble(o *fleetv1.Overview) *fleetv1.Headline {
 	worst := o.GetProblems()[0]
 	same := slices.DeleteFunc(slices.Clone(o.GetProblems()), func(p *fleetv1.Problem) bool { return p.GetLevel() != worst.GetLevel() })
+	same = withOneExampleKey(same)
 	h := &fleetv1.Headline{Level: worst.GetLevel(), Title: title(worst), Since: worst.GetSince(), Detail: worst.GetMeaning()}
 	switch {
 	case len(same) == 2:
@@ -91,6 +92,9 @@ func title(p *fleetv1.Problem) string {
 			role = "presence instance"
 		}
 		return role + " " + p.GetSubject() + " vanished"
+	}
+	if isExampleKey(p) {
+		return "public example keys are in use"
 	}
 	ends := []string{": ", ", so "}
 	if p.GetCheck() == checks.Configuration.Name() { // the text before the colon is only the name of the option
