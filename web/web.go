@@ -9,6 +9,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"encoding/json"
+	"html"
 	"io/fs"
 	"net/http"
 	"path"
@@ -24,6 +25,9 @@ var dist embed.FS
 type Info struct {
 	Edge    string `json:"edge"`    // id of the edge
 	Version string `json:"version"` // of its software
+
+	// Rooms is the beginning of the topics that the page joins; empty for "room:".
+	Rooms string `json:"rooms,omitempty"`
 }
 
 // index is the name of the files that contain pages.
@@ -125,12 +129,19 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case name == "/demo.json" && h.info != nil:
 		serveInfo(w, info)
+	case name == h.page+index && info.Rooms != "":
+		newFile(f.name, bytes.Replace(f.content, roomsAttribute("room:"), roomsAttribute(info.Rooms), 1)).serve(w, r)
 	case found && (name == h.page+index || path.Base(name) != index):
 		f.serve(w, r)
 	default:
 		w.Header().Set("Cache-Control", cacheNothing)
 		http.Error(w, "not found", http.StatusNotFound)
 	}
+}
+
+// roomsAttribute is the part of the demo page from which its script reads [Info.Rooms].
+func roomsAttribute(rooms string) []byte {
+	return []byte(`data-rooms="` + html.EscapeString(rooms) + `"`)
 }
 
 func secure(header http.Header) {
@@ -151,7 +162,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 
 func serveInfo(w http.ResponseWriter, info Info) {
 	text, err := json.Marshal(info)
-	if err != nil { // impossible: two strings
+	if err != nil { // impossible: it has only strings
 		http.Error(w, "internal error", http.StatusInternalServerError)
 		return
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/version"
 	"github.com/skein-mesh/skein/services/edge"
-	"github.com/skein-mesh/skein/web"
 )
 
 const name = "skein-edge"
@@ -36,7 +35,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	cfg := start.Config.Running()
 	p, err := assembly.New(ctx, assembly.Options{
-		Name: name, ID: cfg.ID, Telemetry: cfg.Config,
+		Name: name, ID: cfg.ID, Telemetry: tracingDemo(cfg),
 		Security: rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster},
 	}, start.Stderr)
 	if err != nil {
@@ -48,7 +47,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 		return err
 	}
 	if cfg.Demo {
-		deps.Page = web.Handler(func() web.Info { return web.Info{Edge: p.ID, Version: version.Version} })
+		deps.Page = demoPage(p.ID, start.Config.Running)
 	}
 	err = p.Listen(ctx,
 		assembly.Port{For: assembly.Clients, Option: "listen", Address: cfg.Listen, Listener: &deps.Clients},

@@ -75,6 +75,11 @@ async function loadInfo(): Promise<Record<string, unknown> | null> {
   }
 }
 
+/** topicOf returns the topic of a room. The server writes the beginning of these topics into the page. */
+export function topicOf(room: string): string {
+  return `${document.body.dataset.rooms}${room}`;
+}
+
 /** label checks a name from the network. */
 export function label(value: unknown): string {
   return typeof value === "string" ? clip(value, 64) : "";

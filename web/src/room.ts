@@ -3,7 +3,7 @@
 
 import type { Channel, Socket } from "phoenix";
 import { resume, type Resumption } from "@skein-mesh/client";
-import { label } from "./connection";
+import { label, topicOf } from "./connection";
 import { backend, clip, newId, parsePerson, type Person } from "./identity";
 import { Online } from "./online";
 
@@ -43,9 +43,6 @@ export const emojis = ["👍", "❤️", "😂", "🎉", "👀"] as const;
 
 export const maxMessage = 2000;
 const typingEvery = 1500;
-
-/** topicOf returns the topic of a room. */
-export const topicOf = (room: string): string => `room:${room}`;
 
 /** Room is one joined channel. */
 export class Room {

@@ -1,6 +1,7 @@
 // A diagram of the fleet, as this tab knows it: users, the edges that serve them, and the
 // router that owns the topic of the room. For each event, a dot moves along the lines.
 
+import { topicOf } from "../connection";
 import { hue, must, svg } from "../dom";
 import { clip, type Person } from "../identity";
 
@@ -36,7 +37,7 @@ export class MeshMap {
     const below = svg("g");
     const above = svg("g");
     for (const branch of this.branches) this.drawBranch(branch, people[0]?.id ?? "", below, above);
-    above.append(node(owner.x, owner.y, 9, "owner", ""), text(owner.x, owner.y - 16, "owner-label", `router that owns room:${clip(room, 20)}`));
+    above.append(node(owner.x, owner.y, 9, "owner", ""), text(owner.x, owner.y - 16, "owner-label", `router that owns ${topicOf(clip(room, 20))}`));
     this.box.replaceChildren(below, this.dots, above);
     const edges = this.branches.map(({ id, people: on }) => `${id || "an edge"} with ${on.map(({ name }) => name).join(", ")}`);
     this.box.setAttribute("aria-label", `Edges and router: ${edges.join("; ")}`);
