@@ -28,7 +28,11 @@ data:
     	presetenv MAXCONN 5000
     	presetenv TRUSTED_HOPS 1
     	log stdout format raw local0
+    .if streq("${MAXCONN}","auto")
+    	fd-hard-limit 41000         # about 20,000 clients, or as many as a lower ulimit -n allows
+    .else
     	maxconn "${MAXCONN}"        # each client needs two descriptors: ulimit -n must be more than twice this
+    .endif
     	hard-stop-after 1h          # time that the old worker keeps its connections after a reload
     	h2-workaround-bogus-websocket-clients   # with HTTP/2, each WebSocket still has its own connection
     	tune.bufsize 36864          # max-header-size of the edges (32 KiB), and room to add headers
@@ -39,7 +43,6 @@ data:
     	# The format of "option httplog" without the query, which can contain a token.
     	log-format '%ci:%cp [%tr] %ft %b/%s %TR/%Tw/%Tc/%Tr/%Ta %ST %B %CC %CS %tsc %ac/%fc/%bc/%sc/%rc %sq/%bq "%HM %HP %HV"'
     	option dontlognull          # ignores health checks of a load balancer in front of this one
-    	maxconn "${MAXCONN}"        # for each frontend; the default would be lower
     
     	timeout connect 2s
     	timeout http-request 10s    # for all headers of a request; protects against slowloris
@@ -95,6 +98,13 @@ data:
     	# streams of a lost edge. The second timeout applies to responses without chunks.
     	http-request set-timeout server 45s if { path_end /sse /sse/ }
     	http-request set-timeout tunnel 45s if { path_end /sse /sse/ }
+    
+    	# The files of the demo page come from one edge. They would otherwise use up turns of the round robin,
+    	# and the sockets of two tabs could reach the same edge.
+    .if defined(DEMO)
+    	stick-table type integer size 100   # for one entry; concurrent requests need spare ones
+    	stick on int(1) if { path / /demo.json } || { path_beg /assets/ }
+    .endif
     
     	# Each edge reports its weight on its agent port, in percent of 100.
     	default-server weight 100 check port 4001 inter 1s fall 2 rise 1 agent-check agent-port 4002 agent-inter 1s
@@ -171,7 +181,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "df94894b17e05ee4"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "af34c070ce197b4c"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
