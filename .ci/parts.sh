@@ -138,7 +138,7 @@ part_upgrade() {
     suite -parallel 2 -run "^TestUpgradeLosesNoMessage\$|^TestNamesStay\$|$stored" ./tests/compat
 }
 
-part_browser() { suite -run '^TestPhoenixJS$/^(demo|judge)\.test' ./tests/e2e; }
+part_browser() { suite -run '^TestPhoenixJS$/^(demo|demo-fleet|judge)\.test' ./tests/e2e; }
 
 # The linters have compiled the dependencies by now.
 part_heavy() { tests -short -count 1 "${heavy[@]}"; }

@@ -15,6 +15,7 @@ x-namespaces: &namespaces
   SKEIN_STRICT: "true" # handlers must consent explicitly
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
+    - {topics: "demo:*", history: {size: 1000}}
     - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
     - {topics: "*"}
 

@@ -1,25 +1,24 @@
-# A whole fleet on one machine:
+# A whole fleet on one machine. valkey.yaml lets its histories survive crashes:
 #
-#   docker compose -f deploy/compose/compose.yaml up --build
+#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml up --build -d
 #
-# 3 routers, 3 edges behind HAProxy, 2 presence instances and a backend, the chat
-# of examples/go-chat. Clients connect to http://127.0.0.1:4000, the dashboard is on
-# http://127.0.0.1:6002, and
+# It has 3 routers, 3 edges behind HAProxy, 2 presence instances and a backend, the chat of
+# examples/go-chat. The demo page is on http://127.0.0.1:4000, and the dashboard on
+# http://127.0.0.1:6002. With "--profile observability" before "up", Jaeger on
+# http://127.0.0.1:16686 has the trace of each message of that page.
+#
+# Give every later command the same files. These add edges, and show the load of the fleet:
 #
 #   export SKEIN_EDGE_COUNT=5
-#   docker compose -f deploy/compose/compose.yaml up -d --no-recreate
-#   docker compose -f deploy/compose/compose.yaml run --rm skein top
+#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml up -d --no-recreate
+#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml run --rm skein top
 #
-# adds edges, and shows the load of the fleet. With traces, metrics and dashboards:
+# Another "up" with new images or settings stops all routers at once. This command loses no message.
+# With the name of a service at its end, it updates only that one; see docs/update-one-service.md.
 #
-#   docker compose -f deploy/compose/compose.yaml --profile observability up --build
-#
-# Another "up" with new images or settings stops all routers at once. This command loses no message:
-#
-#   deploy/compose/replace --build -f deploy/compose/compose.yaml
+#   deploy/compose/replace --build -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml
 #
 # reload.yaml moves the rules into a file that you can change without a restart.
-# valkey.yaml lets histories survive crashes.
 #
 # The gossip key of this demo is public. For your own application, deploy/compose/init creates keys.
 # To develop a backend, use develop/compose.yaml.
@@ -80,13 +79,15 @@ x-traces: &traces
 # The settings of all services. Only containers of this file are in the network "mesh",
 # which has no access to other networks. So the calls to the handler "chat" may be
 # unencrypted. For TLS, the handler needs a certificate, and routers need
-# SKEIN_HANDLER_TLS_CA.
+# SKEIN_HANDLER_TLS_CA. The demo page chats in demo:*, and the edges trace each of its messages.
+# options.yaml lists the further variables that the services receive.
 x-fleet: &fleet
   <<: [*tls, *traces]
   SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
   SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
+    - {topics: "demo:*", history: {size: 1000}}
     - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
     - {topics: "*"}
 
@@ -95,6 +96,13 @@ x-member: &member
   SKEIN_CONFIG: /run/secrets/fleet
   SKEIN_GOSSIP: ":7946"
   SKEIN_JOIN: router:7946,presence:7946
+
+x-operator: &operator
+  <<: *tls
+  SKEIN_TLS_CERT: /certs/operator.crt
+  SKEIN_TLS_KEY: /certs/operator.key
+  SKEIN_ROUTER: router:5000
+  SKEIN_PRESENCE: presence:6000
 
 services:
   # Creates the authority of the fleet and its certificates, and renews certificates
@@ -193,7 +201,12 @@ services:
       EDGES: edge
       TRUSTED_PROXIES: ${SKEIN_TRUSTED_PROXIES:-}
       TRUSTED_HOPS: ${SKEIN_TRUSTED_HOPS:-1}
-      MAXCONN: ${SKEIN_MAX_CLIENTS:-20000}
+      MAXCONN: ${SKEIN_MAX_CLIENTS:-auto}
+      DEMO: "true"
+    # The image has no HTTP client. This check passes only if HAProxy stays up, and could start again with its file.
+    healthcheck:
+      test: [CMD, haproxy, -c, -q, -f, /usr/local/etc/haproxy/haproxy.cfg]
+      interval: 5s
     volumes:
       - ../haproxy/http.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
     ports:
@@ -222,18 +235,18 @@ services:
     mem_limit: 256m
 
   # The web dashboard. It has no login, so it only listens in a network of its own, which no
-  # other container can reach.
+  # other container can reach. Because it waits for the others, "up -d" returns when the fleet is ready.
   dashboard:
     <<: *program
     image: skein:${SKEIN_TAG:-local}
     command: [dashboard, --no-login, --no-browser, --insecure, --listen=dashboard-page:6002]
     healthcheck: {disable: true}
-    environment: &operator
-      <<: *tls
-      SKEIN_TLS_CERT: /certs/operator.crt
-      SKEIN_TLS_KEY: /certs/operator.key
-      SKEIN_ROUTER: router:5000
-      SKEIN_PRESENCE: presence:6000
+    environment:
+      <<: *operator
+      # With these, the page warns of the example keys as soon as other machines can reach the fleet.
+      SKEIN_PUBLISH: ${SKEIN_PUBLISH:-127.0.0.1:4000}
+      SKEIN_PUBLISH_DASHBOARD: ${SKEIN_PUBLISH_DASHBOARD:-127.0.0.1:6002}
+      SKEIN_TRUSTED_PROXIES:
     volumes: ["certs:/certs:ro"]
     ports: ["${SKEIN_PUBLISH_DASHBOARD:-127.0.0.1:6002}:6002"]
     networks:
@@ -241,6 +254,7 @@ services:
       page: {aliases: [dashboard-page]}
     depends_on:
       presence: {condition: service_healthy}
+      balancer: {condition: service_healthy}
     mem_limit: 256m
 
   # The command line: docker compose run --rm skein members
@@ -271,6 +285,8 @@ services:
       SKEIN_DATABASE: ${SKEIN_DATABASE:-}
       SKEIN_NOTIFY_DATABASE: ${SKEIN_NOTIFY_DATABASE:-}
       SKEIN_ADMIN: ":7001"
+      SKEIN_POLL:
+      SKEIN_LOG_LEVEL:
     volumes: ["certs:/certs:ro"]
     networks: [mesh, database]
     depends_on:

@@ -10,6 +10,7 @@
 
 services:
   skein:
+    extends: {service: server, file: options.yaml}
     image: skein:${SKEIN_TAG:-local}
     build:
       context: ../..

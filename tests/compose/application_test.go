@@ -37,6 +37,7 @@ func TestOwnApplication(t *testing.T) {
 	m.run(t, start)
 	m.until(t, strings.TrimSpace(check)+" | grep 'Nothing is wrong'")
 	m.until(t, say)
+	m.browse(t, "well="+dashboardPage)
 	m.run(t, "docker compose exec -T backend /go-chat announce room:lobby hello")
 	logs := m.run(t, "docker compose logs --no-color router presence edge")
 	if strings.Contains(logs, keyfile.ExampleProblem) || strings.Contains(logs, "collector") {

@@ -92,7 +92,8 @@ func (m *machine) awaitTrace(t *testing.T, since time.Time, operation string, se
 func onlyLoopback(t *testing.T, m *machine) {
 	m.run(t, block(t, developPage, "curl")+"curl -f http://127.0.0.1:5002/v1/presence/list -d '{\"topic\": \"room:a\"}'")
 	m.run(t, `curl -f http://127.0.0.1:4318/v1/traces -H 'Content-Type: application/json' -d '{}'`)
-	m.until(t, "curl -f http://127.0.0.1:6002/")
+	m.until(t, "curl -f "+dashboardPage)
+	m.browse(t, "dashboard="+dashboardPage)
 	var published []string
 	for port := range strings.FieldsSeq(m.run(t, "docker ps --format '{{.Ports}}'")) {
 		if host, _, found := strings.Cut(port, "->"); found {

@@ -5,7 +5,6 @@ package compose
 import (
 	"archive/tar"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -36,16 +35,9 @@ func (e *engine) importValkey(t *testing.T) {
 // filesOfReadme returns the files in the Compose command of the README.
 func filesOfReadme(t *testing.T) (files []string) {
 	t.Helper()
-	page, err := os.ReadFile(root + "/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	command := regexp.MustCompile(`(?m)^docker compose((?: -f \S+)+) up --build$`).FindSubmatch(page)
-	if command == nil {
-		t.Fatal("the README does not start the fleet")
-	}
-	for _, file := range strings.Split(string(command[1]), " -f ")[1:] {
-		files = append(files, filepath.Join(root, file))
+	start, _, _, _ := commandsOfReadme(t)
+	for _, option := range regexp.MustCompile(` -f (\S+)`).FindAllStringSubmatch(start, -1) {
+		files = append(files, filepath.Join(root, option[1]))
 	}
 	return files
 }

@@ -105,8 +105,8 @@ var rehearsed = []struct {
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
 	{ref{"docs/one-server-operations.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own image"},
-	{ref{"docs/deploy.md", "docker compose -f deploy/compose/compose.yaml up"}, "it needs a registry; tests/compose starts the same file with its own images"},
-	{ref{"docs/deploy.md", "docker compose -f deploy/compose/compose.yaml --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
+	{ref{"docs/deploy.md", readmeFleet + " up"}, "it needs a registry; tests/compose starts the same file with its own images"},
+	{ref{"docs/deploy.md", readmeFleet + " --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
 	{ref{"tests/bench/README.md", "make bench"}, "it takes many minutes"},

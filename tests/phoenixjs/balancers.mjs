@@ -77,6 +77,18 @@ export function haproxy({ target, pem, silence }) {
   ]), (file) => ["-db", "-f", file]);
 }
 
+/** @type {(edges: { host: string, admin: string, agent: string }[]) => Promise<Balancer>} As in deploy/compose. */
+export function haproxyOfDemo(edges) {
+  const port = (/** @type {string} */ address) => address.split(":")[1];
+  const servers = edges.map(({ host, admin, agent }, i) =>
+    `\tserver edge-${i} ${host} port ${port(admin)} agent-port ${port(agent)}\n`);
+  return launch("haproxy", (_, plain) => shipped("haproxy/http.cfg", [
+    ["presetenv LISTEN :8080", `presetenv LISTEN ${plain}\n\tsetenv DEMO true\n\tsetenv MAXCONN auto`],
+    ["presetenv STATS 127.0.0.1:8404", `presetenv STATS abns@skein-${plain.replace(":", "-")}`],
+    [".if defined(EDGE_1)", `${servers.join("")}.if defined(EDGE_1)`],
+  ]), (file) => ["-db", "-f", file]);
+}
+
 /** @type {(settings: Settings) => Promise<Balancer>} */
 export function nginx({ target, pem, silence }) {
   return launch("nginx", (folder, plain, secure) => shipped("nginx/http.conf", [

@@ -38,6 +38,7 @@ x-operator: &operator
 
 services:
   router:
+    extends: {service: router, file: ../options.yaml}
     image: skein-router:develop
     build:
       <<: *build
@@ -57,6 +58,7 @@ services:
     depends_on: [jaeger]
 
   presence:
+    extends: {service: presence, file: ../options.yaml}
     image: skein-presence:develop
     build:
       <<: *build
@@ -69,6 +71,7 @@ services:
     depends_on: [router]
 
   edge:
+    extends: {service: edge, file: ../options.yaml}
     image: skein-edge:develop
     build:
       <<: *build

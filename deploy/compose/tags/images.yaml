@@ -5,11 +5,14 @@
 
 services:
   router:
+    extends: {service: router, file: ../options.yaml}
     image: skein-router:${SKEIN_TAG:-local}
     build: {args: {VERSION: "${SKEIN_TAG:-local}"}}
   presence:
+    extends: {service: presence, file: ../options.yaml}
     image: skein-presence:${SKEIN_TAG:-local}
     build: {args: {VERSION: "${SKEIN_TAG:-local}"}}
   edge:
+    extends: {service: edge, file: ../options.yaml}
     image: skein-edge:${SKEIN_TAG:-local}
     build: {args: {VERSION: "${SKEIN_TAG:-local}"}}

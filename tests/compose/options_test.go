@@ -1,0 +1,65 @@
+//go:build e2e
+
+package compose
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// setByFiles matches the options that a container does not take from .env: addresses, ids, paths and namespaces.
+var setByFiles = regexp.MustCompile(`^(id|listen|admin|agent|routers|join|http|advertise|revision|site|bridge)$` +
+	`|^(insecure|namespaces|watch_config|token_keys)$|^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)` +
+	`|_(file|ca)$`)
+
+// TestOptionsInEnvFileReachTheirServices fails when a new option is missing in options.yaml.
+func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
+	t.Parallel()
+	var options map[string]map[string]any
+	text, err := os.ReadFile(root + "/deploy/helm/skein/files/options.yaml")
+	if err != nil || yaml.Unmarshal(text, &options) != nil {
+		t.Fatal("read the list of options: ", err)
+	}
+	variable := func(option string) string { return "SKEIN_" + strings.ToUpper(option) }
+	services, env := []string{"edge", "router", "presence"}, "SKEIN_ROUTER_TAG=own\n"
+	for _, service := range services {
+		for option := range options[service] {
+			env += variable(option) + "=given\n"
+		}
+	}
+	file := filepath.Join(t.TempDir(), ".env")
+	if err := os.WriteFile(file, []byte(env), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		config := func(name string) map[string]service {
+			text, err := shell(process.Root()+"/deploy/compose", "docker compose --env-file "+file+" -f "+name+" config")
+			return parseProject(t, text, err).Services
+		}
+		fleet := config("compose.yaml")
+		for _, service := range services {
+			for option := range options[service] {
+				if got := fleet[service].Environment[variable(option)]; (got == "given") == setByFiles.MatchString(option) {
+					t.Errorf("%s has %s=%s", service, variable(option), got)
+				}
+			}
+		}
+		if got := fleet["router"].Environment["SKEIN_CHECK_ORIGIN"]; got != "" {
+			t.Errorf("an option of the edges would restart the routers: got %q", got)
+		}
+		for name, edge := range map[string]string{
+			"develop/compose.yaml": "edge", "sites.yaml": "eu-edge", "one-server.yaml": "skein",
+		} {
+			if got := config(name)[edge].Environment["SKEIN_CHECK_ORIGIN"]; got != "given" {
+				t.Errorf("%s: got SKEIN_CHECK_ORIGIN=%q, want given", name, got)
+			}
+		}
+	})
+}

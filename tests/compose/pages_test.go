@@ -1,0 +1,110 @@
+//go:build e2e
+
+package compose
+
+import (
+	"archive/tar"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// browse runs steps of tests/phoenixjs/demo-visit-main.mjs in Chromium, and returns what it prints.
+func (m *machine) browse(t *testing.T, steps ...string) string {
+	t.Helper()
+	return m.run(t, `node "$ROOT/tests/phoenixjs/demo-visit-main.mjs" `+strings.Join(steps, " "))
+}
+
+// fakeGo takes the place of the compiler, which would need minutes and a network: it copies the program from bin/.
+const fakeGo = `#!/bin/sh
+[ "$1" = build ] || exit 0
+while [ "$1" != -o ]; do shift; done
+PATH=$PATH:/src/bin:/opt
+mkdir -p /image && cp "$(command -v "${3##*/}")" "$2"
+`
+
+// startReader returns a machine on which "up --build" works with the supplied Compose files and Dockerfiles.
+func startReader(t *testing.T) *machine {
+	t.Helper()
+	m := startMachine(t)
+	m.removeContainers(t)
+	m.env = append(m.env, "SKEIN_NOFILE=4096") // works on any machine
+	m.run(t, `mkdir proto client internal examples examples/go-chat && touch go.mod go.sum
+		cp "$ROOT/examples/go-chat/Dockerfile" examples/go-chat`)
+	chat := t.TempDir() + "/go-chat"
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", chat, root+"/examples/go-chat")
+	build.Env = append(build.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	m.importImage(t, "golang:1.26-bookworm", []string{"ENV PATH=/bin"}, func(i image) {
+		for _, program := range []string{"/bin/sh", "/bin/mkdir", "/bin/cp"} {
+			i.program(program)
+		}
+		i.executable(chat, "/opt/go-chat")
+		i.header(&tar.Header{Name: "bin/go", Mode: 0o755, Size: int64(len(fakeGo))})
+		if _, err := i.tar.Write([]byte(fakeGo)); err != nil {
+			t.Fatal(err)
+		}
+	})
+	m.importHAProxy(t)
+	m.importValkey(t)
+	return m
+}
+
+// importObservability creates replacements for the images of the profile observability. Jaeger is built from the
+// OpenTelemetry collector, so it also runs the collector's file. Debian has no Grafana, so that container only waits.
+func (m *machine) importObservability(t *testing.T) {
+	t.Helper()
+	m.importJaeger(t)
+	m.docker(t, "tag", "jaegertracing/jaeger:2.12.0", "otel/opentelemetry-collector:0.139.0")
+	m.importImage(t, "prom/prometheus:v3.7.3", []string{
+		"USER 65534", "WORKDIR /prometheus", `ENTRYPOINT ["/usr/bin/prometheus"]`,
+		`CMD ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]`,
+	}, func(i image) {
+		i.program("/usr/bin/prometheus")
+		i.folder("/usr/share/prometheus", "/usr/share/prometheus")
+		i.header(&tar.Header{Typeflag: tar.TypeDir, Name: "prometheus/", Mode: 0o755, Uid: 65534})
+	})
+	waits := []string{`ENTRYPOINT ["/bin/sleep", "1d"]`, "STOPSIGNAL SIGKILL"}
+	m.importImage(t, "grafana/grafana:12.2.1", waits, func(i image) { i.program("/bin/sleep") })
+}
+
+// TestOtherFilesServeTheirPages opens the pages of the Compose files that the README does not start.
+func TestOtherFilesServeTheirPages(t *testing.T) {
+	m := startReader(t)
+	m.env = append(m.env, "SKEIN_ROUTER_COUNT=2", "SKEIN_EDGE_COUNT=2", "SKEIN_PRESENCE_COUNT=1")
+	const loudPage = "loud=" + dashboardPage
+	for _, c := range []struct {
+		files, variables string
+		steps            []string
+	}{
+		{"compose.yaml backend.yaml", "", []string{twoTabs, loudPage}},
+		{
+			"compose.yaml reload.yaml", "SKEIN_GOSSIP_KEYS=$(head -c 32 /dev/urandom | base64)",
+			[]string{twoTabs, "well=" + dashboardPage},
+		},
+		{"compose.yaml", "SKEIN_PUBLISH=4000", []string{loudPage}},
+		{"sites.yaml", "", []string{"chat=http://127.0.0.1:4100,http://127.0.0.1:4200"}},
+	} {
+		t.Run(c.files, func(t *testing.T) {
+			files := strings.ReplaceAll(" "+c.files, " ", " -f deploy/compose/")
+			compose := c.variables + " docker compose" + files
+			m.run(t, compose+" up --build -d")
+			m.until(t, `! docker ps | grep -E 'starting|unhealthy'`)
+			m.browse(t, c.steps...)
+			m.run(t, compose+" down --volumes --timeout 1")
+		})
+	}
+}
+
+// TestUpFailsIfTheBalancerCannotStart gives HAProxy more clients than it has descriptors for.
+func TestUpFailsIfTheBalancerCannotStart(t *testing.T) {
+	m := startReader(t)
+	m.env = append(m.env, "SKEIN_ROUTER_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_PRESENCE_COUNT=1")
+	const start = "docker compose -f deploy/compose/compose.yaml up --build -d"
+	if out, err := m.attempt(t.Context(), "SKEIN_MAX_CLIENTS=20000 "+start); err == nil || !strings.Contains(out, "unhealthy") {
+		t.Errorf("got %v, want an unhealthy container:\n%s", err, out)
+	}
+	m.run(t, start+" && curl -fsS "+demoPage)
+}

@@ -1,0 +1,107 @@
+//go:build e2e
+
+package compose
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	demoPage      = "http://127.0.0.1:4000"
+	dashboardPage = "http://127.0.0.1:6002"
+	twoTabs       = "chat=" + demoPage + "," + demoPage
+)
+
+// commandsOfReadme returns the commands that start the fleet, add traces, update the routers and stop the fleet.
+func commandsOfReadme(t *testing.T) (start, trace, update, stop string) {
+	t.Helper()
+	page, err := os.ReadFile(root + "/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`(?m)^(docker compose|deploy/compose/replace) .*`).FindAllString(string(page), -1)
+	if len(commands) != 4 {
+		t.Fatalf("the README has the commands %q, want four", commands)
+	}
+	return commands[0], commands[1], commands[2], commands[3]
+}
+
+// TestReadme runs the Compose commands of the README in their order, and uses each page in a browser.
+func TestReadme(t *testing.T) {
+	m := startReader(t)
+	m.importObservability(t)
+	start, trace, update, stop := commandsOfReadme(t)
+
+	m.run(t, start)
+	names := m.browse(t, twoTabs, "calm="+dashboardPage)
+	for _, want := range []string{"edge-1-", "edge-2-", "edge-3-", "router-1-", "router-3-"} {
+		if !regexp.MustCompile(`(?m)^` + want + `[0-9a-f]{6}$`).MatchString(names) {
+			t.Errorf("the dashboard shows %q, want a name that begins with %s", names, want)
+		}
+	}
+	m.run(t, say)
+
+	const listFleet = "docker ps -q --filter name=edge --filter name=balancer"
+	before := m.run(t, listFleet)
+	m.run(t, trace)
+	m.until(t, "curl -fsS http://127.0.0.1:16686/api/services")
+	m.until(t, `for c in $(docker ps -q --filter name=edge --filter name=router); do
+		docker logs $c 2>&1 | grep 'found the optional collector'; done`)
+	m.chatIsTraced(t)
+	m.until(t, `curl -fsS 'http://127.0.0.1:9090/api/v1/query?query=sum(up)' | grep '"8"'`)
+
+	m.run(t, "export COMPOSE=docker-compose; "+update)
+	m.browse(t, twoTabs, "calm="+dashboardPage)
+	if after := m.run(t, listFleet); after != before {
+		t.Errorf("the edges and the balancer were %q, and are now %q", before, after)
+	}
+	m.run(t, stop)
+	if left := m.run(t, "docker ps -aq"); left != "" {
+		t.Errorf("got the containers %q, want none", left)
+	}
+
+	m.run(t, trace) // as the first command
+	m.chatIsTraced(t)
+}
+
+// chatIsTraced chats in two tabs, and searches Jaeger as the README does. It must find these two messages and
+// nothing else, each with its way from one edge through a router to both edges.
+func (m *machine) chatIsTraced(t *testing.T) {
+	t.Helper()
+	query := fmt.Sprintf("curl -fsS 'http://127.0.0.1:16686/api/traces?service=skein-edge&tags=%s&start=%d'",
+		url.QueryEscape(`{"skein.event":"message"}`), time.Now().UnixMicro())
+	m.browse(t, twoTabs)
+	eventually(t, 2*time.Minute, "Jaeger has both messages", func() error {
+		out, err := m.attempt(t.Context(), query)
+		if err != nil {
+			return err
+		}
+		var found struct {
+			Data []struct {
+				Spans []struct{ OperationName string }
+			}
+		}
+		if err := json.Unmarshal([]byte(out), &found); err != nil {
+			return err
+		}
+		complete := 0
+		for _, trace := range found.Data {
+			spans := fmt.Sprint(trace.Spans)
+			if strings.Contains(spans, "edge publish") && strings.Contains(spans, "router fan-out") &&
+				strings.Count(spans, "edge deliver") == 2 {
+				complete++
+			}
+		}
+		if complete != 2 || len(found.Data) != 2 {
+			return fmt.Errorf("got %v, want two complete traces", found.Data)
+		}
+		return nil
+	})
+}
