@@ -17,7 +17,11 @@ func BenchmarkTrigger(b *testing.B) {
 	for _, c := range []struct {
 		name, project    string
 		statements, rows int
-	}{{"single writes", "1", 2000, 1}, {"import into one topic", "1", 1, 100_000}, {"import into many", "n", 1, 100_000}} {
+	}{
+		{"single writes", "1", 2000, 1},
+		{"import into one topic", "1", 1, 100_000},
+		{"import into many", "n", 1, 100_000},
+	} {
 		b.Run(c.name, func(b *testing.B) {
 			s := newAppServer(b).app(b)
 			s.exec(`CREATE TABLE plain (id serial PRIMARY KEY, project_id int, assignee_id text, title text);

@@ -204,13 +204,14 @@ func TestChangedInAnImport(t *testing.T) {
 			s.exec("CREATE TABLE t (project_id int);" + live("t", "'project:{project_id}'"))
 			s.exec("BEGIN; INSERT INTO t SELECT " + c.project + " FROM generate_series(1, 100000) n")
 			// Each subtransaction that writes has its own xmin.
-			rows, writers := s.number("SELECT count(*) FROM skein.skein_outbox"),
-				s.number("SELECT count(DISTINCT xmin::text) FROM skein.skein_outbox")
+			rows := s.number("SELECT count(*) FROM skein.skein_outbox")
+			writers := s.number("SELECT count(DISTINCT xmin::text) FROM skein.skein_outbox")
 			if rows != c.topics || writers != 1 {
 				t.Errorf("got %d messages from %d transactions, want %d from 1", rows, writers, c.topics)
 			}
-			if bytes := s.number("SELECT max(octet_length(current_setting('skein.changed_' || n, true))) * 64 " +
-				"FROM generate_series(0, 63) n"); bytes > 1<<18 {
+			bytes := s.number(`SELECT sum(octet_length(current_setting('skein.changed_' || n, true)))
+				FROM generate_series(0, 63) n`)
+			if bytes > 1<<18 {
 				t.Errorf("the transaction remembers its topics in %d bytes", bytes)
 			}
 			s.exec("COMMIT")

@@ -94,7 +94,8 @@ func TestInstallationBlocksNoWriteAndRunsConcurrently(t *testing.T) {
 		}
 		for _, p := range migrations {
 			p.end(0)
-			if got, want := p.output.String(), "the trigger function is skein.changed()\nskein_outbox has format 2\n"; got != want {
+			const want = "the trigger function is skein.changed()\nskein_outbox has format 2\n"
+			if got := p.output.String(); got != want {
 				t.Errorf("got the output %q, want %q", got, want)
 			}
 		}
@@ -117,6 +118,14 @@ func TestInstallationByOtherRoles(t *testing.T) {
 		t.Error("the function does not belong to the owner of the table")
 	}
 
+	admin := s.as("postgres")
+	admin.exec(tasks, "CREATE ROLE heir; GRANT USAGE ON SCHEMA skein TO heir",
+		"ALTER TABLE skein.skein_outbox OWNER TO heir")
+	admin.follow(change{"INSERT INTO tasks VALUES (1, 1)", "", "app may not insert"})
+	admin.migrate("&schema=skein")
+	admin.follow(change{"DELETE FROM tasks", "project:1", ""})
+
+	s = d.app(t)
 	s.exec("DROP FUNCTION skein.changed; CREATE FUNCTION skein.changed() RETURNS int LANGUAGE sql AS 'SELECT 7'")
 	expectOutput(t, s.migrate("&schema=skein"), "another function is named skein.changed()")
 	if s.number("SELECT skein.changed()") != 7 {

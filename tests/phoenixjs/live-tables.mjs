@@ -153,7 +153,8 @@ test("supabase-js refetches after its join and after a change, and admits only m
     t.after(() => live.removeAllChannels());
     await live.realtime.setAuth();
     const refetch = (message) => seen.push(`${user} ${message?.event ?? "joined"}`);
-    evaluate(supabaseScript, { live, refetch, showError: (status) => seen.push(`${user} ${status}`), setInterval() {} });
+    const showError = (status) => seen.push(`${user} ${status}`);
+    evaluate(supabaseScript, { live, refetch, showError, setInterval() {} });
   }
   await eventually("both replies", () => seen.includes("bob joined") && seen.includes("cy CHANNEL_ERROR"));
   await db.query("INSERT INTO tasks (project_id, title) VALUES (1, 'one')");

@@ -39,7 +39,7 @@ BEGIN
       signature;
     RETURN;
   END IF;
-  IF installed.prosrc IS DISTINCT FROM source THEN
+  IF installed.prosrc IS DISTINCT FROM source OR installed.proowner <> owner THEN
     EXECUTE format('CREATE OR REPLACE FUNCTION %s RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER '
       'SET search_path = pg_catalog, pg_temp SET datestyle = ISO AS %L', signature, source);
     EXECUTE format('ALTER FUNCTION %s OWNER TO %s', signature, owner);
@@ -147,9 +147,10 @@ BEGIN
       END IF;
     END LOOP;
   END LOOP;
-  IF to_regclass(OUTBOX_NAME) IS NULL THEN
+  IF has_table_privilege(to_regclass(OUTBOX_NAME), 'INSERT') IS NOT TRUE THEN
     topics := '{}';
-    problems := problems || format('the table %s is gone; run skein outbox migrate', OUTBOX_NAME);
+    problems := problems || format('the table %s is gone, or %I may not insert into it; run skein outbox migrate',
+      OUTBOX_NAME, current_user);
   END IF;
 
   -- A transaction publishes each topic once, and warns of each problem once. It remembers their digests in 64 local
