@@ -1585,6 +1585,9 @@ async function runLoad(connection, { load, headers, credentials }, signal, { exp
 function inLowerCase(headers) {
   const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
   const present = pairs.filter(([, value]) => value !== undefined && value !== null);
+  // The error of fetch would quote the value, which is often a secret.
+  const [invalid] = present.find(([, value]) => /[\r\n]/.test(String(value).trim())) ?? [];
+  if (invalid) throw failure(`the header "${invalid.toLowerCase()}" has an invalid value`);
   return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
 }
 
@@ -1685,9 +1688,14 @@ function pageIsHiding() {
 
 // All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
 const changeSpread = 1200;
-// With this many changes since the latest load began, a topic counts as fully busy.
-const busyChanges = 8;
-const shortestRest = 1000;
+// With this many recent changes, a topic counts as fully busy.
+const busyChanges = 6;
+// A change is recent for this long, or for as long as the page would rest.
+const recentTime = 3000;
+// Changes that arrive this close together, such as those of one transaction in several topics, count for less.
+const simultaneous = 20;
+const simultaneousWeight = 0.2;
+const shortestRest = 2000;
 const longestRest = 40_000;
 // A load that takes this much longer than the fastest one has waited in a queue, and so has any load above slowLoad.
 const normalVariation = 250;
@@ -1700,7 +1708,8 @@ const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && s
 
 class LoadSchedule {
   constructor() {
-    this.changes = 0;
+    this.recentChanges = 0;
+    this.latestChangeAt = -Infinity;
     this.changedAt = Infinity;
     this.plannedAt = Infinity;
     this.isRequested = false;
@@ -1715,7 +1724,15 @@ class LoadSchedule {
   }
 
   get hasChanges() {
-    return this.changes > 0;
+    return this.changedAt < Infinity;
+  }
+
+  get busyness() {
+    return Math.min(Math.max(this.recentChanges - 1, 0) / (busyChanges - 1), 1);
+  }
+
+  get calmAt() {
+    return this.busyness < 0.5 ? -Infinity : this.latestChangeAt + changeSpread;
   }
 
   dueAt(refresh) {
@@ -1734,12 +1751,16 @@ class LoadSchedule {
   }
 
   changed(time) {
-    this.changes++;
+    if (this.isRequested) return; // that load begins later than now, and covers the change
+    const gap = time - this.latestChangeAt;
+    const weight = gap < simultaneous ? simultaneousWeight : 1;
+    this.recentChanges = this.recentChanges * Math.exp(-gap / Math.max(recentTime, this.rest)) + weight;
+    this.latestChangeAt = time;
     this.changedAt = Math.min(this.changedAt, time);
   }
 
   plan(time, spread) {
-    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(1 / busyChanges));
+    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(0.25));
     this.plannedAt = Math.min(this.plannedAt, due);
   }
 
@@ -1755,7 +1776,6 @@ class LoadSchedule {
   }
 
   began() {
-    this.changes = 0;
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
     this.random = Math.random();
@@ -1763,7 +1783,7 @@ class LoadSchedule {
 
   succeeded(time, duration) {
     this.failures = 0;
-    this.penalty *= 0.9;
+    this.penalty *= 0.95;
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
     this.ended(time, duration ?? 0);
   }
@@ -1772,7 +1792,8 @@ class LoadSchedule {
     const { status, retry_after_ms: retryAfter } = Object(error);
     this.failures++;
     this.wasRefused = isRefusal(status);
-    if (!this.wasRefused) this.penalty = Math.min(2 * this.penalty + 3 * shortestRest, longestRest);
+    // Failures in a row count once, so that an outage does not slow the page down after its end.
+    if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
     this.ended(time, duration ?? 0);
   }
@@ -1780,19 +1801,22 @@ class LoadSchedule {
   ended(time, duration) {
     const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
     this.endedAt = time;
-    this.rest = Math.min(shortestRest + 4 * duration + 30 * queued + this.penalty, longestRest);
+    const retrying = this.failures > 0 && !this.wasRefused ? Math.min(500 * 2 ** this.failures, longestRetry) : 0;
+    this.rest = Math.min(shortestRest + 3 * duration + queued ** 2 / 25 + this.penalty + retrying, longestRest);
   }
 
   afterChanges() {
     if (!this.hasChanges) return Infinity;
-    const busy = Math.min(this.changes / busyChanges, 1);
     // The spread grows during a burst, before any page has seen a slow load.
-    const spread = changeSpread * (1 + Math.min((this.changes - 1) / busyChanges, 1));
-    return Math.max(this.changedAt + this.random * spread, this.restedAt(busy));
+    const spread = changeSpread * (1 + this.busyness);
+    return Math.max(this.changedAt + this.random * spread, this.restedAt(this.busyness));
   }
 
   restedAt(busy) {
-    return this.endedAt === Infinity ? -Infinity : this.endedAt + busy * this.rest * (0.5 + this.random);
+    if (this.endedAt === Infinity) return -Infinity;
+    // A few changes after one slow load are no reason for a long pause.
+    const pause = Math.sqrt(busy) * shortestRest + busy ** 2 * (this.rest - shortestRest);
+    return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
 
   refreshAt(refresh) {
@@ -3157,6 +3181,10 @@ class Connection {
     else this.expectReply(patience);
   }
 
+  probeIfSlept() {
+    if (this.isOpen && this.hasSlept && !this.echo.inDoubt && !pageIsHidden()) this.probe();
+  }
+
   suspend() {
     // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
     const { current } = this.logins;
@@ -3584,8 +3612,9 @@ class StatusReporter {
 
 // A page is stale if it has needed a load for this long.
 const toleratedLag = 6000;
-// On a topic that never rests, a page that has fallen behind is current again after this many loads in time.
-const timelyLoads = 4;
+// On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
+const promptLoads = 3;
+const promptLag = 4000;
 const connectionWait = 3000;
 // Timers stop while a device sleeps, and no event is certain to report its end.
 const clockCheck = 5000;
@@ -3610,11 +3639,14 @@ class Refetcher {
   }
 
   get lag() {
-    return this.loadsToCatchUp > 0 || now() >= this.staleAt() ? catchingUp : null;
+    return (this.loadsToCatchUp > 0 && !this.isCalm) || now() >= this.staleAt() ? catchingUp : null;
   }
 
   changed() {
+    const isFirst = !this.schedule.hasChanges;
+    if (this.isCalm) this.loadsToCatchUp = 0;
     this.schedule.changed(now());
+    return isFirst;
   }
 
   plan(spread) {
@@ -3657,9 +3689,15 @@ class Refetcher {
     const times = this.running ? [this.running.began + this.running.limit] : [];
     if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
     if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
     const delay = Math.ceil(Math.min(...times) - time);
     clearTimeout(this.timer); // a function of the page may have called update meanwhile
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+
+  get isCalm() {
+    const { running, schedule } = this;
+    return !schedule.hasChanges && !running && now() >= schedule.calmAt;
   }
 
   startAt(permission, time) {
@@ -3688,6 +3726,7 @@ class Refetcher {
 
   async run() {
     const began = now();
+    if (this.isCalm) this.loadsToCatchUp = 0;
     const running = {
       controller: globalThis.AbortController && new AbortController(),
       began,
@@ -3716,9 +3755,10 @@ class Refetcher {
     this.timeLimit.succeeded();
     // The result of a load that has spanned a sleep is as old as its beginning.
     this.schedule.succeeded(duration === null ? running.began : time, duration);
-    const wasLate = time >= running.outdatedAt + toleratedLag;
-    if (!this.schedule.hasChanges) this.loadsToCatchUp = 0;
-    else this.loadsToCatchUp = wasLate ? timelyLoads : Math.max(this.loadsToCatchUp - 1, 0);
+    const lag = time - running.outdatedAt;
+    if (lag >= toleratedLag || (lag >= promptLag && this.loadsToCatchUp > 0)) this.loadsToCatchUp = promptLoads;
+    else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
+    if (this.isCalm) this.loadsToCatchUp = 0;
   }
 
   failed(running, error) {
@@ -3894,7 +3934,10 @@ class LiveList {
       refresh: () => options.refresh ?? Infinity,
       mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
       load: (signal) => this.refetch(signal),
-      onChange: () => this.update(),
+      onChange: () => {
+        connection.probeIfSlept();
+        this.update();
+      },
       report: this.report,
     });
     this.rules = new ListRefetchRules(this.refetcher);
@@ -3941,11 +3984,12 @@ class LiveList {
     const rows = await this.fetchRows(signal);
     return () => {
       const before = this.currentItems();
+      const hadMessages = this.rows.puts > puts;
       const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
       this.rows.replace(rows);
       this.rules.loaded(this.rows.count, { background: true });
       this.rows.restore(changes);
-      this.rules.counted(this.rows.count);
+      if (hadMessages) this.rules.counted(this.rows.count);
       const text = comparableText(this.currentItems());
       if (text !== null && text === comparableText(before)) this.keepItems(before);
       this.notifyLater();
@@ -4696,8 +4740,7 @@ class LiveQuery {
     channel.on(changeEvent, () => {
       // A change that a reconnect replays can be hours old.
       if (this.isReplaying(screen)) return this.invalidate();
-      this.refetcher.changed();
-      this.updateSoon();
+      if (this.refetcher.changed()) this.updateSoon();
     });
     channel.onChange(() => this.updateSoon());
     this.joins.set(topic, { screen, channel });
@@ -4758,8 +4801,7 @@ class LiveQuery {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
     const { connector, echo } = connection;
-    // A connection that seems open after a sleep may be dead, and another user may have logged in meanwhile.
-    if (this.isConfirmed && connection.hasSlept) connector.wake(false);
+    connection.probeIfSlept();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
     if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
     if (this.hasOtherLogin) {
@@ -4784,13 +4826,14 @@ class LiveQuery {
     if (this.hasLeft) return "channel closed";
     const problem = rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
-    if (!this.isConfirmed || channels.some(({ state }) => state !== "joined")) {
+    if (!this.isConfirmed) {
       return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
     }
     if (!result) return null;
     const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
-    const joins = [...this.joins.values()];
-    const isJoining = joins.some(({ screen, channel }) => !channel.loaded || this.isReplaying(screen));
+    const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
+      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+    });
     return isOutdated || isJoining ? catchingUp : refetcher.lag;
   }
 }
@@ -5445,7 +5488,10 @@ class Client {
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
     });
-    hook?.onOpen?.(() => list.optionsChanged());
+    hook?.onOpen?.(() => {
+      checkLoadOptions(`list "${name}"`, options, "the items");
+      list.optionsChanged();
+    });
     return handleOfList(list);
   }
 
@@ -5458,7 +5504,10 @@ class Client {
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
       return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
     });
-    hook?.onOpen?.(() => query.updateSoon());
+    hook?.onOpen?.(() => {
+      checkLoadOptions(`query "${names}"`, options, "JSON");
+      query.updateSoon();
+    });
     return handleOfQuery(query);
   }
 

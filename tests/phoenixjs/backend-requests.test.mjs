@@ -85,6 +85,90 @@ for (const [response, reason] of [
   });
 }
 
+async function queryOf(t, response, options) {
+  const server = await backend(t, response);
+  const app = new App(t);
+  t.after(() => app.client.close());
+  const query = app.client.query("room:1", { load: `${server.url}/data?key=secret`, ...options });
+  await app.accept();
+  await until(() => query.status !== "loading" || query.error);
+  return { app, server, query };
+}
+
+for (const [response, data, reason] of [
+  [[200, "null"], null], [[200, "0"], 0], [[200, "false"], false], [[204], null],
+  [[200, ""], undefined, "/data: the response is not JSON"],
+  [[200, '{"cut": '], undefined, "/data: the response is not JSON"],
+  [[200, loginPage], undefined, "/data: the response is not JSON but HTML, such as a login page"],
+  ...[401, 403, 404, 406].map((status) => [[status, "{}"], undefined, `/data: status ${status}`]),
+]) {
+  test(`a query gets ${response[0]} ${response[1]}`, async (t) => {
+    const { server, query } = await queryOf(t, response);
+    assert.deepEqual([query.data, query.error?.reason.replace(server.url, "")], [data, reason]);
+    assert.equal(query.error?.status, response[0] >= 400 ? response[0] : undefined);
+  });
+}
+
+for (const [headers, milliseconds] of [
+  [{ "retry-after": "30" }, 30_000],
+  [{ "retry-after": "Fri, 01 Jan 2027 00:00:30 GMT", date: "Fri, 01 Jan 2027 00:00:00 GMT" }, 30_000],
+  [{ "retry-after": "soon" }, undefined],
+]) {
+  test(`Retry-After can be ${headers["retry-after"]}`, async (t) => {
+    const { query } = await queryOf(t, [503, "", headers]);
+    assert.equal(query.error.retry_after_ms, milliseconds);
+  });
+}
+
+test("a list obeys Retry-After", async (t) => {
+  const { app, server } = await listOf(t, [429, "", { "retry-after": "30" }]);
+  const fetch = t.mock.method(globalThis, "fetch");
+  await app.pass(29_000);
+  assert.equal(fetch.mock.callCount(), 0);
+  server.response = [200, "[]"];
+  await app.pass(9000);
+  await until(() => app.state === "current");
+});
+
+test("a request accepts only JSON, unless its route refuses that", async (t) => {
+  const { server, query } = await queryOf(t, ({ headers }) => (headers.accept.includes("*/*") ? [200, "1"] : [406]));
+  query.reload();
+  await until(() => server.requests.length === 3);
+  const any = "application/json, */*;q=0.1";
+  assert.deepEqual(server.requests.map(({ headers }) => headers.accept), ["application/json", any, any]);
+  assert.equal(query.data, 1);
+});
+
+for (const [form, headers] of Object.entries({
+  object: { Authorization: "Bearer a", ACCEPT: "text/json", "X-Absent": undefined },
+  Headers: new Headers({ Authorization: "Bearer a", Accept: "text/json" }),
+  function: async () => [["Authorization", "Bearer a"], ["Accept", "text/json"]],
+})) {
+  test(`headers can be given as ${form}`, async (t) => {
+    const { server } = await queryOf(t, [200, "1"], { headers });
+    const { authorization, accept, "x-absent": absent } = server.requests[0].headers;
+    assert.deepEqual([authorization, accept, absent], ["Bearer a", "text/json", undefined]);
+  });
+}
+
+test("the error for an invalid header does not quote its value", async (t) => {
+  const { query, server } = await queryOf(t, [200, "1"], { headers: { Authorization: "Bearer sec\nret" } });
+  assert.deepEqual([query.error.reason, server.requests], ['the header "authorization" has an invalid value', []]);
+});
+
+for (const [platform, navigator, url] of [
+  ["React Native", { product: "ReactNative" }, /secret&_=\w+$/],
+  ["a sandboxed frame", Object.defineProperty({}, "serviceWorker", { get: () => assert.fail("denied") }), /secret$/],
+]) {
+  test(`a request works in ${platform}`, async (t) => {
+    const original = Object.getOwnPropertyDescriptor(globalThis, "navigator");
+    Object.defineProperty(globalThis, "navigator", { value: navigator, configurable: true });
+    t.after(() => (original ? Object.defineProperty(globalThis, "navigator", original) : delete globalThis.navigator));
+    const { server } = await queryOf(t, [200, "1"]);
+    assert.match(server.requests[0].url, url);
+  });
+}
+
 test("leave aborts the request of a load", async (t) => {
   const { app, server } = await listOf(t, null);
   app.list.leave();
@@ -178,6 +262,19 @@ test("a late token of another login ends the connection that the old one has ope
   await until(() => app.client.state === "waiting");
   await app.pass(1000);
   await until(() => token() === "bob");
+});
+
+test("a page from the back-forward cache checks its login, although its token names nobody", async (t) => {
+  globalThis.window = new EventTarget();
+  const { app, server, token } = await clientOf(t, [200, "first"]);
+  t.after(() => delete globalThis.window);
+  app.conns[0].onopen();
+  window.dispatchEvent(new Event("pagehide"));
+  server.response = [401, ""];
+  window.dispatchEvent(new Event("pageshow"));
+  await app.pass(1);
+  await until(() => app.client.refusal === "logged out" || app.conns.length > 1);
+  assert.deepEqual([app.client.refusal, app.conns.length, token()], ["logged out", 1, "first"]);
 });
 
 test("a planned move needs no new token", async (t) => {

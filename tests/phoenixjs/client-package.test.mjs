@@ -44,17 +44,18 @@ describe("with React", () => {
   after(() => added.forEach((name) => rmSync(path.join(app, name))));
 
   const page = `
-    const Room = () => useChannel(null, "room:1").status + " " + usePresence(null, "room:1").length;
+    const Room = () => useChannel(null, "room:1").status + " " + usePresence(null, "room:1").length
+      + " " + useQuery(null, "room:1", { load: "/room" }).status;
     console.log(renderToString(createElement(Room)));`;
-  const imports = { "useChannel, usePresence": "@skein-mesh/client/react", createElement: "react", renderToString: "react-dom/server" };
+  const imports = { "useChannel, usePresence, useQuery": "@skein-mesh/client/react", createElement: "react", renderToString: "react-dom/server" };
   const forms = { "page.mjs": (names, from) => `import { ${names} } from "${from}";`, "page.cjs": (names, from) => `const { ${names} } = require("${from}");` };
 
   for (const [name, form] of Object.entries(forms)) {
     test(`${name} renders as it is, and bundled`, () => {
       write(name, Object.entries(imports).map((entry) => form(...entry)).join("") + page);
-      assert.equal(run("node", "--no-experimental-require-module", name), "joining 0");
+      assert.equal(run("node", "--no-experimental-require-module", name), "joining 0 loading");
       tool("rolldown", name, "--platform", "node", "--format", "cjs", "--file", "bundle.cjs");
-      assert.equal(run("node", "bundle.cjs"), "joining 0");
+      assert.equal(run("node", "bundle.cjs"), "joining 0 loading");
     });
   }
 });
@@ -82,7 +83,18 @@ test("TypeScript finds the types from both kinds of modules", () => {
     // @ts-expect-error the payload is that of another event
     chat.send("message", { x: 1 });
     // @ts-expect-error there is no such event
-    useChannel<Events>(null, "room:1", { on: { massage() {} } });`;
+    useChannel<Events>(null, "room:1", { on: { massage() {} } });
+
+    import { SkeinClient } from "@skein-mesh/client";
+    import { useList, useQuery } from "@skein-mesh/client/react";
+    const client = new SkeinClient("/socket");
+    const query = client.query(["a", "b"] as const, { load: async () => ({ name: "a" }), headers: { Authorization: undefined } });
+    export const name: string | undefined = query.data?.name;
+    query.reload({ topics: [] });
+    export const onClick: (event: Event) => void = useQuery<number>(client, "a", { load: "/a", headers: async () => new Headers() }).reload;
+    useList(client, "a", { event: "item", load: "/a", refresh: 60_000, credentials: "include" }).reload();
+    // @ts-expect-error there is no data while the query is loading
+    useQuery<{ name: string }>(client, null, { load: "/a" }).data.name;`;
   for (const module of ["node16", "preserve"]) {
     assert.equal(tool("tsc", "--strict", "--noEmit", "--module", module, write("a.mts", source), write("b.cts", source)), "");
   }

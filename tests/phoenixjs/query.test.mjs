@@ -211,7 +211,7 @@ test("a slow join delays the first load by some seconds, and causes another", as
   await site.pass(2000);
   assert.deepEqual([site.loads, stateOf(query)], [[], "loading"]);
   await site.pass(1100);
-  assert.deepEqual([query.data, stateOf(query)], [1, "stale: not connected"]);
+  assert.deepEqual([query.data, stateOf(query)], [1, "stale: catching up"]);
   site.rejections.clear();
   site.value = 2;
   await site.pass(12_000);
@@ -413,6 +413,20 @@ test("a device that has slept is stale at once, and loads without any event", as
   assert.deepEqual([query.data, stateOf(query), site.loads.length], [2, "current", 2]);
 });
 
+for (const kind of ["query", "list"]) {
+  test(`after a sleep, a ${kind} does not trust a connection that only seems open`, async (t) => {
+    const site = Object.assign(new Site(t, { expectedUser: "ada" }), { value: [] });
+    const options = { load: site.load, refresh: 60_000, ...(kind === "list" && { event: "item" }) };
+    const live = site.client[kind]("project:1", options);
+    const seen = watch(live);
+    await site.pass(100);
+    [site.conn, site.user, site.value] = [null, "bob", [{ id: "of bob" }]];
+    sleep(t, 3_600_000);
+    await site.pass(30_000);
+    assert.deepEqual([seen.filter((text) => /^current.*bob/.test(text)), live.items ?? live.data ?? []], [[], []]);
+  });
+}
+
 test("a result that has waited for a frozen tab is not current", async (t) => {
   const { site, query, seen } = await opened(t);
   site.latency = 100;
@@ -466,6 +480,16 @@ for (const topics of ["project:1", []]) {
     assert.deepEqual(seen.filter((text) => /^current|ada/.test(text)), ['current "of bob"']);
   });
 }
+
+test("without Skein, a query does not load once the token is another user's", async (t) => {
+  const tokenOf = (sub) => `e30.${Buffer.from(JSON.stringify({ sub })).toString("base64url")}.x`;
+  let user = "ada";
+  const { site, query } = await opened(t, {}, "project:1", { expectedUser: "ada", getToken: () => tokenOf(user) });
+  [site.isDown, site.value, user] = [true, "of bob", "bob"];
+  site.drop();
+  await site.pass(200_000, 1000);
+  assert.deepEqual([query.data, stateOf(query), site.loads.length], [1, "stale: not connected", 1]);
+});
 
 test("a client that the page has disconnected does not load", async (t) => {
   const { site, query } = await opened(t);

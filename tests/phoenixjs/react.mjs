@@ -10,7 +10,7 @@ const app = mkdtempSync(path.join(tmpdir(), "skein-react-"));
 process.on("exit", () => rmSync(app, { recursive: true }));
 cpSync(fileURLToPath(new URL("../../clients/js", import.meta.url)), app, { recursive: true });
 symlinkSync(fileURLToPath(new URL("node_modules", import.meta.url)), path.join(app, "node_modules"));
-export const { useChannel, useList, usePresence } = await import(pathToFileURL(path.join(app, "react.js")));
+export const { useChannel, useList, usePresence, useQuery } = await import(pathToFileURL(path.join(app, "react.js")));
 export const { renderToString } = await import("react-dom/server");
 
 // React DOM looks for these when it is loaded.

@@ -30,7 +30,11 @@ export class Site {
     const onError = ({ message }) => this.errors.push(message);
     this.client = new SkeinClient("http://edge/socket", { transport, onError, ...options });
     this.client.connect();
-    t.after(() => this.client.close());
+    t.after(() => this.end());
+  }
+
+  end() {
+    return this.client.close();
   }
 
   load = async (signal) => {

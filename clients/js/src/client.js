@@ -147,7 +147,10 @@ class Client {
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
     });
-    hook?.onOpen?.(() => list.optionsChanged());
+    hook?.onOpen?.(() => {
+      checkLoadOptions(`list "${name}"`, options, "the items");
+      list.optionsChanged();
+    });
     return handleOfList(list);
   }
 
@@ -161,7 +164,10 @@ class Client {
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
       return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
     });
-    hook?.onOpen?.(() => query.updateSoon());
+    hook?.onOpen?.(() => {
+      checkLoadOptions(`query "${names}"`, options, "JSON");
+      query.updateSoon();
+    });
     return handleOfQuery(query);
   }
 

@@ -3,6 +3,7 @@ import { backoff } from "./backoff.js";
 import { guarded, patience, reporter } from "./callback.js";
 import { now } from "./clock.js";
 import { Connector } from "./connector.js";
+import { pageIsHidden } from "./device.js";
 import { Echo } from "./echo.js";
 import { labelOf } from "./guess.js";
 import { Listing } from "./listing.js";
@@ -194,6 +195,11 @@ export class Connection {
     this.authenticator?.source.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
     else this.expectReply(patience);
+  }
+
+  /** @returns {void} No event may have reported a sleep, during which the connection has died and the user has changed. */
+  probeIfSlept() {
+    if (this.isOpen && this.hasSlept && !this.echo.inDoubt && !pageIsHidden()) this.probe();
   }
 
   /** @returns {void} */

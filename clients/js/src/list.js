@@ -79,7 +79,10 @@ export class LiveList {
       refresh: () => options.refresh ?? Infinity,
       mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
       load: (signal) => this.refetch(signal),
-      onChange: () => this.update(),
+      onChange: () => {
+        connection.probeIfSlept();
+        this.update();
+      },
       report: this.report,
     });
     this.rules = new ListRefetchRules(this.refetcher);
@@ -130,11 +133,12 @@ export class LiveList {
     const rows = await this.fetchRows(signal);
     return () => {
       const before = this.currentItems();
+      const hadMessages = this.rows.puts > puts;
       const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
       this.rows.replace(rows);
       this.rules.loaded(this.rows.count, { background: true });
       this.rows.restore(changes);
-      this.rules.counted(this.rows.count);
+      if (hadMessages) this.rules.counted(this.rows.count);
       const text = comparableText(this.currentItems());
       if (text !== null && text === comparableText(before)) this.keepItems(before);
       this.notifyLater();

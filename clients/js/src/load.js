@@ -2,7 +2,7 @@
 
 import { checkFunctions } from "./callback.js";
 import { warnOfUnknown, warnOnce } from "./options.js";
-import { requestFresh, urlIn } from "./request.js";
+import { failure, requestFresh, urlIn } from "./request.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Connection } from "./connection.js" */
@@ -69,6 +69,9 @@ export async function runLoad(connection, { load, headers, credentials }, signal
 function inLowerCase(headers) {
   const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
   const present = pairs.filter(([, value]) => value !== undefined && value !== null);
+  // The error of fetch would quote the value, which is often a secret.
+  const [invalid] = present.find(([, value]) => /[\r\n]/.test(String(value).trim())) ?? [];
+  if (invalid) throw failure(`the header "${invalid.toLowerCase()}" has an invalid value`);
   return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
 }
 

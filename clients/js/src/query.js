@@ -238,8 +238,7 @@ export class LiveQuery {
     channel.on(changeEvent, () => {
       // A change that a reconnect replays can be hours old.
       if (this.isReplaying(screen)) return this.invalidate();
-      this.refetcher.changed();
-      this.updateSoon();
+      if (this.refetcher.changed()) this.updateSoon();
     });
     channel.onChange(() => this.updateSoon());
     this.joins.set(topic, { screen, channel });
@@ -330,8 +329,7 @@ export class LiveQuery {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
     const { connector, echo } = connection;
-    // A connection that seems open after a sleep may be dead, and another user may have logged in meanwhile.
-    if (this.isConfirmed && connection.hasSlept) connector.wake(false);
+    connection.probeIfSlept();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
     if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
     if (this.hasOtherLogin) {
@@ -361,13 +359,14 @@ export class LiveQuery {
     if (this.hasLeft) return "channel closed";
     const problem = rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
-    if (!this.isConfirmed || channels.some(({ state }) => state !== "joined")) {
+    if (!this.isConfirmed) {
       return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
     }
     if (!result) return null;
     const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
-    const joins = [...this.joins.values()];
-    const isJoining = joins.some(({ screen, channel }) => !channel.loaded || this.isReplaying(screen));
+    const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
+      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+    });
     return isOutdated || isJoining ? catchingUp : refetcher.lag;
   }
 }

@@ -24,8 +24,9 @@ import { catchingUp } from "./status.js";
 
 // A page is stale if it has needed a load for this long.
 const toleratedLag = 6000;
-// On a topic that never rests, a page that has fallen behind is current again after this many loads in time.
-const timelyLoads = 4;
+// On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
+const promptLoads = 3;
+const promptLag = 4000;
 const connectionWait = 3000;
 // Timers stop while a device sleeps, and no event is certain to report its end.
 const clockCheck = 5000;
@@ -51,7 +52,7 @@ export class Refetcher {
      */
     this.failure = null;
     /**
-     * How many more loads must be in time before the page stops being stale.
+     * How many more loads must be prompt before the page stops being stale.
      * @private
      */
     this.loadsToCatchUp = 0;
@@ -97,15 +98,19 @@ export class Refetcher {
    * @returns {string | null}
    */
   get lag() {
-    return this.loadsToCatchUp > 0 || now() >= this.staleAt() ? catchingUp : null;
+    return (this.loadsToCatchUp > 0 && !this.isCalm) || now() >= this.staleAt() ? catchingUp : null;
   }
 
   /**
    * changed asks for a load that begins later than now, with the pauses that protect the app.
-   * @returns {void}
+   * The result says whether an update is needed. A further change can only postpone the load.
+   * @returns {boolean}
    */
   changed() {
+    const isFirst = !this.schedule.hasChanges;
+    if (this.isCalm) this.loadsToCatchUp = 0;
     this.schedule.changed(now());
+    return isFirst;
   }
 
   /**
@@ -169,9 +174,20 @@ export class Refetcher {
     const times = this.running ? [this.running.began + this.running.limit] : [];
     if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
     if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
     const delay = Math.ceil(Math.min(...times) - time);
     clearTimeout(this.timer); // a function of the page may have called update meanwhile
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+
+  /**
+   * Whether the page has shown all changes, and no burst of them is going on.
+   * @private
+   * @returns {boolean}
+   */
+  get isCalm() {
+    const { running, schedule } = this;
+    return !schedule.hasChanges && !running && now() >= schedule.calmAt;
   }
 
   /**
@@ -216,6 +232,7 @@ export class Refetcher {
    */
   async run() {
     const began = now();
+    if (this.isCalm) this.loadsToCatchUp = 0;
     const running = {
       controller: globalThis.AbortController && new AbortController(),
       began,
@@ -248,9 +265,10 @@ export class Refetcher {
     this.timeLimit.succeeded();
     // The result of a load that has spanned a sleep is as old as its beginning.
     this.schedule.succeeded(duration === null ? running.began : time, duration);
-    const wasLate = time >= running.outdatedAt + toleratedLag;
-    if (!this.schedule.hasChanges) this.loadsToCatchUp = 0;
-    else this.loadsToCatchUp = wasLate ? timelyLoads : Math.max(this.loadsToCatchUp - 1, 0);
+    const lag = time - running.outdatedAt;
+    if (lag >= toleratedLag || (lag >= promptLag && this.loadsToCatchUp > 0)) this.loadsToCatchUp = promptLoads;
+    else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
+    if (this.isCalm) this.loadsToCatchUp = 0;
   }
 
   /**

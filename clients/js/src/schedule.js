@@ -2,9 +2,14 @@
 
 // All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
 const changeSpread = 1200;
-// With this many changes since the latest load began, a topic counts as fully busy.
-const busyChanges = 8;
-const shortestRest = 1000;
+// With this many recent changes, a topic counts as fully busy.
+const busyChanges = 6;
+// A change is recent for this long, or for as long as the page would rest.
+const recentTime = 3000;
+// Changes that arrive this close together, such as those of one transaction in several topics, count for less.
+const simultaneous = 20;
+const simultaneousWeight = 0.2;
+const shortestRest = 2000;
 const longestRest = 40_000;
 // A load that takes this much longer than the fastest one has waited in a queue, and so has any load above slowLoad.
 const normalVariation = 250;
@@ -23,12 +28,14 @@ const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && s
 export class LoadSchedule {
   constructor() {
     /**
-     * The number of changes since the latest load began.
+     * The number of recent changes at the time of the latest one. Each counts less as it gets older.
      * @private
      */
-    this.changes = 0;
+    this.recentChanges = 0;
+    /** @private */
+    this.latestChangeAt = -Infinity;
     /**
-     * The time of the first of these changes.
+     * The time of the first change since the latest load began.
      * @private
      */
     this.changedAt = Infinity;
@@ -86,7 +93,23 @@ export class LoadSchedule {
 
   /** @returns {boolean} */
   get hasChanges() {
-    return this.changes > 0;
+    return this.changedAt < Infinity;
+  }
+
+  /**
+   * How busy the topic was at its latest change, from 0 for a single change to 1.
+   * @returns {number}
+   */
+  get busyness() {
+    return Math.min(Math.max(this.recentChanges - 1, 0) / (busyChanges - 1), 1);
+  }
+
+  /**
+   * When a busy topic counts as calm again, unless it has another change.
+   * @returns {number}
+   */
+  get calmAt() {
+    return this.busyness < 0.5 ? -Infinity : this.latestChangeAt + changeSpread;
   }
 
   /**
@@ -116,7 +139,11 @@ export class LoadSchedule {
 
   /** @type {(time: number) => void} */
   changed(time) {
-    this.changes++;
+    if (this.isRequested) return; // that load begins later than now, and covers the change
+    const gap = time - this.latestChangeAt;
+    const weight = gap < simultaneous ? simultaneousWeight : 1;
+    this.recentChanges = this.recentChanges * Math.exp(-gap / Math.max(recentTime, this.rest)) + weight;
+    this.latestChangeAt = time;
     this.changedAt = Math.min(this.changedAt, time);
   }
 
@@ -125,7 +152,7 @@ export class LoadSchedule {
    * @type {(time: number, spread: number) => void}
    */
   plan(time, spread) {
-    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(1 / busyChanges));
+    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(0.25));
     this.plannedAt = Math.min(this.plannedAt, due);
   }
 
@@ -147,7 +174,6 @@ export class LoadSchedule {
 
   /** @returns {void} */
   began() {
-    this.changes = 0;
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
     this.random = Math.random();
@@ -159,7 +185,7 @@ export class LoadSchedule {
    */
   succeeded(time, duration) {
     this.failures = 0;
-    this.penalty *= 0.9;
+    this.penalty *= 0.95;
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
     this.ended(time, duration ?? 0);
   }
@@ -169,7 +195,8 @@ export class LoadSchedule {
     const { status, retry_after_ms: retryAfter } = Object(error);
     this.failures++;
     this.wasRefused = isRefusal(status);
-    if (!this.wasRefused) this.penalty = Math.min(2 * this.penalty + 3 * shortestRest, longestRest);
+    // Failures in a row count once, so that an outage does not slow the page down after its end.
+    if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
     this.ended(time, duration ?? 0);
   }
@@ -181,7 +208,8 @@ export class LoadSchedule {
   ended(time, duration) {
     const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
     this.endedAt = time;
-    this.rest = Math.min(shortestRest + 4 * duration + 30 * queued + this.penalty, longestRest);
+    const retrying = this.failures > 0 && !this.wasRefused ? Math.min(500 * 2 ** this.failures, longestRetry) : 0;
+    this.rest = Math.min(shortestRest + 3 * duration + queued ** 2 / 25 + this.penalty + retrying, longestRest);
   }
 
   /**
@@ -190,10 +218,9 @@ export class LoadSchedule {
    */
   afterChanges() {
     if (!this.hasChanges) return Infinity;
-    const busy = Math.min(this.changes / busyChanges, 1);
     // The spread grows during a burst, before any page has seen a slow load.
-    const spread = changeSpread * (1 + Math.min((this.changes - 1) / busyChanges, 1));
-    return Math.max(this.changedAt + this.random * spread, this.restedAt(busy));
+    const spread = changeSpread * (1 + this.busyness);
+    return Math.max(this.changedAt + this.random * spread, this.restedAt(this.busyness));
   }
 
   /**
@@ -202,7 +229,10 @@ export class LoadSchedule {
    * @type {(busy: number) => number}
    */
   restedAt(busy) {
-    return this.endedAt === Infinity ? -Infinity : this.endedAt + busy * this.rest * (0.5 + this.random);
+    if (this.endedAt === Infinity) return -Infinity;
+    // A few changes after one slow load are no reason for a long pause.
+    const pause = Math.sqrt(busy) * shortestRest + busy ** 2 * (this.rest - shortestRest);
+    return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
 
   /**
