@@ -31,7 +31,7 @@ test("documents converge through edits offline, a failing store, a killed edge a
   let loads = true;
   const fetch = async (url, { cache }) => {
     assert.equal(cache, "no-store");
-    return new Response(await load(url.replace("/documents/", "")), { status: loads ? 200 : 500 });
+    return new Response(await load(url.match(/^\/documents\/(.*)\?_=\d+$/)[1]), { status: loads ? 200 : 500 });
   };
   const share = run(frontend, { Y, fetch }, "share");
   const fleet = new Fleet({ routers: 1, presence: 0, edges: 2, config });

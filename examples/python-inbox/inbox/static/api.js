@@ -15,8 +15,9 @@ export async function api(method, path, fields) {
   const body = fields && JSON.stringify({ ...fields, key: crypto.randomUUID() });
   for (;;) {
     // After the Back button, a cache would return the session of an earlier user.
+    // A service worker can ignore no-store, so each request also has a new URL.
     const request = { method, body, headers: { "Content-Type": "application/json" } };
-    const { status, text } = await fetch(`/api${path}`, { ...request, cache: "no-store" })
+    const { status, text } = await fetch(`/api${path}?_=${Date.now()}`, { ...request, cache: "no-store" })
       .then(async (response) => ({ status: response.status, text: await response.text() }))
       .catch(() => ({ status: 503, text: "" }));
     if (status === 200) return JSON.parse(text);
