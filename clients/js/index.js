@@ -1714,7 +1714,7 @@ class LoadSchedule {
     this.plannedAt = Infinity;
     this.isRequested = false;
     this.endedAt = Infinity;
-    this.rest = shortestRest;
+    this.slowdown = 0;
     this.fastest = Infinity;
     this.penalty = 0;
     this.failures = 0;
@@ -1728,7 +1728,7 @@ class LoadSchedule {
   }
 
   get busyness() {
-    return Math.min(Math.max(this.recentChanges - 1, 0) / (busyChanges - 1), 1);
+    return Math.max(this.recentChanges - 1, 0) / (busyChanges - 1);
   }
 
   get calmAt() {
@@ -1754,7 +1754,8 @@ class LoadSchedule {
     if (this.isRequested) return; // that load begins later than now, and covers the change
     const gap = time - this.latestChangeAt;
     const weight = gap < simultaneous ? simultaneousWeight : 1;
-    this.recentChanges = this.recentChanges * Math.exp(-gap / Math.max(recentTime, this.rest)) + weight;
+    const earlier = this.recentChanges * Math.exp(-gap / Math.max(recentTime, this.rest));
+    this.recentChanges = Math.min(earlier + weight, busyChanges);
     this.latestChangeAt = time;
     this.changedAt = Math.min(this.changedAt, time);
   }
@@ -1784,8 +1785,9 @@ class LoadSchedule {
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
+    // The first load says little, because it competes with the rest of the page, and finds all caches empty.
+    this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
-    this.ended(time, duration ?? 0);
   }
 
   failed(time, duration, error) {
@@ -1795,14 +1797,23 @@ class LoadSchedule {
     // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
-    this.ended(time, duration ?? 0);
+    this.ended(time, duration);
+  }
+
+  get rest() {
+    const isFailing = this.failures > 0 && !this.wasRefused;
+    const retrying = isFailing ? Math.min(500 * 2 ** this.failures, longestRetry) : 0;
+    return Math.min(shortestRest + this.slowdown + this.penalty + retrying, longestRest);
   }
 
   ended(time, duration) {
-    const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
     this.endedAt = time;
-    const retrying = this.failures > 0 && !this.wasRefused ? Math.min(500 * 2 ** this.failures, longestRetry) : 0;
-    this.rest = Math.min(shortestRest + 3 * duration + queued ** 2 / 25 + this.penalty + retrying, longestRest);
+    if (duration === null) return;
+    // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
+    const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
+    const wanted = 3 * duration + queued ** 2 / 25;
+    // The pause moves there in steps, so that one slow load does little harm, and the pages do not swing together.
+    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + 3 * duration, longestRest);
   }
 
   afterChanges() {

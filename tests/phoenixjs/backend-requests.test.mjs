@@ -41,9 +41,9 @@ async function listOf(t, response) {
   return { app, server };
 }
 
-async function clientOf(t, response) {
+async function clientOf(t, response, options) {
   const server = await backend(t, response);
-  const app = new App(t, { getToken: new URL("/token", server.url), param: "token" });
+  const app = new App(t, { getToken: new URL("/token", server.url), param: "token", ...options });
   t.after(() => app.client.close());
   await until(() => app.conns.length + app.errors.length > 0 || (!response && server.requests.length > 0));
   return { app, server, token: () => new URL(app.conns.at(-1).url).searchParams.get("token") };
@@ -264,18 +264,23 @@ test("a late token of another login ends the connection that the old one has ope
   await until(() => token() === "bob");
 });
 
-test("a page from the back-forward cache checks its login, although its token names nobody", async (t) => {
-  globalThis.window = new EventTarget();
-  const { app, server, token } = await clientOf(t, [200, "first"]);
-  t.after(() => delete globalThis.window);
-  app.conns[0].onopen();
-  window.dispatchEvent(new Event("pagehide"));
-  server.response = [401, ""];
-  window.dispatchEvent(new Event("pageshow"));
-  await app.pass(1);
-  await until(() => app.client.refusal === "logged out" || app.conns.length > 1);
-  assert.deepEqual([app.client.refusal, app.conns.length, token()], ["logged out", 1, "first"]);
-});
+for (const [name, user, status, isSettled, refusal] of [
+  ["checks its login, although its token names nobody", null, 401, ({ client }) => client.refusal, "logged out"],
+  ["does not use the token of a user who may have logged out", "ada", 503, ({ errors }) => errors.length > 0, null],
+]) {
+  test(`a page from the back-forward cache ${name}`, async (t) => {
+    globalThis.window = new EventTarget();
+    const { app, server } = await clientOf(t, [200, "first"], { user });
+    t.after(() => delete globalThis.window);
+    app.conns[0].onopen();
+    window.dispatchEvent(new Event("pagehide"));
+    server.response = [status, ""];
+    window.dispatchEvent(new Event("pageshow"));
+    await app.pass(1);
+    await until(() => isSettled(app) || app.conns.length > 1);
+    assert.deepEqual([app.client.refusal, app.conns.length], [refusal, 1]);
+  });
+}
 
 test("a planned move needs no new token", async (t) => {
   const { app, server } = await clientOf(t, [200, "first"]);

@@ -54,7 +54,7 @@ function lightPage(load, onChange) {
 }
 
 /** crowd opens the pages on an idle app. Queries do not know of each other, so whole ones can share a client. */
-async function crowd(t, count, { whole, ...appOptions } = {}) {
+async function crowd(t, count, { whole, together, ...appOptions } = {}) {
   let state = Number(process.env.SKEIN_SEED ?? 1) * 7919;
   const { random } = Math;
   Math.random = () => (state = (state * 48271) % 0x7fffffff) / 0x7fffffff;
@@ -72,9 +72,9 @@ async function crowd(t, count, { whole, ...appOptions } = {}) {
     };
     queries.push(whole ? site.query("project:1", { load }) : lightPage(load, onChange));
     queries[i].onChange?.(onChange);
-    await site.pass(20, 20);
+    if (!together) await site.pass(20, 20);
   }
-  await site.pass(3000);
+  await site.pass(3000, step);
 
   /** run returns the waits of other requests in ascending order. */
   async function run(seconds, changesPerSecond) {
@@ -97,7 +97,7 @@ async function crowd(t, count, { whole, ...appOptions } = {}) {
 
 const median = (waits) => waits[waits.length >> 1];
 
-for (const app of [{ whole: true }, { workers: 10 }, { workers: 4, network: 150 }]) {
+for (const app of [{ whole: true }, { workers: 10 }, { together: true }, { workers: 4, network: 150 }]) {
   for (const rate of [20, 2]) {
     test(`200 pages and ${rate} changes a second delay no request by 1 s: ${JSON.stringify(app)}`, async (t) => {
       const { site, run, areRight, mostFlips } = await crowd(t, 200, app);
@@ -132,7 +132,7 @@ for (const count of [600, 2000]) {
     const first = await run(40, 20);
     const waits = await run(60, 20);
     t.diagnostic(`at first up to ${first.at(-1)} ms; then median ${median(waits)} ms, longest ${waits.at(-1)} ms`);
-    assert.ok(median(waits) < 1500, `${median(waits)} ms`);
+    assert.ok(median(waits) < 1000, `${median(waits)} ms`);
     assert.ok(mostFlips() <= 8, `${mostFlips()} changes of a status`);
     await site.pass(70_000);
     assert.ok(areRight());
@@ -154,6 +154,16 @@ for (const [count, queue] of [[200, 10], [600, 20]]) {
     assert.ok(areRight());
   });
 }
+
+test("one slow load delays a page on a busy topic only by some seconds", async (t) => {
+  const { site, app, run } = await crowd(t, 1);
+  const query = site.query("project:1", { load: () => app.request(site.value) });
+  await run(5, 20);
+  app.free[0] = Date.now() + 3000;
+  await run(4, 20);
+  await site.pass(15_000);
+  assert.deepEqual([query.data, query.status], [site.value, "current"]);
+});
 
 test("a page follows a busy topic again soon after an outage of the app", async (t) => {
   const { site, app, run } = await crowd(t, 1);
