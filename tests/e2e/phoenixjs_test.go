@@ -35,9 +35,10 @@ func TestPhoenixJS(t *testing.T) {
 func TestPagesEqualTheirDatabase(t *testing.T) {
 	t.Parallel()
 	for name, env := range map[string][]string{
-		"guide":   {"SKEIN_SEEDS=12"},
-		"table":   {"SKEIN_SEEDS=8", "SKEIN_APP=table"},
-		"firefox": {"SKEIN_SEEDS=3", "SKEIN_BROWSER=firefox"},
+		"guide":   {"SKEIN_SEEDS=12", "SKEIN_APP=guide"},
+		"tracker": {"SKEIN_SEEDS=8", "SKEIN_APP=tracker"},
+		"refresh": {"SKEIN_REFRESH=default", "SKEIN_APP=tracker"},
+		"firefox": {"SKEIN_SEEDS=2", "SKEIN_BROWSER=firefox"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

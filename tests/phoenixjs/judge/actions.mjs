@@ -56,7 +56,7 @@ async function navigate(world, tab) {
 async function write(world) {
   const { app, random } = world;
   for (let left = random.pick([0, 1, 3]); left > 0; left--) {
-    await app[random.pick(app.writes)](world, random.pick(world.tabs), random.next());
+    await app.step(random.pick(app.writes), world, random.pick(world.tabs), random.next());
   }
 }
 
@@ -104,14 +104,13 @@ async function goOffline(world, tab) {
 
 /** @type {(world: World) => void} */
 function delayPublishes(world) {
-  const { backend, random } = world;
-  world.fault("publishes wait", () => {
-    const [open, order] = [backend.gates.close("publishes"), random.fork()];
-    return async () => {
-      open();
-      for (const publish of order.shuffle(backend.delayed.splice(0))) await publish();
-    };
-  });
+  world.fault("publishes wait", () => world.backend.delayPublishes(world.random.fork()));
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} The tab stays hidden until the other faults are over. */
+async function hide(world, tab) {
+  await tab.setHidden(true);
+  world.fault(`${tab.name}: hidden`, () => () => tab.setHidden(false), { isHarmless: true });
 }
 
 /** @type {(world: World) => void} */
@@ -144,6 +143,12 @@ function breakRequests(world, tab) {
 /** @type {Action} */
 const changeUser = (world, tab) => logIn(world, tab, world.random.pick(users));
 /** @type {Action} */
+function surprise(world, tab) {
+  const { app, random } = world;
+  return app.step(random.pick(app.surprises), world, tab, random.next());
+}
+
+/** @type {Action} */
 const healOne = (world) => world.heal(world.random.pick([...world.faults.keys()]));
 /** @type {Action} lets timers of the clients fire; no check relies on it */
 const pause = (world) => sleep(world.random.next() * 1500);
@@ -166,6 +171,8 @@ const families = [
   [goOffline, goOffline],
   [stopSkein, stopSkein, stopApp],
   [breakRequests, delayPublishes, delayHandler],
+  [hide, hide],
+  [surprise, surprise],
 ];
 
 /**
@@ -174,7 +181,7 @@ const families = [
  * @type {(random: Random, length: number) => Action[]}
  */
 export function round(random, length) {
-  const chosen = random.shuffle(families).slice(0, random.pick([1, 2, 2, 3, 5])).flat();
+  const chosen = random.shuffle(families).slice(0, random.pick([1, 2, 2, 3, 3, families.length])).flat();
   const steps = Array.from({ length }, () => [random.pick(chosen), write, random.pick([healOne, pause, write])]);
   return [leave, ...steps.flat(), endAbsences];
 }

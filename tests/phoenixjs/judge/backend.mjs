@@ -8,7 +8,10 @@ import { Process, addresses, host } from "../fleet.mjs";
 import { scratch } from "../scratch.mjs";
 import { Gates, Relay, failure, forward } from "./network.mjs";
 
-/** @import { Reply } from "./network.mjs" */
+/**
+ * @import { Reply } from "./network.mjs"
+ * @import { Random } from "./random.mjs"
+ */
 
 // Skein gives up a push at last, and only the sender's retry would bring its broadcasts. That sender may have left.
 const longestPush = 1500;
@@ -18,7 +21,7 @@ export class Backend {
   isAppUp = false;
   isSkeinUp = false;
   /** @type {(() => Promise<Reply>)[]} the publishes that wait, as in a queue of jobs */
-  delayed = [];
+  #delayed = [];
   socketAddress = "";
   #appAddress = "";
   #apiAddress = "";
@@ -39,7 +42,7 @@ export class Backend {
   #api = new Relay(async (request, body) => {
     const call = () => forward(this.#apiAddress, request, body);
     if (request.url !== "/v1/publish" || !this.gates.isClosed("publishes")) return call();
-    this.delayed.push(call);
+    this.#delayed.push(call);
     return { status: 200, headers: {}, body: "{}" };
   });
 
@@ -81,12 +84,21 @@ export class Backend {
     return reply.finally(() => this.#requests.delete(reply));
   }
 
+  /** @type {(order: Random) => () => Promise<void>} returns the function that sends them, in another order */
+  delayPublishes(order) {
+    const open = this.gates.close("publishes");
+    return async () => {
+      open();
+      for (const publish of order.shuffle(this.#delayed.splice(0))) await publish();
+    };
+  }
+
   async startApp() {
     await this.#app.start();
     this.isAppUp = true;
   }
 
-  /** stopApp lets requests finish, as a deployment does. Only an outbox survives a crash between commit and publish. */
+  /** stopApp lets requests finish, as a deployment does. */
   async stopApp() {
     this.isAppUp = false;
     await Promise.all(this.#requests);

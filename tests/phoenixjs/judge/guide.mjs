@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { users } from "./actions.mjs";
+import { probe, worker } from "./probe.mjs";
 
 /**
  * @import { Tab, View } from "./tab.mjs"
@@ -23,6 +24,11 @@ def judge_job():
         call_skein("publish", topic=topic, event="message", payload=store(topic, author, text, text))
     return {}
 
+@app.post("/judge/crash")
+def judge_crash():
+    store(*request.json)
+    os._exit(1)
+
 @app.post("/judge/command")
 def judge_command():
     return {"status": app.test_cli_runner().invoke(args=request.json).exit_code}
@@ -31,10 +37,15 @@ def judge_command():
 export class Guide {
   /** the members that write, as often as they are to be chosen */
   writes = ["send", "send", "notify", "edit", "edit", "delete"];
+  /** the members that make a change whose message is lost or late */
+  surprises = ["crash"];
+  loadsWhileHidden = true;
   /** @type {Record<string, string>} */
   files = {};
   /** @type {Map<string, string>} of each user's phone, which edits and deletes, and never logs out */
   #cookies = new Map();
+  /** @type {string[][]} A later message does not repair a list, so writeToAll publishes these at last. */
+  #unpublished = [];
 
   /** @type {(file: string) => string} */
   read(file) {
@@ -51,9 +62,12 @@ export class Guide {
   async prepare() {
     const [, html] = /index.html <<'EOF'\n(.*?)^EOF/ms.exec(this.read("docs/getting-started.md"));
     this.files = {
-      "/index.html": `${html}<img src="/image"><style>body { display: none }</style>`, // painting only costs time
+      // Painting only costs time.
+      "/index.html": `${html}<script>(${probe})()</script><img src="/image"><style>body { display: none }</style>`,
+      "/worker.js": `(${worker})()`,
       "/other.html": "<!doctype html><title>Another page</title>",
-      "/chat.js": this.blocks("js").join("").replace("127.0.0.1:4000", '" + location.host + "'),
+      "/chat.js": this.blocks("js").join("").replace("127.0.0.1:4000", '" + location.host + "')
+        .replace("client.connect()", "applyRefresh(client)\n$&"),
       "/skein.js": this.read("clients/js/index.js"),
     };
     return { rules: this.blocks("yaml")[0], python: this.blocks("python").join("\n") + routes, flags: [] };
@@ -70,11 +84,17 @@ export class Guide {
     isComplete: document.querySelector("em").textContent === "",
   });
 
-  /** @type {(world: World, user: string) => Promise<string[]>} the lines that a user's page must show */
+  /** @type {(world: World, user: string) => Promise<string[] | null>} what a user's page must show, if it is known */
   async rows(world, user) {
-    const rows = await this.#call(world, "rows");
+    const rows = await this.call(world, "rows");
+    if (!rows) return null;
     const own = [`user:${user}`, "room:1"].flatMap((topic) => rows.filter((row) => row.topic === topic));
     return own.map((row) => `${row.author}: ${row.text}`);
+  }
+
+  /** @type {(name: string, ...rest: Parameters<Write>) => unknown} runs one of the writes or surprises */
+  step(name, world, tab, choice) {
+    return this[name](world, tab, choice);
   }
 
   /** @type {Write} */
@@ -92,7 +112,7 @@ export class Guide {
   async notify(world, tab, choice) {
     const [user, text] = [users[Math.floor(choice * users.length)], world.ledger.text()];
     world.note(`${user} is notified of ${text}`);
-    world.writes.push(this.#call(world, "job", [[`user:${user}`, "app", text]]));
+    world.writes.push(this.call(world, "job", [[`user:${user}`, "app", text]]));
   }
 
   /** @type {Write} */
@@ -105,22 +125,39 @@ export class Guide {
     return this.#change(world, "DELETE", choice);
   }
 
+  /** @type {Write} */
+  async crash(world) {
+    const text = world.ledger.text({ inRoom: true });
+    this.#unpublished.push(["room:1", "app", text]);
+    await this.crashIn(world, "crash", ["room:1", "app", text, text]);
+  }
+
+  /** @type {(world: World, route: string, input: unknown) => Promise<void>} calls a route that ends the process */
+  async crashIn(world, route, input) {
+    if (!world.backend.isAppUp) return;
+    world.unannounced("the app crashes between a commit and its publish");
+    await this.call(world, route, input);
+    await world.backend.stopApp();
+    await world.backend.startApp();
+  }
+
   /** @type {(world: World) => Promise<void>} writes to every topic */
   async writeToAll(world) {
     const { ledger } = world;
     const notices = users.map((user) => [`user:${user}`, "app", ledger.text()]);
     const messages = users.map((user) => ["room:1", user, ledger.text({ inRoom: true })]);
-    if (!(await this.#call(world, "job", [...notices, ...messages]))) throw new Error("a job fails without a fault");
+    const all = [...this.#unpublished.splice(0), ...notices, ...messages];
+    if (!(await this.call(world, "job", all))) throw new Error("a job fails without a fault");
   }
 
   /** @type {(world: World, user: string) => Promise<unknown>} */
   remove(world, user) {
-    return this.#call(world, "command", ["remove", user]);
+    return this.call(world, "command", ["remove", user]);
   }
 
   /** @type {(world: World, method: string, choice: number) => Promise<void>} changes one of the latest messages */
   async #change(world, method, choice) {
-    const rows = (await this.#call(world, "rows"))?.filter(({ topic }) => topic === "room:1").slice(-3);
+    const rows = (await this.call(world, "rows"))?.filter(({ topic }) => topic === "room:1").slice(-3);
     const row = rows?.[Math.floor(choice * rows.length)];
     if (!row) return;
     if (!this.#cookies.has(row.author)) {
@@ -134,7 +171,7 @@ export class Guide {
   }
 
   /** @type {(world: World, route: string, input?: unknown) => Promise<any>} resolves to null if the call fails */
-  async #call({ backend }, route, input = []) {
+  async call({ backend }, route, input = []) {
     const request = { method: "POST", url: `/judge/${route}`, headers: { "content-type": "application/json" } };
     const { status, body } = await backend.callApp(request, JSON.stringify(input));
     return status === 200 ? JSON.parse(body) : null;

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { eventually } from "../wait.mjs";
 import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
+import { setHidden } from "./probe.mjs";
 
 /**
  * @import { IncomingMessage } from "node:http"
@@ -10,10 +11,13 @@ import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
  * @import { Reply } from "./network.mjs"
  * @import { Login } from "./ledger.mjs"
  * @import { World } from "./world.mjs"
- * @typedef {{lines: string[], isComplete: boolean}} View
+ * @typedef {object} View
+ * @property {string[]} lines
+ * @property {boolean} isComplete
+ * @property {Record<string, string>} [stale] why a screen is not current, under the name with which its lines begin
  * @typedef {object} Page
  * @property {(url: string) => Promise<unknown>} visit
- * @property {(action: Function, ...args: unknown[]) => Promise<any>} run
+ * @property {(action: Function | string, ...args: unknown[]) => Promise<any>} run
  * @property {() => Promise<unknown>} close
  */
 
@@ -24,6 +28,9 @@ export class Tab {
   /** @type {Map<string, number>} for each path, when its latest successful request began */
   loads = new Map();
   sockets = 0;
+  isHidden = false;
+  /** whether its pages load again by themselves during a run */
+  refreshes = false;
   /** when the current document was opened */
   openedAt = 0;
   /** @type {{url: string, user?: string}[]} the history; pages of the app have a user */
@@ -56,6 +63,21 @@ export class Tab {
   /** @returns {Login | undefined} */
   get login() {
     return this.world.ledger.latestLogin(this.user, this.device);
+  }
+
+  /** @type {(settings: {refresh: number | "", refreshes: boolean, hasWorker: boolean}) => Promise<void>} */
+  async configure({ refresh, refreshes, hasWorker }) {
+    this.refreshes = refreshes;
+    await this.page.run((refresh) => void (sessionStorage.refresh = refresh), refresh);
+    if (!hasWorker) return;
+    await this.page.run(() => void navigator.serviceWorker.register("/worker.js"));
+    await eventually("the service worker", () => this.page.run(() => navigator.serviceWorker.controller !== null));
+  }
+
+  /** @type {(isHidden: boolean) => Promise<void>} */
+  async setHidden(isHidden) {
+    this.isHidden = isHidden;
+    await this.page.run(setHidden, isHidden);
   }
 
   /** @type {(user?: string) => Promise<void>} opens the app, or without a user another page */

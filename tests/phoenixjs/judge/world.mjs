@@ -1,23 +1,29 @@
-// One seed: rounds of random actions and faults, and the checks of the three invariants.
+// One seed: rounds of random actions and faults, with the checks between them.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { isDeepStrictEqual } from "node:util";
 import { host } from "../fleet.mjs";
 import { timeout } from "../wait.mjs";
 import { comeBack, logIn, round, users } from "./actions.mjs";
 import { Backend } from "./backend.mjs";
+import { admitsWhatItLacks, equalsDatabase, isRightOrStale } from "./checks.mjs";
+import { Delays } from "./delays.mjs";
 import { Ledger } from "./ledger.mjs";
 import { Random } from "./random.mjs";
 import { Tab } from "./tab.mjs";
 
 /**
+ * @import { Check } from "./checks.mjs"
  * @import { Guide } from "./guide.mjs"
- * @import { Page, View } from "./tab.mjs"
+ * @import { Page } from "./tab.mjs"
  */
 
-const patience = Number(process.env.SKEIN_PATIENCE ?? timeout);
-const [rounds, faultsPerRound] = [4, 4];
+// It is the promised "about a minute". A correct page needs a few seconds, unless it has the default refresh.
+const patience = Number(process.env.SKEIN_PATIENCE ?? 1.5 * timeout);
+const hasDefaultRefresh = process.env.SKEIN_REFRESH === "default";
+const [rounds, faultsPerRound, writesPerRound] = [hasDefaultRefresh ? 1 : 4, 4, 2];
 const devices = [0, 0, 1, 1]; // of each tab
+// The second tab of each device does not refresh during a run, so only messages can make it right.
+const refreshes = [hasDefaultRefresh ? "" : 3000, 24 * 3600_000];
 
 export class World {
   ledger = new Ledger();
@@ -29,12 +35,17 @@ export class World {
   /** @type {Promise<unknown>[]} the writes that have begun in this round */
   writes = [];
   skeinStoppedAt = 0;
+  /** until the next message to every topic, only a refresh can repair a page */
+  hasUnannouncedChange = false;
+  delays = new Delays();
   /** @type {string[]} */
   trace = [];
   /** @type {Map<string, string>} the first violation of each kind, with the steps before it */
   violations = new Map();
   /** @type {Set<string>} the documents that have exhausted the patience, which they may do only once */
   #hopeless = new Set();
+  /** the name of the step that runs alone, and so has caused any violation */
+  #step = "";
 
   /**
    * @param {number} seed
@@ -45,6 +56,7 @@ export class World {
     this.random = new Random(seed);
     // Many frameworks send neither header.
     this.droppedHeaders = this.random.chance(0.7) ? ["vary", "cache-control"] : [];
+    this.hasServiceWorker = this.random.chance(0.4);
   }
 
   /** @type {(openPage: () => Promise<Page>) => Promise<void>} */
@@ -54,12 +66,15 @@ export class World {
       for (let i = 0; i < rounds; i++) {
         for (const tab of this.tabs) await comeBack(this, tab);
         await this.#settle();
+        for (let j = 0; j < writesPerRound; j++) await this.#alone(this.random.pick(this.app.writes));
+        await this.#alone(this.random.pick(this.app.surprises));
         for (const action of round(this.random, faultsPerRound)) {
           await action(this, this.random.pick(this.tabs));
-          await this.#expect((tab) => this.#admitsWhatItLacks(tab));
+          await this.#expect(admitsWhatItLacks);
         }
         await this.#settle();
       }
+      if (this.delays.areTooLong) this.report("no change shows within two seconds", undefined, String(this.delays));
     } finally {
       await this.backend.stop();
       await this.app.stop?.();
@@ -75,6 +90,7 @@ export class World {
       this.tabs.push(tab);
       await tab.relay.start(host.replace(/^127\.\d+/, `127.${200 + device}`));
       await tab.visit();
+      await tab.configure({ refresh: refreshes[i % 2], refreshes: i % 2 === 0, hasWorker: this.hasServiceWorker });
       await (devices[i - 1] === device ? tab.visit(users[device]) : logIn(this, tab, users[device]));
     }
   }
@@ -84,8 +100,19 @@ export class World {
     this.trace.push(text);
   }
 
-  /** @type {(kind: string, tab?: Tab, details?: string) => void} */
-  report(kind, tab, details = "") {
+  /** @type {(text: string) => void} notes a change for which no page gets a message */
+  unannounced(text) {
+    this.note(text);
+    this.hasUnannouncedChange = true;
+  }
+
+  async finishWrites() {
+    await Promise.all(this.writes.splice(0));
+  }
+
+  /** @type {(violation: string, tab?: Tab, details?: string) => void} */
+  report(violation, tab, details = "") {
+    const kind = this.#step ? `after ${this.#step}, ${violation}` : violation;
     if (this.violations.has(kind)) return;
     const where = tab ? `${tab.name} of ${tab.user}: ` : "";
     this.violations.set(kind, [`${where}${kind} ${details}`, ...this.trace.slice(-40)].join("\n  "));
@@ -109,14 +136,34 @@ export class World {
     await fault.end();
   }
 
+  /** @type {(name: string) => Promise<void>} runs one step between two checks, so that no other hides its effect */
+  async #alone(name) {
+    const isWrite = this.app.writes.includes(name);
+    const known = this.#hopeless.size;
+    this.#step = name;
+    const began = Date.now();
+    await this.app.step(name, this, this.random.pick(this.tabs), this.random.next());
+    await this.finishWrites();
+    const took = Date.now() - began;
+    await (isWrite ? this.#expect(equalsDatabase) : this.#settle());
+    for (const tab of this.tabs.filter(({ user }) => user)) {
+      if (isWrite && !tab.refreshes) await this.delays.measure(tab, began, took);
+      if (this.#hopeless.size > known) await tab.go(0); // or the next step would get the blame too
+    }
+    this.#step = "";
+  }
+
   /** settle ends all faults. It compares before the last writes too, because these could repair a page. */
   async #settle() {
+    await this.finishWrites();
+    if (this.faults.size > 0 || this.hasUnannouncedChange) await this.#expect(isRightOrStale);
     for (const [name, { isHarmless }] of this.random.shuffle([...this.faults])) if (!isHarmless) await this.heal(name);
-    await Promise.all(this.writes.splice(0));
-    await this.#expect((tab) => this.#equalsDatabase(tab));
+    await this.#expect(equalsDatabase);
     for (const name of [...this.faults.keys()]) await this.heal(name);
+    await this.#expect(equalsDatabase);
     await this.app.writeToAll(this);
-    await this.#expect((tab) => this.#equalsDatabase(tab));
+    this.hasUnannouncedChange = false;
+    await this.#expect(equalsDatabase);
     for (const user of users) {
       const forged = (await this.app.rows(this, user)).find((row) => this.ledger.isForged(row));
       if (forged) this.report("access has ended, but a page writes", undefined, forged);
@@ -124,7 +171,7 @@ export class World {
     this.note("all faults are over");
   }
 
-  /** @type {(check: (tab: Tab) => Promise<string[] | undefined>) => Promise<void>} waits until no tab fails */
+  /** @type {(check: Check) => Promise<void>} waits until no tab fails */
   async #expect(check) {
     const deadline = Date.now() + patience;
     for (const tab of this.tabs.filter(({ user }) => user)) {
@@ -141,48 +188,5 @@ export class World {
         await sleep((pause = Math.min(1.5 * pause, 1000)));
       }
     }
-  }
-
-  /** @type {(tab: Tab) => Promise<View>} */
-  async #view(tab) {
-    const view = await tab.page.run(this.app.view);
-    const [text] = this.ledger.forbidden(view.lines.join(), tab.login);
-    if (text) this.report("access has ended, but a page shows a later item", tab, text);
-    return view;
-  }
-
-  /** @type {(tab: Tab) => boolean} */
-  #hasAccess({ login, user }) {
-    return login.ended === Infinity && !this.ledger.removals.has(user);
-  }
-
-  /** @type {(tab: Tab) => string | undefined} returns why a page must know that it is incomplete */
-  #lack(tab) {
-    const since = Math.max(tab.openedAt, this.skeinStoppedAt);
-    const lacksLoad = this.app.loads(tab.user).some((path) => !(tab.loads.get(path) > since));
-    const isLoadBroken = tab.failing.has("load") || tab.gates.isClosed("load") || !this.backend.isAppUp;
-    if (tab.gates.isClosed("network")) return undefined;
-    if (tab.sockets === 0 || !this.backend.isSkeinUp) return "it is disconnected";
-    if (lacksLoad) return isLoadBroken ? "its load fails or waits" : "no load has reached the app";
-    return this.#hasAccess(tab) ? undefined : "its access has ended";
-  }
-
-  /** @type {(tab: Tab) => Promise<string[] | undefined>} */
-  async #admitsWhatItLacks(tab) {
-    const { isComplete } = await this.#view(tab);
-    const lack = this.#lack(tab);
-    return isComplete && lack ? [`a page looks complete, although ${lack}`] : undefined;
-  }
-
-  /** @type {(tab: Tab) => Promise<string[] | undefined>} */
-  async #equalsDatabase(tab) {
-    if (!this.#hasAccess(tab)) return this.#admitsWhatItLacks(tab);
-    const [{ lines, isComplete }, rows] = [await this.#view(tab), await this.app.rows(this, tab.user)];
-    const details = `\n  page:     ${lines.join(" | ")}\n  database: ${rows.join(" | ")}`;
-    if (!isComplete) return ["a page stays incomplete", details];
-    if (isDeepStrictEqual(lines, rows)) return this.#admitsWhatItLacks(tab);
-    if (lines.length > rows.length) return ["a page shows a deleted item", details];
-    const hasAll = rows.every((row) => lines.includes(row));
-    return [hasAll ? "a page has the wrong order" : "a page lacks an item or an edit", details];
   }
 }
