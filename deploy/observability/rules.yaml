@@ -500,3 +500,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} needs a restart for {{ $value }} of its changed options"
           runbook_url: docs/runbook.md#skeinrestartneeded
+
+      # **Means.** A process has lost spans for 15 minutes, so traces are missing or incomplete. Messages and clients are not
+      # affected.
+      #
+      # **Check.** `skein doctor` and `skein trace` quote the collector's error, and suggest a fix.
+      #
+      # **Fix.** Repair the collector, or correct the endpoint. For `queue_full`, [record fewer traces](traces.md#the-queue-of-spans).
+      - alert: SkeinSpansLost
+        expr: sum by (fleet, job, reason) (rate(skein_spans_dropped_total[10m])) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "spans of {{ $labels.job }} do not reach the collector: {{ $labels.reason }}"
+          runbook_url: docs/runbook.md#skeinspanslost

@@ -312,3 +312,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: e1, reason: jwks}
             exp_annotations: {summary: "e1 cannot fetch the JWKS, and checks tokens with its earlier keys", runbook_url: "docs/runbook.md#skeintokenkeysstale"}
+  - name: lost spans
+    interval: 15s
+    input_series:
+      - {series: 'skein_spans_dropped_total{job="skein-edge",instance="e1",reason="export_failed"}', values: '0+3x100 300x100'}
+      - {series: 'skein_spans_dropped_total{job="skein-router",instance="r1",reason="queue_full"}', values: '0x20 900x180'}   # one burst
+    alert_rule_test:
+      - {alertname: SkeinSpansLost, eval_time: 10m, exp_alerts: []}
+      - alertname: SkeinSpansLost
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: skein-edge, reason: export_failed}
+            exp_annotations: {summary: "spans of skein-edge do not reach the collector: export_failed", runbook_url: "docs/runbook.md#skeinspanslost"}
+      - {alertname: SkeinSpansLost, eval_time: 40m, exp_alerts: []}

@@ -32,6 +32,7 @@ var (
 	MixedVersions       = fault("mixed-versions", notice, 10*time.Minute, "upgrading.md#rolling-upgrade")
 	LoopStuck           = fault("loop-stuck", trouble, 0, "observability.md#health-checks")
 	LogIncomplete       = fault("log-incomplete", notice, 0, "observability.md#logs")
+	SpansLost           = fault("spans-lost", notice, 10*time.Second, "skeinspanslost")
 )
 
 // Faults of clients and load.
@@ -56,6 +57,7 @@ var (
 	MixedOptions          = fault("mixed-options", notice, 5*time.Second,
 		"reload.md#while-processes-have-different-settings")
 	MixedRules          = fault("mixed-rules", notice, 15*time.Second, "skeinrulesdiffer")
+	IgnoredVariable     = fault("ignored-variable", notice, 15*time.Second, ignoredSettings)
 	EdgeWithoutRules    = fault("edge-without-rules", trouble, 0, "skeinedgenotready")
 	EdgeOpen            = fault("edge-open", trouble, 0, "skeinrulesdiffer")
 	CertificateExpires  = fault("certificate-expires", notice, 0, "skeincertificateexpires")
@@ -141,6 +143,16 @@ var (
 	// Both processes work, because edges are no members.
 	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions)
 
+	// A burst can fill the queue of spans, and Prometheus may have the metrics.
+	TelemetryIncomplete = note("telemetry-incomplete", notice, 10*time.Second, "traces.md#lost-spans", asUnevenOptions)
+
+	// A topic can contain a star.
+	DoubtfulPattern = note("doubtful-pattern", notice, 0,
+		"troubleshooting.md#a-subscriber-gets-no-messages", asUnevenOptions)
+
+	// The file may also serve another fleet, or skein serve.
+	IgnoredKey = note("ignored-key", notice, 15*time.Second, ignoredSettings, asUnevenOptions)
+
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second,
 		"reload.md#while-processes-have-different-settings", since080)
@@ -150,7 +162,8 @@ const (
 	notice  = fleetv1.Level_LEVEL_NOTICE  // an operator should look at it, but not immediately
 	trouble = fleetv1.Level_LEVEL_TROUBLE // clients are affected, or will be soon
 
-	otherProblems = "problems-without-an-alert"
+	otherProblems   = "problems-without-an-alert"
+	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
 )
 
 // older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.

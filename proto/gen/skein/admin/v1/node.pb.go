@@ -61,7 +61,10 @@ type NodeInfo struct {
 	Steps []*Step `protobuf:"bytes,15,rep,name=steps,proto3" json:"steps,omitempty"`
 	// Notes are further findings that need not be faults. They are separate, because `skein doctor` before
 	// 0.8.0 would fail because of them.
-	Notes         []*Finding `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []*Finding `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
+	// OutboxReader is true if a reader of an outbox table has checked in at this router lately. It is false in
+	// versions before 0.11.0.
+	OutboxReader  bool `protobuf:"varint,17,opt,name=outbox_reader,json=outboxReader,proto3" json:"outbox_reader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,6 +209,13 @@ func (x *NodeInfo) GetNotes() []*Finding {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *NodeInfo) GetOutboxReader() bool {
+	if x != nil {
+		return x.OutboxReader
+	}
+	return false
 }
 
 // Step counts the results of one part of the way of messages.
@@ -376,6 +386,8 @@ type Configuration struct {
 	// ConnectInFile is "token" or "handler" if the key connect in the file has that value, also at a process
 	// that does not use it. It is empty in versions before 0.8.0.
 	ConnectInFile string `protobuf:"bytes,7,opt,name=connect_in_file,json=connectInFile,proto3" json:"connect_in_file,omitempty"`
+	// Sources says which settings the process was given; unset in versions before 0.11.0.
+	Sources       *Sources `protobuf:"bytes,8,opt,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -459,6 +471,133 @@ func (x *Configuration) GetConnectInFile() string {
 	return ""
 }
 
+func (x *Configuration) GetSources() *Sources {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+// Sources has the names of the settings that a process was given, and never their values.
+type Sources struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Given lists the YAML keys of the options that a flag, a variable or the file has set.
+	Given []string `protobuf:"bytes,1,rep,name=given,proto3" json:"given,omitempty"`
+	// Ignored lists the settings that only other programs read.
+	Ignored       []*IgnoredSetting `protobuf:"bytes,2,rep,name=ignored,proto3" json:"ignored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sources) Reset() {
+	*x = Sources{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sources) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sources) ProtoMessage() {}
+
+func (x *Sources) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sources.ProtoReflect.Descriptor instead.
+func (*Sources) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Sources) GetGiven() []string {
+	if x != nil {
+		return x.Given
+	}
+	return nil
+}
+
+func (x *Sources) GetIgnored() []*IgnoredSetting {
+	if x != nil {
+		return x.Ignored
+	}
+	return nil
+}
+
+// IgnoredSetting is a variable or a key of the file that a process does not read.
+type IgnoredSetting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Key is the YAML key of the option.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Variable is the name of the environment variable; empty for a key of the file.
+	Variable string `protobuf:"bytes,2,opt,name=variable,proto3" json:"variable,omitempty"`
+	// Readers are the programs that have the option: "edge", "router", "presence" or "outbox". It is empty if
+	// only `skein serve` or `skein dev` has it.
+	Readers       []string `protobuf:"bytes,3,rep,name=readers,proto3" json:"readers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IgnoredSetting) Reset() {
+	*x = IgnoredSetting{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IgnoredSetting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IgnoredSetting) ProtoMessage() {}
+
+func (x *IgnoredSetting) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IgnoredSetting.ProtoReflect.Descriptor instead.
+func (*IgnoredSetting) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *IgnoredSetting) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *IgnoredSetting) GetVariable() string {
+	if x != nil {
+		return x.Variable
+	}
+	return ""
+}
+
+func (x *IgnoredSetting) GetReaders() []string {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
+}
+
 // ReloadResult is the result of reloading one process.
 type ReloadResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -476,7 +615,7 @@ type ReloadResult struct {
 
 func (x *ReloadResult) Reset() {
 	*x = ReloadResult{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +627,7 @@ func (x *ReloadResult) String() string {
 func (*ReloadResult) ProtoMessage() {}
 
 func (x *ReloadResult) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +640,7 @@ func (x *ReloadResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadResult.ProtoReflect.Descriptor instead.
 func (*ReloadResult) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReloadResult) GetNode() string {
@@ -554,7 +693,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +705,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +718,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Finding) GetCheck() string {
@@ -641,7 +780,7 @@ type Refusals struct {
 
 func (x *Refusals) Reset() {
 	*x = Refusals{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +792,7 @@ func (x *Refusals) String() string {
 func (*Refusals) ProtoMessage() {}
 
 func (x *Refusals) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +805,7 @@ func (x *Refusals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusals.ProtoReflect.Descriptor instead.
 func (*Refusals) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Refusals) GetReason() string {
@@ -710,7 +849,7 @@ type Gossip struct {
 
 func (x *Gossip) Reset() {
 	*x = Gossip{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +861,7 @@ func (x *Gossip) String() string {
 func (*Gossip) ProtoMessage() {}
 
 func (x *Gossip) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +874,7 @@ func (x *Gossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gossip.ProtoReflect.Descriptor instead.
 func (*Gossip) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Gossip) GetEncrypted() bool {
@@ -768,7 +907,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -780,7 +919,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -793,7 +932,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LogLevel) GetLevel() string {
@@ -832,7 +971,7 @@ type Sampling struct {
 
 func (x *Sampling) Reset() {
 	*x = Sampling{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +983,7 @@ func (x *Sampling) String() string {
 func (*Sampling) ProtoMessage() {}
 
 func (x *Sampling) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +996,7 @@ func (x *Sampling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sampling.ProtoReflect.Descriptor instead.
 func (*Sampling) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sampling) GetExported() bool {
@@ -897,7 +1036,7 @@ type TopicRatio struct {
 
 func (x *TopicRatio) Reset() {
 	*x = TopicRatio{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1048,7 @@ func (x *TopicRatio) String() string {
 func (*TopicRatio) ProtoMessage() {}
 
 func (x *TopicRatio) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1061,7 @@ func (x *TopicRatio) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRatio.ProtoReflect.Descriptor instead.
 func (*TopicRatio) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TopicRatio) GetTopics() string {
@@ -950,7 +1089,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xcf\x06\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xf4\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -968,7 +1107,8 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x12C\n" +
 	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x12*\n" +
 	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x12-\n" +
-	"\x05notes\x18\x10 \x03(\v2\x17.skein.admin.v1.FindingR\x05notes\x1a@\n" +
+	"\x05notes\x18\x10 \x03(\v2\x17.skein.admin.v1.FindingR\x05notes\x12#\n" +
+	"\routbox_reader\x18\x11 \x01(\bR\foutboxReader\x1a@\n" +
 	"\x12SharedOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
@@ -982,7 +1122,7 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\fStepFailures\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\"\xd2\x02\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\"\x85\x03\n" +
 	"\rConfiguration\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\awatched\x18\x02 \x01(\bR\awatched\x122\n" +
@@ -990,11 +1130,19 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12#\n" +
 	"\rneeds_restart\x18\x05 \x03(\tR\fneedsRestart\x12>\n" +
 	"\x05rules\x18\x06 \x03(\v2(.skein.admin.v1.Configuration.RulesEntryR\x05rules\x12&\n" +
-	"\x0fconnect_in_file\x18\a \x01(\tR\rconnectInFile\x1a8\n" +
+	"\x0fconnect_in_file\x18\a \x01(\tR\rconnectInFile\x121\n" +
+	"\asources\x18\b \x01(\v2\x17.skein.admin.v1.SourcesR\asources\x1a8\n" +
 	"\n" +
 	"RulesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"{\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Y\n" +
+	"\aSources\x12\x14\n" +
+	"\x05given\x18\x01 \x03(\tR\x05given\x128\n" +
+	"\aignored\x18\x02 \x03(\v2\x1e.skein.admin.v1.IgnoredSettingR\aignored\"X\n" +
+	"\x0eIgnoredSetting\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
+	"\bvariable\x18\x02 \x01(\tR\bvariable\x12\x18\n" +
+	"\areaders\x18\x03 \x03(\tR\areaders\"{\n" +
 	"\fReloadResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x03(\tR\achanged\x12#\n" +
@@ -1043,50 +1191,54 @@ func file_skein_admin_v1_node_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_node_proto_rawDescData
 }
 
-var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*NodeInfo)(nil),              // 0: skein.admin.v1.NodeInfo
 	(*Step)(nil),                  // 1: skein.admin.v1.Step
 	(*StepFailures)(nil),          // 2: skein.admin.v1.StepFailures
 	(*Configuration)(nil),         // 3: skein.admin.v1.Configuration
-	(*ReloadResult)(nil),          // 4: skein.admin.v1.ReloadResult
-	(*Finding)(nil),               // 5: skein.admin.v1.Finding
-	(*Refusals)(nil),              // 6: skein.admin.v1.Refusals
-	(*Gossip)(nil),                // 7: skein.admin.v1.Gossip
-	(*LogLevel)(nil),              // 8: skein.admin.v1.LogLevel
-	(*Sampling)(nil),              // 9: skein.admin.v1.Sampling
-	(*TopicRatio)(nil),            // 10: skein.admin.v1.TopicRatio
-	nil,                           // 11: skein.admin.v1.NodeInfo.SharedOptionsEntry
-	nil,                           // 12: skein.admin.v1.Configuration.RulesEntry
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
-	(*v1.RouterActivity)(nil),     // 15: skein.fleet.v1.RouterActivity
+	(*Sources)(nil),               // 4: skein.admin.v1.Sources
+	(*IgnoredSetting)(nil),        // 5: skein.admin.v1.IgnoredSetting
+	(*ReloadResult)(nil),          // 6: skein.admin.v1.ReloadResult
+	(*Finding)(nil),               // 7: skein.admin.v1.Finding
+	(*Refusals)(nil),              // 8: skein.admin.v1.Refusals
+	(*Gossip)(nil),                // 9: skein.admin.v1.Gossip
+	(*LogLevel)(nil),              // 10: skein.admin.v1.LogLevel
+	(*Sampling)(nil),              // 11: skein.admin.v1.Sampling
+	(*TopicRatio)(nil),            // 12: skein.admin.v1.TopicRatio
+	nil,                           // 13: skein.admin.v1.NodeInfo.SharedOptionsEntry
+	nil,                           // 14: skein.admin.v1.Configuration.RulesEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*v1.RouterActivity)(nil),     // 17: skein.fleet.v1.RouterActivity
 }
 var file_skein_admin_v1_node_proto_depIdxs = []int32{
-	13, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
-	14, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
-	8,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
-	7,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
-	9,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
-	5,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
-	6,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
-	15, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
-	11, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
+	15, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
+	16, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
+	10, // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
+	9,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
+	11, // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
+	7,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
+	8,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
+	17, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
+	13, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
 	3,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
 	1,  // 10: skein.admin.v1.NodeInfo.steps:type_name -> skein.admin.v1.Step
-	5,  // 11: skein.admin.v1.NodeInfo.notes:type_name -> skein.admin.v1.Finding
+	7,  // 11: skein.admin.v1.NodeInfo.notes:type_name -> skein.admin.v1.Finding
 	2,  // 12: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
-	13, // 13: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
-	12, // 14: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
-	13, // 15: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	13, // 16: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	10, // 17: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	13, // 18: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	15, // 13: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	14, // 14: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
+	4,  // 15: skein.admin.v1.Configuration.sources:type_name -> skein.admin.v1.Sources
+	5,  // 16: skein.admin.v1.Sources.ignored:type_name -> skein.admin.v1.IgnoredSetting
+	15, // 17: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	15, // 18: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	12, // 19: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	15, // 20: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }
@@ -1100,7 +1252,7 @@ func file_skein_admin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_node_proto_rawDesc), len(file_skein_admin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -119,7 +119,9 @@ type CheckInRequest struct {
 	// Waiting is true while the reader leaves the table to another fleet.
 	Waiting bool `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Roles of the database that strangers can use, and that have rights on the table.
-	PublicRoles   []string `protobuf:"bytes,2,rep,name=public_roles,json=publicRoles,proto3" json:"public_roles,omitempty"`
+	PublicRoles []string `protobuf:"bytes,2,rep,name=public_roles,json=publicRoles,proto3" json:"public_roles,omitempty"`
+	// Why the reader cannot export its spans; empty if it can, or has no collector.
+	SpanProblem   string `protobuf:"bytes,3,opt,name=span_problem,json=spanProblem,proto3" json:"span_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +168,13 @@ func (x *CheckInRequest) GetPublicRoles() []string {
 		return x.PublicRoles
 	}
 	return nil
+}
+
+func (x *CheckInRequest) GetSpanProblem() string {
+	if x != nil {
+		return x.SpanProblem
+	}
+	return ""
 }
 
 // CheckInResponse identifies a fleet.
@@ -232,10 +241,11 @@ const file_skein_router_v1_outbox_proto_rawDesc = "" +
 	"\x15PublishInOrderRequest\x12;\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1f.skein.router.v1.PublishRequestR\bmessages\"R\n" +
 	"\x16PublishInOrderResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"M\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"p\n" +
 	"\x0eCheckInRequest\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\bR\awaiting\x12!\n" +
-	"\fpublic_roles\x18\x02 \x03(\tR\vpublicRoles\"I\n" +
+	"\fpublic_roles\x18\x02 \x03(\tR\vpublicRoles\x12!\n" +
+	"\fspan_problem\x18\x03 \x01(\tR\vspanProblem\"I\n" +
 	"\x0fCheckInResponse\x12\x14\n" +
 	"\x05fleet\x18\x01 \x03(\aR\x05fleet\x12 \n" +
 	"\vdevelopment\x18\x02 \x01(\bR\vdevelopment2r\n" +

@@ -877,7 +877,9 @@ type Subscribed struct {
 	// Continued is true if the stream continues exactly after the resume_token of the request.
 	// No message is lost or repeated then, and the cursors in since are ignored. Otherwise this
 	// is a new subscription, and earlier messages may be lost, as after a crash.
-	Continued     *bool `protobuf:"varint,2,opt,name=continued,proto3,oneof" json:"continued,omitempty"`
+	Continued *bool `protobuf:"varint,2,opt,name=continued,proto3,oneof" json:"continued,omitempty"`
+	// Warning says why a pattern probably matches no topic, as with a star before its end.
+	Warning       *string `protobuf:"bytes,3,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -924,6 +926,13 @@ func (x *Subscribed) GetContinued() bool {
 		return *x.Continued
 	}
 	return false
+}
+
+func (x *Subscribed) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 // Message is one event that a subscriber receives.
@@ -1570,13 +1579,16 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\aResumed\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\trecovered\x18\x02 \x01(\bR\trecovered\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"U\n" +
+	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"\x80\x01\n" +
 	"\n" +
 	"Subscribed\x12\x16\n" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12!\n" +
-	"\tcontinued\x18\x02 \x01(\bH\x00R\tcontinued\x88\x01\x01B\f\n" +
+	"\tcontinued\x18\x02 \x01(\bH\x00R\tcontinued\x88\x01\x01\x12\x1d\n" +
+	"\awarning\x18\x03 \x01(\tH\x01R\awarning\x88\x01\x01B\f\n" +
 	"\n" +
-	"_continued\"\xfe\x01\n" +
+	"_continuedB\n" +
+	"\n" +
+	"\b_warning\"\xfe\x01\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
