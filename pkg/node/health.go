@@ -6,7 +6,7 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// unhealthy describes a stuck loop, and a log that loses lines.
+// unhealthy describes a stuck loop, a log that loses lines, and spans or metrics that are lost.
 func unhealthy(id string, tel *telemetry.Telemetry) []*adminv1.Finding {
 	var all []*adminv1.Finding
 	if err := tel.Loops.Check(); err != nil {
@@ -23,5 +23,5 @@ func unhealthy(id string, tel *telemetry.Telemetry) []*adminv1.Finding {
 			Advice:  "Check the program that reads stderr of this process, and the free space of its disk.",
 		}))
 	}
-	return all
+	return append(all, tel.Findings()...)
 }

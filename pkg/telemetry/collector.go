@@ -31,6 +31,7 @@ type collector[E exporter] struct {
 	last     func() (E, error) // for the stop; it makes one attempt, on a new connection
 	stopping context.Context
 	announce context.CancelFunc // ends stopping
+	status   *exportStatus      // receives the result of each export; may be nil
 
 	mu        sync.Mutex    // guards the following fields
 	latency   time.Duration // of the latest export; 0 if it failed
@@ -90,6 +91,7 @@ func (c *collector[E]) send(ctx context.Context, export func(context.Context, E)
 		err = fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	c.record(began, isLast, err)
+	c.status.record(err)
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +57,7 @@ func readEnvironment(cfg Config) *environment {
 	e.traces = e.target(traces, cfg.OTLPEndpoint)
 	e.list("OTEL_LOGS_EXPORTER", "none", "console")
 	e.list("OTEL_PROPAGATORS", "tracecontext")
+	e.checkOtherEndpoints()
 	e.readSampler(cfg)
 	e.queueSize, e.batchSize = e.spans("OTEL_BSP_MAX_QUEUE_SIZE"), e.spans("OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
 	return e
@@ -127,6 +129,26 @@ func (e *environment) checkPlaintext(signal string, to target) {
 	for _, setting := range []string{"CERTIFICATE", "CLIENT_CERTIFICATE"} {
 		if name, _ := otlpVariable(signal, setting); to.http && to.plaintext() && os.Getenv(name) != "" {
 			e.warn(name, "has no effect, because the endpoint does not use TLS", "Use an https:// endpoint, or remove the variable.")
+		}
+	}
+}
+
+var (
+	anyEndpoint   = regexp.MustCompile(`^(OTEL|OTLP)_\w*(ENDPOINT|URL|AGENT_HOST)$|^JAEGER_(ENDPOINT|AGENT_HOST)$`)
+	knownEndpoint = regexp.MustCompile(`^OTEL_EXPORTER_OTLP_(TRACES_)?ENDPOINT$|METRIC|LOG|PROFILE|PROMETHEUS|OPAMP`)
+)
+
+// checkOtherEndpoints reports the variables that seem to name a collector, if no variable that Skein reads does.
+func (e *environment) checkOtherEndpoints() {
+	if e.traces.url != "" || strings.Contains(strings.ToLower(os.Getenv("OTEL_TRACES_EXPORTER")), "none") {
+		return
+	}
+	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
+		name, value, _ := strings.Cut(entry, "=")
+		if value != "" && anyEndpoint.MatchString(name) && !knownEndpoint.MatchString(name) {
+			e.warn(name, "is not read, so no traces are exported",
+				"Set OTEL_EXPORTER_OTLP_ENDPOINT, such as http://collector:4317; Jaeger takes OTLP at that port too. "+
+					"If you want no traces, set OTEL_TRACES_EXPORTER=none.")
 		}
 	}
 }
@@ -203,10 +225,15 @@ func (e *environment) readSampler(cfg Config) {
 	const name, argument = "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"
 	sampler, parentBased := strings.CutPrefix(e.choice(name,
 		"parentbased_traceidratio", "parentbased_always_on", "parentbased_always_off", "traceidratio", "always_on", "always_off"), "parentbased_")
+	byOption := cfg.TraceRatioSet || cfg.TraceRatio != Default().TraceRatio
 	if sampler == "" {
+		if os.Getenv(argument) != "" && os.Getenv(name) == "" && !byOption && e.traces.url != "" {
+			e.warn(argument, fmt.Sprintf("has no effect without %s, so the ratio is %v", name, e.ratio),
+				"Also set "+name+"=parentbased_traceidratio.")
+		}
 		return
 	}
-	if cfg.TraceRatioSet || cfg.TraceRatio != Default().TraceRatio {
+	if byOption {
 		e.overridden(name, "trace-ratio")
 		return
 	}

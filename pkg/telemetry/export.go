@@ -6,15 +6,19 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"time"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 
 	"github.com/skein-mesh/skein/pkg/conf"
 )
@@ -22,16 +26,47 @@ import (
 // The exporters of the SDK read the variables for headers, certificates, compression and timeouts. Those for
 // gRPC do not look for a TXT record with a service config: without public DNS, that delays the first export by 20 s.
 
-func newSpanExporter(ctx context.Context, to target, retry bool) (e sdktrace.SpanExporter, err error) {
-	if to.http {
-		e, err = otlptracehttp.New(ctx, spansOverHTTP(to, retry)...)
-	} else {
-		e, err = otlptracegrpc.New(ctx, spansOverGRPC(to, retry)...)
-	}
+func newSpanExporter(ctx context.Context, to target, retry bool) (sdktrace.SpanExporter, error) {
+	e, err := otlptrace.New(ctx, newSpanClient(to, retry))
 	if err != nil {
 		return nil, fmt.Errorf("traces to %s: %w", conf.Redact(to.url), err)
 	}
 	return e, nil
+}
+
+func newSpanClient(to target, retry bool) otlptrace.Client {
+	if to.http {
+		return newHTTPClient(to, retry)
+	}
+	return otlptracegrpc.NewClient(spansOverGRPC(to, retry)...)
+}
+
+// probeSpans makes an empty export. It uses a new connection, because an old one repeats its last error for a while.
+func (t target) probeSpans(ctx context.Context) error {
+	client := newSpanClient(t, false)
+	if err := client.Start(ctx); err != nil {
+		return err
+	}
+	defer client.Stop(context.WithoutCancel(ctx)) //nolint:errcheck // the export is complete
+	return client.UploadTraces(ctx, nil)
+}
+
+// probeMetrics is like [target.probeSpans].
+func (t target) probeMetrics(ctx context.Context) error {
+	e, err := newMetricExporter(ctx, t, false)
+	if err != nil {
+		return err
+	}
+	defer e.Shutdown(context.WithoutCancel(ctx)) //nolint:errcheck // the export is complete
+	return e.Export(ctx, &metricdata.ResourceMetrics{Resource: resource.Empty()})
+}
+
+// dialOptions shorten the pause between two connection attempts, which would grow to two minutes. Exports would fail
+// for that long after the collector has returned.
+func dialOptions() []grpc.DialOption {
+	retries := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	retries.Backoff.MaxDelay = 2 * time.Second
+	return []grpc.DialOption{grpc.WithDisableServiceConfig(), grpc.WithConnectParams(retries)}
 }
 
 func spansOverHTTP(to target, retry bool) []otlptracehttp.Option {
@@ -48,7 +83,7 @@ func spansOverHTTP(to target, retry bool) []otlptracehttp.Option {
 }
 
 func spansOverGRPC(to target, retry bool) []otlptracegrpc.Option {
-	options := []otlptracegrpc.Option{otlptracegrpc.WithDialOption(grpc.WithDisableServiceConfig())}
+	options := []otlptracegrpc.Option{otlptracegrpc.WithDialOption(dialOptions()...)}
 	if to.unix() {
 		options = append(options, otlptracegrpc.WithEndpoint(to.url), otlptracegrpc.WithInsecure())
 	} else {
@@ -84,7 +119,7 @@ func metricsOverHTTP(to target, retry bool) []otlpmetrichttp.Option {
 }
 
 func metricsOverGRPC(to target, retry bool) []otlpmetricgrpc.Option {
-	options := []otlpmetricgrpc.Option{otlpmetricgrpc.WithDialOption(grpc.WithDisableServiceConfig())}
+	options := []otlpmetricgrpc.Option{otlpmetricgrpc.WithDialOption(dialOptions()...)}
 	if to.unix() {
 		options = append(options, otlpmetricgrpc.WithEndpoint(to.url), otlpmetricgrpc.WithInsecure())
 	} else {

@@ -1,9 +1,12 @@
 package telemetry
 
 import (
+	"encoding/base64"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
@@ -51,20 +54,44 @@ func withoutHeaders(err error) error {
 	if err == nil {
 		return nil
 	}
-	const minHidden = 8 // a shorter word, such as Bearer, is no secret
 	text := err.Error()
 	for _, signal := range []string{"", traces + "_", metrics + "_"} {
 		for header := range strings.SplitSeq(os.Getenv("OTEL_EXPORTER_OTLP_"+signal+"HEADERS"), ",") {
 			_, value, _ := strings.Cut(header, "=")
-			if plain, err := url.PathUnescape(value); err == nil {
-				value = plain
-			}
-			for word := range strings.FieldsSeq(value) {
-				if len(word) >= minHidden {
-					text = strings.ReplaceAll(text, word, "(secret)")
-				}
+			for _, secret := range secretsIn(value) {
+				text = conceal(text, secret)
 			}
 		}
 	}
 	return concealedError{text, err}
+}
+
+// secretsIn returns the forms in which a collector may quote the value of a header.
+func secretsIn(value string) []string {
+	if plain, err := url.PathUnescape(value); err == nil {
+		value = plain
+	}
+	words := strings.Fields(value)
+	if len(words) < 2 || !strings.EqualFold(words[0], "Basic") && !strings.EqualFold(words[0], "Bearer") {
+		return words
+	}
+	if login, err := base64.StdEncoding.DecodeString(words[1]); err == nil {
+		if _, password, _ := strings.Cut(string(login), ":"); password != "" && utf8.Valid(login) {
+			words = append(words, password)
+		}
+	}
+	return words[1:]
+}
+
+// conceal replaces a secret. A short one counts only as a whole word, and a value such as 1 would garble addresses.
+func conceal(text, secret string) string {
+	const hidden = "(secret)"
+	switch {
+	case len(secret) >= 8 || !utf8.ValidString(secret):
+		return strings.ReplaceAll(text, secret, hidden)
+	case len(secret) < 4:
+		return text
+	}
+	word := regexp.MustCompile(`(^|[^\pL\pN])` + regexp.QuoteMeta(secret) + `($|[^\pL\pN])`)
+	return word.ReplaceAllString(text, "${1}"+hidden+"$2")
 }

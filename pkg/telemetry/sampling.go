@@ -237,7 +237,14 @@ func (w worthwhile) ShouldSample(p sdktrace.SamplingParameters) sdktrace.Samplin
 	if !parent.IsSampled() && (w.collector.absent() || tracing.IsInternal(p.Name)) {
 		return sdktrace.SamplingResult{Decision: sdktrace.Drop, Tracestate: parent.TraceState()}
 	}
-	return w.Sampler.ShouldSample(p)
+	result := w.Sampler.ShouldSample(p)
+	// Each row of an outbox has its own trace, so that of a reader's call would be empty. The router still needs
+	// the decision, which it sees on a span that is recorded, but not exported.
+	isReader := strings.HasPrefix(p.Name, "skein.router.v1.Outbox")
+	if isReader && !parent.IsSampled() && result.Decision == sdktrace.RecordAndSample {
+		result.Decision = sdktrace.RecordOnly
+	}
+	return result
 }
 
 // choose returns ctx without its span. The next root span in this context is recorded.

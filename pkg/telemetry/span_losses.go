@@ -36,6 +36,7 @@ type spanLosses struct {
 	totals   map[lossReason]int
 	unlogged map[lossReason]loss
 	logged   time.Time
+	full     time.Time   // when the queue last dropped a span
 	timer    *time.Timer // runs while unlogged is not empty
 }
 
@@ -55,8 +56,21 @@ func (l *spanLosses) add(reason lossReason, spans int, err error) {
 	if len(l.unlogged) == 0 {
 		l.timer = time.AfterFunc(time.Until(l.logged.Add(lossInterval)), l.report)
 	}
+	if reason == queueFull {
+		l.full = time.Now()
+	}
 	l.totals[reason] += spans
 	l.unlogged[reason] = loss{l.unlogged[reason].spans + spans, err}
+}
+
+// overflows reports whether the queue has dropped a span lately. l may be nil.
+func (l *spanLosses) overflows() bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.full) < lossTime
 }
 
 // report logs the losses since the last report.

@@ -100,6 +100,9 @@ type Telemetry struct {
 	registry *prometheus.Registry
 	flush    []func(context.Context) error
 	sought   []*optional
+
+	spanStatus, metricStatus *exportStatus // nil without a collector
+	losses                   *spanLosses   // nil for [Nop]
 }
 
 // Nop returns telemetry that records nothing, for tests and tools.
@@ -164,7 +167,9 @@ func (t *Telemetry) startMetrics(ctx context.Context, to target, res *resource.R
 			return err
 		}
 		stop = otlp.stop
-		reader := sdkmetric.NewPeriodicReader(metricExporter{otlp.retrying, otlp, t.seek(metrics, to), t.Log})
+		t.metricStatus = newExportStatus(metrics, to, to.probeMetrics, t.Log)
+		t.metricStatus.optional, otlp.status = t.seek(metrics, to), t.metricStatus
+		reader := sdkmetric.NewPeriodicReader(metricExporter{otlp.retrying, otlp, t.metricStatus.optional, t.Log})
 		options = append(options, sdkmetric.WithReader(reader))
 	}
 	provider := sdkmetric.NewMeterProvider(options...)
@@ -203,7 +208,7 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 	t.Sampling.ignoresParent = env.ignoresParent
 	sampler := sdktrace.ParentBased(sdktrace.NeverSample())
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
-	losses := newSpanLosses(t.Log)
+	t.losses = newSpanLosses(t.Log)
 	if env.traces.url != "" {
 		otlp, err := newCollector(ctx, func(ctx context.Context, retry bool) (sdktrace.SpanExporter, error) {
 			exporter, err := newSpanExporter(ctx, env.traces, retry)
@@ -219,10 +224,12 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 			return err
 		}
 		t.Sampling.collector = t.seek(traces, env.traces)
+		t.spanStatus = newExportStatus(traces, env.traces, env.traces.probeSpans, t.Log)
+		t.spanStatus.optional, otlp.status = t.Sampling.collector, t.spanStatus
 		sampler = t.Sampling.sampler()
 		size := cmp.Or(env.queueSize, defaultQueueSize(resources.MemoryLimit()))
 		batch := cmp.Or(env.batchSize, sdktrace.DefaultMaxExportBatchSize)
-		queue := newSpanQueue(size, batch, otlp, losses)
+		queue := newSpanQueue(size, batch, otlp, t.losses)
 		queue.optional = t.Sampling.collector
 		options = append(options, sdktrace.WithSpanProcessor(queue))
 	}
@@ -232,7 +239,7 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 		t.Tracer = Tracer{provider.Tracer(scope), t.Sampling}
 	}
 	t.flush = append(t.flush, provider.Shutdown)
-	return losses.observe(t.Meter)
+	return t.losses.observe(t.Meter)
 }
 
 // seek makes [Telemetry.Run] look for a collector if it is optional.
@@ -258,15 +265,20 @@ func (t *Telemetry) TracerProvider() trace.TracerProvider { return t.tracers }
 // MeterProvider returns the provider of [Telemetry.Meter].
 func (t *Telemetry) MeterProvider() metric.MeterProvider { return t.meters }
 
-// Run waits until ctx ends, and then exports the remaining data. Start it first, so that
+// Run watches the collectors until ctx ends, and then exports the remaining data. Start it first, so that
 // it stops last.
 func (t *Telemetry) Run(ctx context.Context) error {
-	var seeking sync.WaitGroup
+	var watching sync.WaitGroup
 	for _, o := range t.sought {
-		seeking.Go(func() { o.seek(ctx, t.Log, lookupExactly) })
+		watching.Go(func() { o.seek(ctx, t.Log, lookupExactly) })
+	}
+	for _, s := range []*exportStatus{t.spanStatus, t.metricStatus} {
+		if s != nil {
+			watching.Go(func() { s.watch(ctx) })
+		}
 	}
 	<-ctx.Done()
-	seeking.Wait()
+	watching.Wait()
 	// The collectors end their exports earlier, so that the losses are counted.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime+minPatience)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -34,7 +35,8 @@ func traceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Short: "Trace the messages of a topic through the fleet",
 		Long: "Makes routers and edges record traces of the messages of a topic. After --for, or with --reset, the configured\n" +
 			"share (trace-topics, trace-ratio) applies again. TOPIC is a name or a prefix such as 'room:*'; the longest match\n" +
-			"applies. Without a topic, it shows the shares that apply now. Exit code 1 means that a process did not respond.",
+			"applies. Without a topic, it shows the shares that apply now. It also names the processes that cannot export their\n" +
+			"spans, with the error. Exit code 1 means that a process did not respond.",
 		Example: "  skein trace room:lobby --for 5m\n" +
 			"  skein trace 'room:*' --ratio 0.1 --for 1h\n" +
 			"  skein trace room:lobby --reset\n" +
@@ -132,6 +134,11 @@ func askSampling(
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
+	if node == "" {
+		all = command.ProcessesOf(list)
+	}
+	all = slices.DeleteFunc(all, func(p command.Process) bool { return s.failedAt(p.ID) })
+	s.Losses = spanLosses(ctx, api, conn, all)
 	return s, nil
 }
 
@@ -153,7 +160,12 @@ func choose(all []command.Process, node string) ([]command.Process, error) {
 
 // sampling is the share of messages that each process traces.
 type sampling struct {
-	Nodes []nodeSampling `json:"nodes"`
+	Nodes  []nodeSampling   `json:"nodes"`
+	Losses []doctor.Finding `json:"losses,omitempty"` // of spans
+}
+
+func (s sampling) failedAt(id string) bool {
+	return slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Node == id && n.Problem != "" })
 }
 
 type nodeSampling struct {
@@ -201,6 +213,9 @@ func (s sampling) text() []any {
 	text := []any{rows}
 	if len(without) > 0 {
 		text = append(text, fmt.Sprintf("Without a collector, and therefore without traces: %s. Set --otlp-endpoint there.", strings.Join(without, ", ")))
+	}
+	for _, f := range s.Losses {
+		text = append(text, "", "Traces are lost: "+f.Text, "   Fix: "+f.Do)
 	}
 	for _, line := range failed {
 		text = append(text, line)

@@ -25,7 +25,8 @@ type outbox struct {
 // travel together, and the router that fails one of them refuses the rest. A stop accepts no late
 // rows, because their table keeps them for the next process.
 func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrderRequest) (*routerv1.PublishInOrderResponse, error) {
-	if trace.SpanContextFromContext(ctx).IsSampled() { // the rows are unrelated, so they must not share the trace of their call
+	// The rows are unrelated, so they must not share the trace of their call.
+	if call := trace.SpanFromContext(ctx); call.SpanContext().IsSampled() || call.IsRecording() {
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	}
 	chains := map[string]uint64{}

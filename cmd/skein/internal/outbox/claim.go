@@ -11,7 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -39,6 +41,7 @@ type claim struct {
 	db       *database
 	routers  *routers
 	log      *slog.Logger
+	tel      *telemetry.Telemetry
 	embedded bool          // the fleet ends with this process
 	wakeup   chan struct{} // has room for one
 
@@ -54,8 +57,8 @@ type claim struct {
 	public     []string      // roles with rights on the table
 }
 
-func newClaim(r *Reader, embedded bool) *claim {
-	c := &claim{db: r.db, routers: r.routers, log: r.log, embedded: embedded, wakeup: make(chan struct{}, 1), patience: minPatience}
+func newClaim(r *Reader, tel *telemetry.Telemetry, embedded bool) *claim {
+	c := &claim{db: r.db, routers: r.routers, log: r.log, tel: tel, embedded: embedded, wakeup: make(chan struct{}, 1), patience: minPatience}
 	c.permit.Store(&permit{database: errUnread, replaced: make(chan struct{})})
 	return c
 }
@@ -91,12 +94,24 @@ func (c *claim) Run(ctx context.Context) error {
 	return nil
 }
 
+// spanProblem returns why the reader cannot export its spans, or "". An embedded reader's process reports that itself.
+func (c *claim) spanProblem() string {
+	for _, f := range c.tel.Findings() {
+		if f.GetCheck() == checks.SpansLost.Name() && !c.embedded {
+			return f.GetText()
+		}
+	}
+	return ""
+}
+
 // renew returns the next permit. After a failure, the last one lasts as long as other fleets wait.
 func (c *claim) renew(ctx context.Context) *permit {
 	next := &permit{until: c.permit.Load().until, replaced: make(chan struct{})}
 	continued := c.marked && c.permit.Load().valid()
 	c.marked = false
-	resp, err := c.routers.checkIn(ctx, &routerv1.CheckInRequest{Waiting: c.precedence.waiting(), PublicRoles: c.public})
+	resp, err := c.routers.checkIn(ctx, &routerv1.CheckInRequest{
+		Waiting: c.precedence.waiting(), PublicRoles: c.public, SpanProblem: c.spanProblem(),
+	})
 	if err != nil {
 		next.router = err // without new marks, a reader that has a router can take over
 		return next

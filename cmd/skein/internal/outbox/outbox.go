@@ -76,7 +76,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		options: o, restartable: d.Restartable, persistent: d.Persistent, delay: d.Delay, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
-	r.claim = newClaim(r, d.Embedded)
+	r.claim = newClaim(r, tel, d.Embedded)
 	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
 	r.fresh.other, r.retry.other = r.retry, r.fresh
 	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, doubt: make(chan struct{}, 1)}

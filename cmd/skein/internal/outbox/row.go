@@ -117,6 +117,9 @@ func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
 	if r.topic != "" {
 		tracing.Text(r.span, "messaging.operation.name", r.action)
 	}
+	if r.action == publishAction { // the router's span is the one that sends
+		tracing.Text(r.span, "messaging.operation.type", "create")
+	}
 	tracing.Text(r.span, tracing.Key, cmp.Or(r.key, r.uuid))
 	tracing.Text(r.span, tracing.User, r.user)
 	tracing.Text(r.span, tracing.Connection, r.connection)

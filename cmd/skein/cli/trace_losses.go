@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/pkg/doctor"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// spanLosses returns the findings of some processes about spans that do not reach a collector.
+func spanLosses(
+	ctx context.Context, api *command.Client, conn *grpc.ClientConn, all []command.Process,
+) []doctor.Finding {
+	describe := func(p command.Process, c adminv1.AdminServiceClient) (*adminv1.GetNodeResponse, error) {
+		return c.GetNode(ctx, &adminv1.GetNodeRequest{Node: p.ID})
+	}
+	// The command has already named the routers and edges that fail, and traces do not depend on the others.
+	responses, _ := command.AskEach(ctx, api, conn, all, describe)
+	var fleet doctor.Fleet
+	for i, resp := range responses {
+		for _, f := range slices.Concat(resp.GetNode().GetFindings(), resp.GetNode().GetNotes()) {
+			overflow := checks.Of(f).Name == checks.TelemetryIncomplete.Name() && f.GetSubject() == checks.SpanQueue
+			if overflow || f.GetCheck() == checks.SpansLost.Name() {
+				fleet.Reports = append(fleet.Reports, doctor.Report{From: all[i].ID, Finding: doctor.FindingOf(f)})
+			}
+		}
+	}
+	return doctor.Reported(fleet)
+}
