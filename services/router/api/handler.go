@@ -6,6 +6,7 @@ import (
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/internal/topicrules"
+	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -19,17 +20,23 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
 	}
-	s.publish(ctx, handlerOrigin(done), p, publisher{key: keys.Idempotency, connection: keys.Sender})
+	s.publish(ctx, handlerOrigin{keys.Stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
 }
 
 // handlerOrigin implements [exchange.Origin].
-type handlerOrigin func(owner string, err error)
+type handlerOrigin struct {
+	stored func(channel.Position) // may be nil
+	done   func(owner string, err error)
+}
 
 // Done implements [exchange.Origin].
-func (done handlerOrigin) Done(_ uint64, o exchange.Outcome) {
+func (h handlerOrigin) Done(_ uint64, o exchange.Outcome) {
 	if err := callstream.PublishFailure(o.Error); err != nil {
-		done("", err)
+		h.done("", err)
 		return
 	}
-	done(o.Owner, nil)
+	if h.stored != nil {
+		h.stored(o.Position)
+	}
+	h.done(o.Owner, nil)
 }
