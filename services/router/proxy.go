@@ -12,6 +12,7 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/admin"
+	"github.com/skein-mesh/skein/services/router/api"
 	"github.com/skein-mesh/skein/services/router/handlers"
 	"github.com/skein-mesh/skein/services/router/internal/entrance"
 )
@@ -70,6 +71,7 @@ type adminService struct {
 
 	handlers *handlers.Proxy
 	steps    *steps.Recent
+	readers  api.OutboxReaders
 }
 
 // GetNode implements skein.admin.v1.
@@ -78,6 +80,7 @@ func (s adminService) GetNode(ctx context.Context, req *adminv1.GetNodeRequest) 
 	if activity := resp.GetNode().GetActivity(); activity != nil { // edges have none
 		activity.Handlers = s.handlers.States()
 		resp.Node.Steps = s.steps.Steps()
+		resp.Node.OutboxReader = s.readers.Active()
 	}
 	return resp, err
 }

@@ -48,6 +48,12 @@ func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := tailRequest(args)
+			for _, pattern := range args {
+				if prefix, rest, _ := strings.Cut(pattern, "*"); rest != "" {
+					out.Note(fmt.Sprintf("warning: only a final star is a wildcard, so %q may match nothing; try %q",
+						pattern, prefix+"*"))
+				}
+			}
 			if err == nil {
 				t := &tailer{out: out, api: api, request: request, amounts: amounts{last, count}}
 				err = t.run(cmd.Context())

@@ -51,6 +51,7 @@ type Server struct {
 	resumes   fanout.ResumeCounter   // nil unless histories is one
 	current   *func() *namespace.Set // nil for [Config.Namespaces]; a pointer keeps the type comparable
 	locating  *semaphore.Weighted    // see [maxLocating]
+	warnings  *openWarnings
 
 	mu       sync.Mutex // guards the fields below
 	refusing bool
@@ -62,6 +63,7 @@ func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetr
 	s := &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories}
 	s.resumes, _ = histories.(fanout.ResumeCounter)
 	s.locating = semaphore.NewWeighted(maxLocating)
+	s.warnings = &openWarnings{counts: map[string]int{}}
 	if c.Sessions != nil {
 		c.Sessions.Open = s.open
 	}

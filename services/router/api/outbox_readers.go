@@ -21,7 +21,22 @@ const (
 	devRouter = "dev-router"
 	// checkInLifetime is the time after which a problem that no reader repeats counts as solved.
 	checkInLifetime = 3 * time.Second
+	// readerLifetime is the time after which a silent reader counts as gone. It allows for a restart.
+	readerLifetime = 30 * time.Second
 )
+
+// OutboxReaders is what a router knows about the readers of outbox tables.
+type OutboxReaders struct{ service *outboxReaders }
+
+// Findings returns the problems of the readers.
+func (o OutboxReaders) Findings() []*adminv1.Finding { return o.service.findings() }
+
+// Active reports whether a reader has checked in lately.
+func (o OutboxReaders) Active() bool {
+	o.service.mu.Lock()
+	defer o.service.mu.Unlock()
+	return time.Since(o.service.latest) < readerLifetime
+}
 
 // outboxReaders serves the readers of outbox tables, and keeps their problems for skein doctor.
 type outboxReaders struct {
@@ -31,23 +46,31 @@ type outboxReaders struct {
 	membership cluster.Membership
 	sites      []uint32 // the number that all sites share; empty without a bridge
 
-	mu              sync.Mutex
-	waiting, public time.Time // of the latest check-in with this problem
-	roles           string
+	mu                     sync.Mutex
+	latest                 time.Time // check-in
+	waiting, public, spans time.Time // of the latest check-in with this problem
+	roles, spanProblem     string
 }
 
-// ServeOutboxReaders registers the service for the readers of outbox tables, and returns the source of its findings.
-// bridged is set if a bridge connects this site to the others of the named fleet.
+// ServeOutboxReaders is [RegisterOutboxReaders], but returns only the source of the findings.
 func ServeOutboxReaders(
 	server grpc.ServiceRegistrar, membership cluster.Membership, fleet string, bridged bool,
 ) (findings func() []*adminv1.Finding) {
+	return RegisterOutboxReaders(server, membership, fleet, bridged).Findings
+}
+
+// RegisterOutboxReaders registers the service for the readers of outbox tables. bridged is set if a bridge connects
+// this site to the others of the named fleet.
+func RegisterOutboxReaders(
+	server grpc.ServiceRegistrar, membership cluster.Membership, fleet string, bridged bool,
+) OutboxReaders {
 	o := &outboxReaders{membership: membership}
 	// A row reaches the clients of all sites through any of them. skein dev may have a bridge of its own.
 	if bridged && o.membership.Self().ID != devRouter {
 		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + fleet))}
 	}
 	routerv1.RegisterOutboxReaderServiceServer(server, o)
-	return o.findings
+	return OutboxReaders{o}
 }
 
 // CheckIn implements skein.router.v1. It identifies the fleet by its running routers, because
@@ -68,6 +91,10 @@ func (o *outboxReaders) CheckIn(_ context.Context, req *routerv1.CheckInRequest)
 func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.latest = time.Now()
+	if problem := req.GetSpanProblem(); problem != "" {
+		o.spans, o.spanProblem = time.Now(), fmt.Sprintf("%.600s", strings.Join(strings.Fields(problem), " "))
+	}
 	if req.GetWaiting() {
 		o.waiting = time.Now()
 	}
@@ -91,6 +118,12 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 			Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
 			Meaning: "Whoever can write the table can publish to every topic and disconnect users. Whoever can read it sees the messages.",
 			Advice:  "Run REVOKE ALL ON skein_outbox FROM these roles, and grant rights only to your backend and to Skein.",
+		}))
+	}
+	if time.Since(o.spans) < checkInLifetime {
+		found = append(found, checks.SpansLost.Finding(checks.Details{
+			Subject: "outbox", Text: "at a reader of the outbox, " + o.spanProblem, Meaning: checks.SpansLostMeaning,
+			Advice: "Check the collector, and the endpoint of skein outbox. The reader's log suggests a fix.",
 		}))
 	}
 	return found

@@ -25,7 +25,13 @@ const maxPatterns = 1000
 // Subscribe implements skein.router.v1. A backend that reads too slowly receives an
 // error and has to subscribe again, because it would not notice missing messages.
 func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
-	err := s.subscribe(req, stream)
+	var to handover.Stream = stream
+	if warning := starWarning(req); warning != "" {
+		to = warnedStream{stream, warning}
+		s.warnings.add(warning, 1)
+		defer s.warnings.add(warning, -1)
+	}
+	err := s.subscribe(req, to)
 	if errors.Is(err, errInterrupted) && s.stopping() { // the other routers disconnect from one that has left
 		return status.Errorf(codes.Unavailable, "router %s is leaving: subscribe again", s.config.ID)
 	}
