@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -68,7 +69,7 @@ func versions(f Fleet) []Finding {
 		versions[e.ID] = version.Display(e.Version)
 	}
 	text := differences(versions, func(value string) string { return value + " on " })
-	if text == "" {
+	if text == "" || f.onlyBuildsDiffer(versions) {
 		return nil
 	}
 	return []Finding{newFinding(
@@ -76,6 +77,29 @@ func versions(f Fleet) []Finding {
 		"This is normal during an upgrade. New features may not work yet.",
 		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/upgrading.md).",
 	)}
+}
+
+// onlyBuildsDiffer reports whether all processes have the same release, and all of one service the same build.
+// That lasts for as long as each service has an image tag of its own.
+func (f Fleet) onlyBuildsDiffer(versions map[string]string) bool {
+	releases, builds := map[string]bool{}, map[string]string{}
+	uniform := true
+	add := func(service, id string) {
+		release, _, _ := strings.Cut(versions[id], "+")
+		releases[release] = true
+		builds[service] = cmp.Or(builds[service], versions[id])
+		uniform = uniform && builds[service] == versions[id]
+	}
+	for _, m := range f.Routers {
+		add("router", m.ID)
+	}
+	for _, m := range f.Presence {
+		add("presence", m.ID)
+	}
+	for _, e := range f.Edges {
+		add("edge", e.ID)
+	}
+	return uniform && len(releases) == 1
 }
 
 // gossip finds members whose gossip is neither encrypted nor limited to this machine.
