@@ -112,7 +112,7 @@ func Load[C any, P Config[C]](defaults func() C, src conf.Source, own func(C) Ow
 func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) error {
 	r.tel, r.targets = tel, targets
 	s := &state{file: r.file.Path, watched: r.own(r.running).WatchConfig, loaded: time.Now()}
-	s.connect = connectIn(r.file)
+	s.connect, s.sources = connectIn(r.file), sourcesOf(r.own(r.running))
 	s.rules, r.secrets = r.rules(r.running)
 	r.state.Store(s)
 	for i, t := range targets {
@@ -171,7 +171,7 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 	if err == nil {
 		r.earlier = append(r.earlier[max(0, len(r.earlier)-maxEarlier):], sha256.Sum256([]byte(r.file.Text)))
 		r.file, s.restart, s.secrets = file, restart, ""
-		s.connect = connectIn(file)
+		s.connect, s.sources = connectIn(file), sourcesOf(r.own(next))
 	}
 	r.finish(ctx, &s, by, changed, err)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 type state struct {
 	file     string
 	connect  string // in the file
+	sources  *adminv1.Sources
 	watched  bool
 	loaded   time.Time
 	rules    []map[string]string // for each target
@@ -79,7 +80,7 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	c := &adminv1.Configuration{
 		File: strings.ToValidUTF8(s.file, "?"), Watched: s.watched, Loaded: timestamppb.New(s.loaded),
 		Problem: cmp.Or(s.problem, s.secrets), NeedsRestart: s.restart, Rules: s.rules[v.target],
-		ConnectInFile: s.connect,
+		ConnectInFile: s.connect, Sources: s.sources,
 	}
 	var findings []*adminv1.Finding
 	if c.GetProblem() != "" {
@@ -103,6 +104,17 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 		}))
 	}
 	return c, findings
+}
+
+// sourcesOf returns the names of the settings that a configuration was read from.
+func sourcesOf(own Own) *adminv1.Sources {
+	given, ignored := own.Settings()
+	sources := &adminv1.Sources{Given: given}
+	for _, s := range ignored {
+		setting := &adminv1.IgnoredSetting{Key: s.Key, Variable: s.Variable, Readers: s.Readers}
+		sources.Ignored = append(sources.Ignored, setting)
+	}
+	return sources
 }
 
 // OneLine joins the lines of a problem that lists several errors.

@@ -178,12 +178,13 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
 	}
 	problems = append(problems, impossibleSecrets(opts)...)
-	warnings := append(src.unknownVariables(opts), src.ignoredOptions(opts, file.skipped)...)
+	ignored := src.ignored(opts, file.skipped)
+	warnings := slices.Concat(src.unknownVariables(opts), src.strayCharacters(opts), src.ignoredOptions(ignored))
 	if path != "" && len(file.given)+len(file.skipped) == 0 {
 		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
 	}
 	if l, ok := cfg.(warned); ok {
-		l.loaded(warnings, givenNames(opts, set, flagged))
+		l.loaded(warnings, givenNames(opts, set, flagged), ignored)
 	}
 	return File{path, file.content}, newError(append(problems, lines(cfg.Validate(), opts)...), warnings, opts)
 }

@@ -79,7 +79,7 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		secret = takesSecret(f)
 		wantsValue := !hasValue && (f == nil || f.NoOptDefVal == "")
 		if f == nil {
-			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, suggest("--", name, flagNames(fs))))
+			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
 		} else {
 			known = append(known, arg)
 		}
@@ -92,6 +92,19 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		}
 	}
 	return known, problems
+}
+
+// explainFlag names the programs that have an unknown flag, or else a similar flag.
+func explainFlag(fs *pflag.FlagSet, name string) string {
+	similar := suggest("--", name, flagNames(fs))
+	var programs []string
+	for _, reader := range readersOf(name) {
+		programs = append(programs, strings.Replace("skein-"+reader, "-outbox", " outbox", 1))
+	}
+	if len(programs) == 0 || strings.Contains(name, "_") {
+		return similar
+	}
+	return similar + "; it is an option of " + strings.Join(programs, " and ")
 }
 
 // spelledOut replaces a short flag, such as -o or -o=json, by the long one.

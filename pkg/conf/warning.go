@@ -48,11 +48,12 @@ type Loaded struct {
 
 	warnings []Warning
 	given    []string
+	ignored  []Ignored
 }
 
 // warned is a configuration that embeds [Loaded].
 type warned interface {
-	loaded(warnings []Warning, given []string)
+	loaded(warnings []Warning, given []string, ignored []Ignored)
 }
 
 var _ warned = (*Loaded)(nil)
@@ -63,4 +64,14 @@ func (l *Loaded) Warnings() []Warning { return l.warnings }
 // Given reports whether a flag, a variable or the file has set an option, even if only to its default.
 func (l *Loaded) Given(option string) bool { return slices.Contains(l.given, option) }
 
-func (l *Loaded) loaded(warnings []Warning, given []string) { l.warnings, l.given = warnings, given }
+// Settings returns the YAML keys of the options that any source has set, and the settings of other programs.
+func (l *Loaded) Settings() (given []string, ignored []Ignored) {
+	for _, name := range l.given {
+		given = append(given, snake(name))
+	}
+	return given, l.ignored
+}
+
+func (l *Loaded) loaded(warnings []Warning, given []string, ignored []Ignored) {
+	l.warnings, l.given, l.ignored = warnings, given, ignored
+}

@@ -29,6 +29,8 @@ type Fleet struct {
 	Options  map[string]map[string]string // that must be equal, by name and process
 	Rules    []Rules                      // of the processes that report them
 	Local    bool                         // the whole fleet is one process, such as skein dev
+
+	sources []sources // of all members and edges
 }
 
 // Report is a finding of a process about itself or about a service that it uses. A
@@ -88,7 +90,7 @@ func Examine(f Fleet) []Finding {
 	var all []Finding
 	checks := []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
-		options, mixedRules, services, gossip, ambiguousIDs, openPresence,
+		options, mixedRules, services, gossip, ambiguousIDs, openPresence, ignoredSettings,
 	}
 	if f.single() { // it has no process to compare with, or to move clients to
 		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}

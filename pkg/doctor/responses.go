@@ -75,6 +75,7 @@ func (r Responses) Fleet() Fleet {
 		p := r.Processes[m.GetId()]
 		member := p.member(m)
 		if m.GetRole() == adminv1.Role_ROLE_ROUTER {
+			f.sources = append(f.sources, sourcesOf(m.GetId(), "router", p.Node))
 			member.Attached = map[string]bool{}
 			for _, e := range p.Members.GetEdges() {
 				member.Attached[e.GetId()] = e.GetSynced()
@@ -83,6 +84,7 @@ func (r Responses) Fleet() Fleet {
 			f.Routers = append(f.Routers, member)
 			continue
 		}
+		f.sources = append(f.sources, sourcesOf(m.GetId(), "presence", p.Node))
 		loads := r.Loads[m.GetId()]
 		member.Elected, member.NoReports = loads.GetElected(), loads == nil
 		for _, e := range loads.GetEdges() {
@@ -105,6 +107,7 @@ func (r Responses) Fleet() Fleet {
 		addRules(&f, m.ID, "", r.Processes[m.ID].Node)
 	}
 	for _, e := range f.Edges {
+		f.sources = append(f.sources, sourcesOf(e.ID, "edge", r.Processes[e.ID].Node))
 		if f.hasMember(e.ID) { // the response under this id is the member's
 			continue
 		}
