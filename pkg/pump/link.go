@@ -67,6 +67,8 @@ func (l *Link) Run(ctx context.Context) {
 			log.WarnContext(ctx, "connection broken, reconnecting", "peer", peer, "error", err)
 		case failed:
 			log.DebugContext(ctx, "connection failed again, retrying", "error", err)
+		case grpccall.Hint(err) != "":
+			log.WarnContext(ctx, "connection failed, retrying", "error", err, "hint", grpccall.Hint(err))
 		default:
 			log.WarnContext(ctx, "connection failed, retrying", "error", err)
 		}

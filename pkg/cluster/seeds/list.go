@@ -89,7 +89,7 @@ func (l List) Sources(option string, port uint16) ([]Source, error) {
 		scheme, rest := cutScheme(item)
 		if scheme == "" {
 			if err := checkAddress(item); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w; it does not begin with %s either", option, err, schemeNames()))
+				errs = append(errs, fmt.Errorf("%s: %w; %s", option, err, addressHint(item)))
 			}
 			static = append(static, item)
 			continue
@@ -169,4 +169,15 @@ func parseStatic(text string) (Static, error) {
 		static = append(static, item)
 	}
 	return static, errors.Join(errs...)
+}
+
+// addressHint says how to correct an item that is neither an address nor a strategy.
+func addressHint(item string) string {
+	switch {
+	case strings.Contains(item, "://") && !strings.Contains(item, "@"):
+		return "write the address without its scheme"
+	case len(strings.Fields(item)) > 1 && strings.Count(item, ":") > 1:
+		return "separate several addresses with commas"
+	}
+	return "it does not begin with " + schemeNames() + " either"
 }

@@ -90,6 +90,8 @@ func itemsOf(text string) []string {
 func TestInvalidTexts(t *testing.T) {
 	for text, want := range map[string][]string{
 		"a":                      {`"a" is not host:port`},
+		"http://a:1":             {"without its scheme"},
+		"a:1 b:1":                {"with commas"},
 		"fd00::12:5000":          {"brackets: [fd00::12]:5000"},
 		"a:0":                    {"1 to 65535"},
 		"a:http":                 {"1 to 65535"},

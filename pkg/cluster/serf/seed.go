@@ -51,6 +51,7 @@ type contact struct {
 	indirect     bool      // such an address is not the one that the member advertises
 	missing      bool      // an address leads to no member
 	unresponsive bool      // and it is unknown whether a process runs there
+	answered     bool      // the process at such an address has accepted the connection, but not this member
 	next         time.Time // when the attempt in progress began; zero if there is none
 }
 
@@ -115,6 +116,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 		c.indirect = c.indirect || err == nil && !slices.Contains(known, addresses[i])
 		c.missing = c.missing || err != nil
 		c.unresponsive = c.unresponsive || err != nil && !vacant(err)
+		c.answered = c.answered || err != nil && !strings.Contains(err.Error(), "dial tcp")
 	}
 	d.record(func(latest *contact) { *latest = c })
 	return c

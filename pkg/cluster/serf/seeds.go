@@ -95,8 +95,29 @@ func (s *Serf) missSeeds() {
 	s.mu.Unlock()
 	if warn {
 		s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", s.seeds.Addresses(), "cluster", s.config.Cluster,
-			"hint", "a running seed rejects members with another cluster or gossip key, and logs which")
+			"hint", seedHint(s.seeds.Addresses(), s.anySeed(func(c contact) bool { return c.answered })))
 	}
+}
+
+// otherPorts are the default ports of the services that do not serve gossip.
+var otherPorts = map[string]string{ //nolint:gochecknoglobals // a constant table
+	"4000": "clients", "4001": "admin", "5000": "grpc", "5001": "admin", "5002": "http",
+	"6000": "grpc", "6001": "admin", "6002": "dashboard",
+}
+
+// seedHint names the likely reasons why no seed can be joined. answered is set if one has accepted the connection.
+func seedHint(addresses []string, answered bool) string {
+	needs := fmt.Sprintf("join needs the port of the option gossip, by default %d", DefaultPort)
+	for _, address := range addresses {
+		if _, port, _ := net.SplitHostPort(address); otherPorts[port] != "" {
+			return fmt.Sprintf("%s; %s is the usual port for %s", needs, port, otherPorts[port])
+		}
+	}
+	if answered {
+		return needs + ", and not the gRPC port; at the right port, a seed rejects members with another cluster " +
+			"or gossip key, and logs which"
+	}
+	return "no seed accepts connections: check that one runs, and its host name; " + needs
 }
 
 // Stranded reports whether this member knows no other one, although a fleet may be running: it is

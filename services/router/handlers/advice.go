@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
@@ -47,6 +48,12 @@ func adviceFor(problem string) string {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(problem, part) })
 	}
 	switch {
+	case has("connection refused") && has("tcp 127.", "tcp [::1]") && proc.InContainer():
+		return "Check that the backend runs, and its address: in a container, localhost is the container itself. " +
+			"Use the name of the backend's service, or host.docker.internal for a backend on the host, which must " +
+			"then listen on 0.0.0.0."
+	case has("host.docker.internal") && has("no such host", "lookup "):
+		return `On Linux, give the container extra_hosts: ["host.docker.internal:host-gateway"].`
 	case has("unknown authority"):
 		return "Skein does not trust its certificate. Set handler_tls_ca to the CA that has issued it."
 	case has("x509:"):

@@ -15,6 +15,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -95,6 +96,9 @@ func (c *Client) first(ctx context.Context, s service, configured []string) (*gr
 			c.learn(ctx, conn)
 			return conn, nil
 		}
+	}
+	if hint := grpccall.Hint(errors.Join(errs...)); hint != "" {
+		reasons += "\nCheck " + s.flag + ": " + hint + "."
 	}
 	return nil, fmt.Errorf("cannot reach %s at %s: %s\nStart Skein with %s, or set the address with %s HOST:PORT.\n"+
 		"If systemd should run it, journalctl -u 'skein*' shows why it does not",
