@@ -103,7 +103,8 @@ func TestUpFailsIfTheBalancerCannotStart(t *testing.T) {
 	m := startReader(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_PRESENCE_COUNT=1")
 	const start = "docker compose -f deploy/compose/compose.yaml up --build -d"
-	if out, err := m.attempt(t.Context(), "SKEIN_MAX_CLIENTS=20000 "+start); err == nil || !strings.Contains(out, "unhealthy") {
+	out, err := m.attempt(t.Context(), "SKEIN_MAX_CLIENTS=20000 "+start)
+	if err == nil || !strings.Contains(out, "unhealthy") {
 		t.Errorf("got %v, want an unhealthy container:\n%s", err, out)
 	}
 	m.run(t, start+" && curl -fsS "+demoPage)
