@@ -42,3 +42,9 @@ func (l Level) SpreadIsMaximum() bool { return l == v03 }
 // StartsCautiously reports whether a burst of pushes waits for the responses of its handler, and is
 // refused when its wait ends. 0.3 had only a fixed ceiling, which the default is closer to.
 func (l Level) StartsCautiously() bool { return l == v04 }
+
+// EndsCallsAtTimeout reports whether no call of a handler stays open after its timeout, so that each retry of a push
+// calls the handler again.
+func (l Level) EndsCallsAtTimeout() bool {
+	return slices.Contains([]Level{v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9"}, l)
+}

@@ -54,10 +54,10 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 // timed makes one attempt. A gRPC backend learns the deadline, so it gets more time only if it has needed that.
 func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
 	switch o := f.overtime; {
-	case o == nil:
+	case o == nil || f.ticket.Overtime == 0:
 	case o.entry != nil && f.backend.overHTTP:
 		return f.withEntryOvertime(ctx, attempt)
-	case f.backend.overHTTP || o.repeated:
+	case f.backend.overHTTP || f.ticket.Retry():
 		return f.withOvertime(ctx, attempt)
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)
@@ -76,8 +76,8 @@ func (f *flight) end(ctx context.Context, err error) error {
 	if f.resent || early { // not the time of the work
 		load = schedule.Failed
 	}
-	if outcome == timeout && !early {
-		f.noteLate()
+	if outcome == timeout && !early && f.overtime != nil {
+		f.overtime.late = true
 	}
 	retryAfter := f.backend.queue.done(f.ticket, load)
 	f.metrics.end(ctx, f.counted, outcome, took)

@@ -66,13 +66,19 @@ func exchange[Req, Resp any](
 		b.health.called(ctx, outcome, err)
 		return nil, err
 	}
-	ticket := r.describe(ctx)
+	var ticket *schedule.Call
+	if handle.overtime != nil {
+		ticket = handle.overtime.ticket
+	}
+	if ticket == nil {
+		ticket = r.describe(ctx)
+	}
 	if decided := b.queue.submit(ticket); decided != nil {
 		if r.kind.Outlives { // edges before 0.4.0 give it up after the timeout of its namespace
 			ctx = context.WithoutCancel(ctx)
 		}
 		waited := tracing.Wait(ctx, "router await handler")
-		err := r.await(ctx, b, ticket, decided, handle.overtime.needless())
+		err := r.await(ctx, b, ticket, decided)
 		waited(err)
 		if err != nil {
 			return nil, err
@@ -116,6 +122,9 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 		Caller:  callstream.CallerOf(r.edge.Request, r.routes().settings.TenantClaim),
 		Timeout: timeout, Latest: time.Now().Add(r.kind.Patience(timeout) - r.edge.Waited),
 	}
+	if !r.routes().settings.Compatibility.EndsCallsAtTimeout() {
+		c.Overtime = schedule.Overtime
+	}
 	if deadline, unary := ctx.Deadline(); unary && r.kind.Repeatable && !r.kind.Outlives { // an edge before 0.4.0 cannot wait longer
 		c.Latest = deadline.Add(-timeout / 2)
 	}
@@ -123,23 +132,19 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
 		c.Live, c.Behind = push.GetKey() == "", r.edge.Behind
 		c.Timeout = r.timeout // its broadcasts are published even if the edge has less time
+		if who := push.GetCaller(); c.Live {
+			c.Channel = schedule.Channel{Connection: who.GetConnectionId(), Topic: who.GetTopic()}
+		}
 	}
 	return c
 }
 
 // await returns when a call may be sent, or else with the error for the edge. A router that stops
-// returns the calls that would outlive their callers. needless may be nil.
-func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided verdict, needless <-chan struct{}) error {
+// returns the calls that would outlive their callers.
+func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided verdict) error {
 	var stopping <-chan struct{}
 	if r.kind.Outlives {
 		stopping = r.calls.stopping
-	}
-	cancel := func(err error) error {
-		if !b.queue.withdraw(c) && <-decided == 0 {
-			b.queue.done(c, schedule.Failed)
-		}
-		r.metrics.count(ctx, r.kind.Label, b.target, cancelled)
-		return status.FromContextError(err).Err()
 	}
 	retryAfter := time.Second
 	select {
@@ -149,9 +154,11 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided v
 			retryAfter = <-decided
 		}
 	case <-ctx.Done():
-		return cancel(ctx.Err())
-	case <-needless:
-		return cancel(context.Canceled)
+		if !b.queue.withdraw(c) && <-decided == 0 {
+			b.queue.done(c, schedule.Failed)
+		}
+		r.metrics.count(ctx, r.kind.Label, b.target, cancelled)
+		return status.FromContextError(ctx.Err()).Err()
 	}
 	if retryAfter == 0 {
 		return nil

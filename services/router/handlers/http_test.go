@@ -203,6 +203,11 @@ func TestHTTPFailuresNameTheirCause(t *testing.T) {
 		"must be at most 8388608 bytes":       {serve: endless},
 		"status 429":                          {serve: respond(429, ""), code: codes.ResourceExhausted},
 		"status 504":                          {serve: respond(504, ""), code: codes.DeadlineExceeded},
+		"status 520":                          {serve: respond(520, ""), code: codes.Unavailable},
+		"status 523":                          {serve: respond(523, ""), code: codes.Unavailable},
+		"status 524":                          {serve: respond(524, ""), code: codes.DeadlineExceeded},
+		"status 525":                          {serve: respond(525, "")},
+		"status 530":                          {serve: respond(530, ""), code: codes.Unavailable},
 		"did not end: unexpected EOF":         {serve: cut, code: codes.Unavailable},
 		" in time":                            {stalled, codes.DeadlineExceeded, "hasty:1"},
 	} {

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -9,15 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
 const (
-	// maxDoublings limits the overtime of a push whose calls keep getting no response.
-	maxDoublings = 3
-	// callsBeforeRest is the number of calls that may fail late before a push rests. A restart ends two of them.
-	callsBeforeRest = 3
-	restTime        = time.Minute
-	// rememberTime covers a rest, and the longest pause of a client.
+	// rememberTime covers the longest pause of a client.
 	rememberTime = 2 * time.Minute
 	// maxRemembered limits the memory of the pushes that have no call, and of all results, in bytes.
 	maxRemembered = 32 << 20
@@ -27,7 +24,7 @@ const (
 // keyedPushes has the pushes with a key that have a call now, or whose client will probably repeat them. The zero
 // value is ready.
 type keyedPushes struct {
-	mu    sync.Mutex // guards the fields below, and those of the pushes
+	mu    sync.Mutex // guards the fields below, and those of the pushes; the lock of a queue may follow it
 	byKey map[string]*keyedPush
 	bytes int
 }
@@ -39,127 +36,39 @@ type keyedPush struct {
 	began time.Time
 	once  publishedOnce
 
-	// Guarded by the mutex of keyedPushes.
-	users   int // the requests of edges, and the calls
-	turns   int // calls so far
-	open    int // of these, the ones that have not ended
-	spent   int // the ones that have ended after their timeout
-	expired int // and that had no response within their overtime, while others had
-	told    int // turns when the client received a final failure
-	rests   time.Time
-
-	firstEnded bool // until then, the crash of another call is not final
-
-	last    pushed        // the result for the next retry; zero for none
-	failure error         // of the latest call that may be repeated
-	changed chan struct{} // is closed when a call ends; nil unless a retry waits
-	settled chan struct{} // is closed at the next result; nil unless a retry has begun a call
-	bytes   int           // of maxRemembered
-	forget  *time.Timer
+	// The mutex of keyedPushes guards the other fields. users counts the requests of edges for this push.
+	users int
+	calls schedule.Message
+	// last is the result of the latest call, for the next retry. A failure replaces no success.
+	last pushed
+	// abortCopy ends the latest call that has begun beside another one, when that one has a result. It may be nil.
+	abortCopy context.CancelFunc
+	// changed is closed when a call ends. It is nil unless a retry waits.
+	changed chan struct{}
+	// While the push has no users, it takes bytes of maxRemembered, and forget removes it.
+	bytes  int
+	forget *time.Timer
 }
 
-// turn is one call of a push.
-type turn struct {
-	overtime
-
-	number int // from 1
-}
-
-// arrive returns the push with a key, and a turn if the request has to call the handler. The caller must call
-// depart, and end for the turn.
-func (ps *keyedPushes) arrive(key string, caller *handlerv1.Caller) (*keyedPush, *turn) {
+// arrive returns the push with a key. The caller must call depart.
+func (ps *keyedPushes) arrive(key string) *keyedPush {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	now, p := time.Now(), ps.byKey[key]
-	if p == nil {
-		if ps.byKey == nil {
-			ps.byKey = map[string]*keyedPush{}
-		}
-		p = &keyedPush{key: key, began: now, once: publishedOnce{turn: make(chan struct{}, 1)}}
-		ps.byKey[key] = p
+	if ps.byKey == nil {
+		ps.byKey = map[string]*keyedPush{}
 	}
-	p.users++
-	// A call that has ended late may still occupy a worker, so only one may follow it at a time.
-	if p.last.isFor(caller) || p.open > 1 || p.open == 1 && p.spent > 0 || now.Before(p.rests) {
-		return p, nil
+	if ps.byKey[key] == nil {
+		ps.byKey[key] = &keyedPush{key: key, began: time.Now(), once: publishedOnce{turn: make(chan struct{}, 1)}}
 	}
-	p.users++
-	p.turns++
-	p.open++
-	if p.turns > 1 && p.settled == nil {
-		p.settled = make(chan struct{})
-	}
-	limit := usualOvertime << min(max(p.expired-1, 0), maxDoublings)
-	return p, &turn{overtime{limit: limit, repeated: p.turns > 1, settled: p.settled}, p.turns}
+	ps.byKey[key].users++
+	return ps.byKey[key]
 }
 
-// end records the result of a call.
-func (ps *keyedPushes) end(p *keyedPush, t *turn, result pushed) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	p.open--
-	p.firstEnded = p.firstEnded || t.number == 1
-	if t.late {
-		p.spent++
-	}
-	switch {
-	case !t.alone: // the whole backend may be down, and the push must follow soon after it is back
-	case t.expired:
-		p.expired++
-	case t.late && result.temporary() && p.spent >= callsBeforeRest:
-		p.rests = time.Now().Add(restTime) // a proxy may have given up while the handler works on
-	}
-	switch {
-	case result.temporary():
-		p.failure = result.err
-	case t.number == 1 && !t.late && !p.last.crashed(): // its own request returns it
-	case result.succeeded(), t.number > p.told && (!p.last.succeeded() || !p.last.isFor(result.caller)):
-		p.last = result
-		if p.settled != nil {
-			close(p.settled)
-			p.settled = nil
-		}
-	}
-	if p.changed != nil {
-		close(p.changed)
-		p.changed = nil
-	}
-	ps.release(p)
-}
-
-// result returns the result for a retry, or else a channel that is closed when there may be one.
-func (ps *keyedPushes) result(p *keyedPush, caller *handlerv1.Caller) (_ pushed, changed <-chan struct{}) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	switch result := p.last; {
-	case result.crashed() && !p.firstEnded: // a unique index or a lock may have stopped only the copy
-	case result.isFor(caller):
-		if !result.succeeded() { // the user may correct the cause, and send the same message again
-			p.last, p.told = pushed{}, p.turns
-		}
-		return result.seenBy(caller), nil
-	case p.open == 0 && p.failure != nil:
-		return pushed{err: p.failure}, nil
-	case p.open == 0:
-		return pushed{err: errNoResponse}, nil
-	}
-	if p.changed == nil {
-		p.changed = make(chan struct{})
-	}
-	return pushed{}, p.changed
-}
-
-// depart ends a request.
+// depart forgets a push without users, at once unless a retry will need it.
 func (ps *keyedPushes) depart(p *keyedPush) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.release(p)
-}
-
-// release forgets a push without users, at once unless it was slow. The caller holds mu.
-func (ps *keyedPushes) release(p *keyedPush) {
-	p.users--
-	if p.users > 0 {
+	if p.users--; p.users > 0 {
 		return
 	}
 	if p.forget != nil {
@@ -167,7 +76,7 @@ func (ps *keyedPushes) release(p *keyedPush) {
 	}
 	ps.bytes -= p.bytes
 	p.bytes = 0
-	if p.spent == 0 && p.last.caller == nil || ps.bytes+pushOverhead > maxRemembered {
+	if !p.calls.Unfinished && p.last.caller == nil || ps.bytes+pushOverhead > maxRemembered {
 		delete(ps.byKey, p.key)
 		return
 	}
@@ -198,28 +107,18 @@ func (r pushed) temporary() bool {
 	return false
 }
 
-// crashed reports whether the handler has failed instead of deciding.
-func (r pushed) crashed() bool { return status.Code(r.err) == codes.Internal }
-
 // succeeded reports whether the handler has accepted the push, and its broadcasts are published.
 func (r pushed) succeeded() bool {
 	reply := r.resp.GetReply().GetStatus()
 	return r.resp != nil && r.receipt.Failed == nil && (reply == "" || reply == "ok")
 }
 
-// isFor reports whether a caller may receive the result. Two clients without a user can choose the same key.
+// isFor reports whether a caller may receive the result. Two clients without a user can choose the same key, and a
+// response that changes its channel was made for that channel alone.
 func (r pushed) isFor(caller *handlerv1.Caller) bool {
-	if r.caller == nil || r.caller.GetUser() != caller.GetUser() {
-		return false
+	sameSocket := r.caller != nil && r.caller.GetConnectionId() == caller.GetConnectionId()
+	if r.resp.GetAssigns() != "" || r.resp.GetStop() || r.resp.GetPresence() != nil {
+		return sameSocket && r.caller.GetJoinRef() == caller.GetJoinRef()
 	}
-	return caller.GetUser() != "" || r.caller.GetConnectionId() == caller.GetConnectionId()
-}
-
-// seenBy returns the result for a caller. What the response changes in a channel has ended with that channel.
-func (r pushed) seenBy(caller *handlerv1.Caller) pushed {
-	same := r.caller.GetConnectionId() == caller.GetConnectionId() && r.caller.GetJoinRef() == caller.GetJoinRef()
-	if r.resp != nil && !same {
-		r.resp = &handlerv1.PushResponse{Reply: r.resp.GetReply(), Pushes: r.resp.GetPushes()}
-	}
-	return r
+	return r.caller.GetUser() == caller.GetUser() && (sameSocket || caller.GetUser() != "")
 }

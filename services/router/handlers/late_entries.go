@@ -51,7 +51,7 @@ func enter[Req, Resp any](
 			"handler %s still works on earlier calls of this client; this one was not sent", r.target), r.timeout)
 	}
 	defer e.end()
-	handle.overtime = &overtime{limit: usualOvertime, timedOut: r.failEarly(ctx), entry: e}
+	handle.overtime = &overtime{timedOut: r.failEarly(ctx), entry: e}
 	return forward(ctx, r, req, invoke, handle)
 }
 

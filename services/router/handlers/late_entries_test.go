@@ -25,7 +25,7 @@ func (a *slowApp) joinOnce(user string, connection int, patience time.Duration) 
 
 func TestSlowJoinsOfAUserOccupyTwoWorkers(t *testing.T) {
 	for _, patience := range []time.Duration{4 * second, 10 * second} {
-		withSlowApp(t, "http", 8, takes(time.Minute), func(t *testing.T, a *slowApp) {
+		withSlowApp(t, "http", 8, takes(55*second), func(t *testing.T, a *slowApp) {
 			defer a.chatter()()
 			for i := range 30 {
 				began := time.Now()

@@ -11,33 +11,24 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// usualOvertime is the time for which a router awaits the response to a push after its timeout.
-const usualOvertime = time.Minute
-
-// overtime keeps a push open after its timeout. Most backends finish a request whose caller has left, and store
-// its message, so closing it would only lose the broadcasts. For the edge, the scheduler and the metrics, the call
-// still ends with its timeout.
+// overtime keeps a call open after its timeout, while the scheduler allows it. Many backends finish a push whose
+// caller has left, so closing it would only lose the broadcasts. For the edge and the metrics, the call still ends
+// with its timeout.
 type overtime struct {
-	limit    time.Duration   // after the timeout
-	repeated bool            // an earlier call of the same push has timed out, or is still under way
-	settled  <-chan struct{} // is closed when another call has made this one needless; may be nil
-	timedOut func(error)     // receives the error for the edge if the call stays open
-	entry    *entry          // nil for a push
+	timedOut func(error) // receives the error for the edge if the call stays open
+	entry    *entry      // nil for a push
 
-	// Set when the call has ended.
-	late    bool // it has had its whole timeout
-	expired bool // and its whole limit
-	alone   bool // the backend has served later calls in time
-}
+	// The call of a push has its own context, which outlives the edge's. A push with a key also has the ticket that
+	// the scheduler has permitted, and copy is set if another call of it was open then.
+	ctx    context.Context
+	ticket *schedule.Call
+	copy   bool
 
-// needless returns the channel that ends the wait of a call in the queue. o may be nil.
-func (o *overtime) needless() <-chan struct{} {
-	if o == nil {
-		return nil
-	}
-	return o.settled
+	// When the call has ended, late says whether it has had its whole timeout, and open whether it has stayed open.
+	late, open bool
 }
 
 // withOvertime makes an attempt that can outlast its timeout. It stays on the caller's goroutine, because nearly
@@ -51,7 +42,7 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 		sending, request = webhook.WithProgress(ctx)
 	} else {
 		var stop context.CancelFunc
-		sending, stop = context.WithTimeout(ctx, f.ticket.Timeout+f.overtime.limit)
+		sending, stop = context.WithTimeout(ctx, f.ticket.Timeout+f.ticket.Overtime)
 		defer stop()
 	}
 	var watch sync.WaitGroup
@@ -84,41 +75,37 @@ func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
 		return
 	}
 	// A late call keeps its descriptor, so these calls together leave as many free as they take.
-	if !f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare()) {
+	closed := f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare())
+	if closed == nil {
 		return
 	}
 	err := errNoResponse
 	if request != nil {
 		err = request.Detach()
 	}
-	began := time.Now()
 	err = f.end(ctx, err)
-	f.open = true
+	f.open, f.overtime.open = true, true
 	f.overtime.timedOut(err)
 	f.calls.late.Add(1)
 	defer f.calls.late.Add(-1)
 	select {
 	case <-ctx.Done():
 	case <-f.calls.stopping:
-	case <-time.After(f.overtime.limit):
+	case <-closed:
+	case <-time.After(f.ticket.Overtime):
 	}
-	f.overtime.expired = time.Since(began) >= f.overtime.limit-time.Second // a gRPC backend can end it a little earlier
 }
 
 // endLate is [flight.end] for a call that has stayed open.
 func (f *flight) endLate(ctx context.Context, err error) error {
 	outcome := outcomeOf(ctx, err)
 	f.backend.queue.ended(f.ticket, outcome == answered)
-	f.noteLate()
 	if outcome == timeout { // its health has counted that
 		return outcome.explain(f.backend.target, err, callstream.RetryAfter(err))
 	}
-	return f.judge(ctx, err, 0)
-}
-
-// noteLate is called at the end of a call that has had its whole timeout.
-func (f *flight) noteLate() {
-	if f.overtime != nil {
-		f.overtime.late, f.overtime.alone = true, f.backend.queue.overtaken(f.ticket)
+	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
+	if err = f.judge(ctx, err, 0); status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout {
+		return status.Error(codes.DeadlineExceeded, status.Convert(err).Message())
 	}
+	return err
 }

@@ -42,8 +42,8 @@ func (r call) push(
 	}
 	from := originOf(req, sender, r.edge.Key)
 	var result pushed
-	if from.scopedKey == "" {
-		result = r.pushOnce(ctx, req, from, &overtime{limit: usualOvertime, timedOut: r.failEarly(ctx)})
+	if from.scopedKey == "" || r.routes().settings.Compatibility.EndsCallsAtTimeout() {
+		result = r.pushOnce(ctx, req, from, &overtime{ctx: context.WithoutCancel(ctx), timedOut: r.failEarly(ctx)})
 	} else {
 		result = r.pushWithKey(ctx, req, from)
 	}
@@ -60,8 +60,8 @@ func (r call) failEarly(ctx context.Context) func(error) {
 // pushOnce calls the handler, and publishes the broadcasts of its response.
 func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, more *overtime) pushed {
 	result := pushed{caller: req.GetCaller()}
-	result.resp, result.err = r.callPush(context.WithoutCancel(ctx), req, more)
-	if more.late && result.err != nil {
+	result.resp, result.err = r.callPush(more.ctx, req, more)
+	if more.late && result.err != nil && !more.copy {
 		r.warnUnanswered(ctx, req, result.err)
 	}
 	waits := ctx.Err() == nil && !more.late

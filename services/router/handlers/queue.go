@@ -18,7 +18,8 @@ type queue struct {
 	wake      time.Time // of timer; zero if it does not run
 }
 
-// verdict receives the decision about a call: 0 to send it, or else the time until a retry.
+// verdict receives the decision about a call: 0 to send it, or else the time until a retry. Any verdict
+// about a late call closes it.
 type verdict = chan time.Duration
 
 func newQueue(limits func() schedule.Limits) *queue {
@@ -49,10 +50,29 @@ func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Dura
 	return retryAfter
 }
 
-// outlast is [schedule.Scheduler.Outlast].
-func (q *queue) outlast(c *schedule.Call, room int) (allowed bool) {
-	q.step(func(time.Time) { allowed = q.scheduler.Outlast(c, room) })
-	return allowed
+// outlast is [schedule.Scheduler.Outlast]. It returns nil for false, or else the verdict that closes the call.
+func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
+	q.step(func(now time.Time) {
+		if q.scheduler.Outlast(now, c, most) {
+			closed = make(verdict, 1)
+			c.Owner = closed
+		}
+	})
+	return closed
+}
+
+// permit is [schedule.Scheduler.Permit]. Like finished, it leads to no decision.
+func (q *queue) permit(m *schedule.Message, c *schedule.Call) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.scheduler.Permit(time.Now(), m, c)
+}
+
+// finished is [schedule.Scheduler.Finished].
+func (q *queue) finished(m *schedule.Message, c *schedule.Call, o schedule.Outcome, retryAfter time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.scheduler.Finished(time.Now(), m, c, o, retryAfter)
 }
 
 // ended is [schedule.Scheduler.Ended].

@@ -2,99 +2,114 @@ package handlers
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// A client repeats a push with a key after each timeout, and nobody knows whether the response was lost or is
-// slow. So the first retry calls the handler again. Later ones only wait for these two calls, each for one timeout.
-// No edge waits longer than for any other push, so a slow message delays neither a drain nor the leave of its
-// channel.
+// permitInterval is how often a retry that waits asks the scheduler for a call.
+const permitInterval = 250 * time.Millisecond
 
-// pushWithKey calls the handler, unless the push has a result or enough calls already.
+// pushWithKey returns the result of any call of a push, and makes a call itself if the scheduler permits one. It
+// waits for at most one timeout, so a slow message delays neither a drain nor the leave of its channel.
 func (r call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from origin) pushed {
-	p, turn := r.keyed.arrive(from.scopedKey+from.content, req.GetCaller())
+	p := r.keyed.arrive(from.scopedKey + from.content)
 	defer r.keyed.depart(p)
 	defer p.once.markDuplicate(trace.SpanFromContext(ctx))
 	from.once = &p.once
-	switch {
-	case turn == nil:
-		return r.awaitPush(ctx, p, req.GetCaller(), nil)
-	case turn.number == 1:
-		turn.timedOut = r.failEarly(ctx)
-		result := r.pushOnce(ctx, req, from, &turn.overtime)
-		r.keyed.end(p, turn, result)
-		return result
-	case !r.calls.enter():
-		r.keyed.end(p, turn, pushed{err: callstream.ErrStopping})
-		return pushed{err: callstream.ErrStopping}
+	b, release := r.backends.hold(r.target)
+	defer release()
+	// Until slowUntil, the edge asks again by itself. Then the client learns of each timeout, and its retries do not
+	// wait, because each would take a place of its edge.
+	slowUntil, deadline := p.began.Add(2*r.timeout+schedule.Overtime), time.Now().Add(r.edgeTimeout())
+	inVain := func(err error) error {
+		if time.Now().Before(slowUntil) {
+			return callstream.ErrPending
+		}
+		return err
 	}
-	own := make(chan pushed, 2) // at the timeout, and at the end
-	turn.timedOut = func(err error) { own <- pushed{err: err} }
-	go func() {
-		defer r.calls.leave()
-		result := r.pushOnce(ctx, req, from, &turn.overtime)
-		r.keyed.end(p, turn, result)
-		own <- result
-	}()
-	return r.awaitPush(ctx, p, req.GetCaller(), own)
-}
-
-// awaitPush returns the first result of any call of a push. own receives the outcome of the call that this retry has
-// begun, and is nil without one.
-func (r call) awaitPush(ctx context.Context, p *keyedPush, caller *handlerv1.Caller, own <-chan pushed) pushed {
-	var timeout <-chan time.Time
-	if own != nil {
-		r.extend() // so that the timeout of that call ends before that of the edge
-	}
+	extend := sync.OnceFunc(r.extend)
 	for {
-		result, changed := r.keyed.result(p, caller)
-		if changed == nil && (own == nil || !result.temporary()) {
+		o := &overtime{ticket: r.describe(ctx)}
+		result, changed := r.keyed.next(ctx, p, b.queue, req.GetCaller(), o)
+		if o.ctx != nil {
+			o.timedOut = r.failEarly(ctx)
+			if o.ticket.Retry() {
+				o.timedOut = func(err error) { r.edge.FailEarly(ctx, inVain(err)) }
+			}
+			if result = r.pushOnce(ctx, req, from, o); r.keyed.end(p, b.queue, o, result) {
+				return result
+			}
+			continue
+		}
+		switch {
+		case changed == nil:
 			return result
+		case ctx.Err() != nil || !time.Now().Before(deadline) || time.Now().After(slowUntil):
+			return pushed{err: inVain(errNoResponse)}
 		}
-		if own == nil && timeout == nil {
-			r.extend()
-			timeout = time.After(min(r.edgeTimeout(), r.pendingTime(p)))
-		}
+		extend()
 		select {
 		case <-changed:
-		case <-ctx.Done():
-			return pushed{err: status.FromContextError(ctx.Err()).Err()}
-		case <-timeout:
-			return r.stillOpen(p)
-		case mine := <-own:
-			own = nil
-			result, changed = r.keyed.result(p, caller)
-			code := status.Code(mine.err)
-			switch {
-			case changed == nil && !result.temporary():
-				return result
-			case changed != nil && code == codes.DeadlineExceeded:
-				return r.stillOpen(p)
-			case changed != nil && (code == codes.ResourceExhausted || mine.crashed()): // the other call can succeed
-			default:
-				return mine
-			}
+		case <-time.After(min(permitInterval, time.Until(deadline))):
+		}
+		if r.calls.stopped() {
+			return pushed{err: callstream.ErrStopping}
 		}
 	}
 }
 
-// pendingTime returns for how much longer a push counts as slow. After that, its client learns of each timeout, and
-// its retries do not wait, because each would take a place of its edge.
-func (r call) pendingTime(p *keyedPush) time.Duration {
-	return 2*r.timeout + usualOvertime - time.Since(p.began)
+// next returns the result for a retry, or sets o.ctx if the retry has to make the call o, and then to call end.
+// Otherwise it returns a channel that is closed when a call has ended.
+func (ps *keyedPushes) next(
+	ctx context.Context, p *keyedPush, q *queue, caller *handlerv1.Caller, o *overtime,
+) (result pushed, changed <-chan struct{}) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	switch {
+	case p.last.isFor(caller) && p.last.succeeded():
+		return p.last, nil
+	case p.last.isFor(caller) && p.calls.Open == 0: // the user may correct the cause, and send the message again
+		result, p.last = p.last, pushed{}
+		return result, nil
+	case q.permit(&p.calls, o.ticket):
+		if o.ctx, o.copy = context.WithoutCancel(ctx), p.calls.Open > 1; o.copy {
+			o.ctx, p.abortCopy = context.WithCancel(o.ctx)
+		}
+		return pushed{}, nil
+	case p.changed == nil:
+		p.changed = make(chan struct{})
+	}
+	return pushed{}, p.changed
 }
 
-// stillOpen returns the result of a retry that has waited in vain.
-func (r call) stillOpen(p *keyedPush) pushed {
-	if r.pendingTime(p) > 0 {
-		return pushed{err: callstream.ErrPending}
+// end records the result of a call, and reports whether its request is over.
+func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (over bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	outcome := schedule.Answered
+	if result.temporary() && o.late {
+		outcome = schedule.TimedOut
+	} else if result.temporary() {
+		outcome = schedule.Failed
 	}
-	return pushed{err: errNoResponse}
+	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
+	// A copy can fail only because of the first call, for example at a unique index.
+	counts := result.succeeded() || !result.temporary() && !p.last.succeeded() && (!o.copy || p.calls.Open == 0)
+	if counts && (o.open || p.calls.Open > 0) {
+		p.last = result
+	}
+	if p.abortCopy != nil && (o.copy || counts) {
+		p.abortCopy()
+	}
+	if p.changed != nil {
+		close(p.changed)
+		p.changed = nil
+	}
+	return o.open || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller)
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/compat"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
@@ -31,7 +32,7 @@ func (a *slowApp) expectSeen(want ...string) {
 }
 
 func TestASlowMessageArrivesOnceWithTwoWorkers(t *testing.T) {
-	for _, work := range []time.Duration{5001 * time.Millisecond, 10 * second, 30 * second, 64 * second} {
+	for _, work := range []time.Duration{5001 * time.Millisecond, 10 * second, 30 * second, 57 * second} {
 		t.Run(work.String(), func(t *testing.T) {
 			overBoth(t, 2, takes(work), func(t *testing.T, a *slowApp) {
 				stop := a.chatter()
@@ -72,7 +73,7 @@ func TestManySlowMessagesArrive(t *testing.T) {
 					senders.Go(func() {
 						message := fmt.Sprint("slow ", i)
 						d := a.send(as(message, i), message, 10*time.Minute)
-						if runs, _ := a.load(message); d.err != nil || runs > 2 {
+						if runs, _ := a.load(message); d.err != nil || runs > 3 {
 							t.Errorf("%s ran %d times: %+v", message, runs, d)
 						}
 					})
@@ -115,7 +116,7 @@ func TestALateResponseAddsOnlyTheBroadcastsThatAreMissing(t *testing.T) {
 
 func TestLateBroadcastsArePublishedAfterTheSenderHasItsTimeout(t *testing.T) {
 	for _, keyed := range []bool{false, true} {
-		for work, want := range map[time.Duration][]string{64 * second: {"slow"}, 66 * second: nil} {
+		for work, want := range map[time.Duration][]string{57 * second: {"slow"}, 59 * second: nil} {
 			withSlowApp(t, "http", 8, takes(work), func(t *testing.T, a *slowApp) {
 				_, err := a.once(as("ann", 1), "slow", keyed)
 				if took := time.Since(a.began); status.Code(err) != codes.DeadlineExceeded || took != 5*second {
@@ -204,8 +205,8 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 					for i := range 12 {
 						senders.Go(func() {
 							message := fmt.Sprint("m", i)
-							// The longest pause of a client is 5 s.
-							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+6*second {
+							// The longest pause of a client is 5 s. In a long outage, the messages also rest, and take turns.
+							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+max(6*second, outage/10) {
 								t.Errorf("%s: %v after %s", message, d.err, d.took)
 							}
 						})
@@ -217,8 +218,9 @@ func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
 	}
 }
 
-// Such an app cannot be told from a slow one, so the message waits for the overtime of its latest call.
-func TestAMessageWaitsAtMostAMinuteForCallsThatAnAppHasLost(t *testing.T) {
+// Such an app cannot be told from a slow one, so the message waits for the overtime of its latest call. From the
+// third call on, it also rests.
+func TestAMessageWaitsAtMostTwoMinutesForCallsThatAnAppHasLost(t *testing.T) {
 	for _, outage := range []time.Duration{12 * second, 80 * second, 460 * second} {
 		var back time.Time
 		behave := func(string, int) (time.Duration, *handlerv1.PushResponse, error) {
@@ -226,7 +228,7 @@ func TestAMessageWaitsAtMostAMinuteForCallsThatAnAppHasLost(t *testing.T) {
 		}
 		overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
 			back = time.Now().Add(outage)
-			if d := a.send(as("ann", 1), "m", time.Hour); d.err != nil || d.took > outage+70*second {
+			if d := a.send(as("ann", 1), "m", time.Hour); d.err != nil || d.took > outage+min(5*outage, 2*time.Minute) {
 				t.Errorf("after an outage of %s: %v, %s", outage, d.err, d.took)
 			}
 		})
@@ -261,21 +263,22 @@ func TestAStopAwaitsNoLateResponse(t *testing.T) {
 }
 
 func TestWhoReceivesALateResponse(t *testing.T) {
-	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		resp := broadcasts("m")
-		resp.Reply.Status, resp.Stop = map[int]string{1: "ok"}[n], true
-		return 6 * second, resp, nil
-	}
 	for name, c := range map[string]struct {
 		first, retry *handlerv1.Caller
-		stored, stop bool
+		stop, stored bool
 	}{
-		"the same channel":            {as("ann", 1), as("ann", 1), true, true},
-		"its user after a reconnect":  {as("ann", 1), as("ann", 2), true, false},
-		"a guest":                     {as("", 1), as("", 1), true, true},
-		"another guest with this key": {as("", 1), as("", 2), false, true},
+		"the same channel":                         {as("ann", 1), as("ann", 1), true, true},
+		"its user after a reconnect":               {as("ann", 1), as("ann", 2), false, true},
+		"the same, if it would change the channel": {as("ann", 1), as("ann", 2), true, false},
+		"a guest":                     {as("", 1), as("", 1), false, true},
+		"another guest with this key": {as("", 1), as("", 2), false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+				resp := broadcasts("m")
+				resp.Reply.Status, resp.Stop = map[int]string{1: "ok"}[n], c.stop
+				return 6 * second, resp, nil
+			}
 			withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
 				a.once(c.first, "m", true)
 				time.Sleep(30 * second) // virtual time
@@ -290,32 +293,58 @@ func TestWhoReceivesALateResponse(t *testing.T) {
 	}
 }
 
-func TestALateFailureIsFinalOnlyOnce(t *testing.T) {
+func TestALateRejectionIsFinalOnlyOnce(t *testing.T) {
 	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
 		if n <= 2 {
-			return 12 * second, nil, status.Error(codes.Internal, "bug")
+			return 12 * second, &handlerv1.PushResponse{Rejection: &handlerv1.Rejection{Reason: "no"}}, nil
 		}
 		return 0, nil, nil
 	}
 	overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
-		if d := a.send(as("ann", 1), "m", time.Minute); status.Code(d.err) != codes.Internal {
-			t.Errorf("got %+v", d)
-		}
-		time.Sleep(10 * second) // virtual time: the second call ends too
-		if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil {
-			t.Errorf("the same message again: %+v", d)
+		for _, want := range []string{"error", "ok"} {
+			if d := a.send(as("ann", 1), "m", time.Minute); d.resp.GetReply().GetStatus() != want {
+				t.Errorf("got %+v, want the status %s", d, want)
+			}
 		}
 	})
+}
+
+func TestACrashIsFinalOnlyWithinTheTimeout(t *testing.T) {
+	for after, want := range map[time.Duration]codes.Code{4 * second: codes.Internal, 8 * second: codes.OK} {
+		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+			if n <= 3 {
+				return after, nil, status.Error(codes.Internal, "the database does not respond")
+			}
+			return 0, nil, nil
+		}
+		overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
+			if d := a.send(as("ann", 1), "m", 2*time.Minute); status.Code(d.err) != want {
+				t.Errorf("after %s: got %+v, want %s", after, d, want)
+			}
+		})
+	}
+}
+
+func TestEarlierReleasesEndCallsAtTheirTimeout(t *testing.T) {
+	for level, want := range map[compat.Level][]string{"0.3": nil, "0.9": nil, "0.10": {"slow plain", "slow"}} {
+		withSlowApp(t, "http", 8, takes(7*second), func(_ *testing.T, a *slowApp) {
+			a.routes().settings.Compatibility = level
+			a.once(as("ann", 1), "slow plain", false)
+			a.send(as("ann", 1), "slow", time.Minute)
+			a.expectSeen(want...)
+		})
+	}
 }
 
 func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, copy, took time.Duration
 		want              codes.Code
+		runs              int
 	}{
-		"at once":                {30 * second, 0, 30 * second, codes.OK},
-		"at a unique index":      {30 * second, 24800 * time.Millisecond, 30 * second, codes.OK},
-		"after a lost first one": {never, 0, 65 * second, codes.Internal},
+		"at once":                {30 * second, 0, 30 * second, codes.OK, 2},
+		"at a unique index":      {30 * second, 24800 * time.Millisecond, 30 * second, codes.OK, 2},
+		"after a lost first one": {never, 0, 58 * second, codes.Internal, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
@@ -326,7 +355,7 @@ func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
 			}
 			withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
 				d := a.send(as("ann", 1), "m", 2*time.Minute)
-				if runs, _ := a.load("m"); status.Code(d.err) != c.want || d.took != c.took || runs != 2 {
+				if runs, _ := a.load("m"); status.Code(d.err) != c.want || d.took != c.took || runs != c.runs {
 					t.Errorf("it ran %d times: %+v", runs, d)
 				}
 			})

@@ -52,6 +52,12 @@ func (g *gate) enter() bool {
 	return !g.refusing
 }
 
+func (g *gate) stopped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.refusing
+}
+
 func (g *gate) leave() {
 	g.count.Add(-1)
 	g.ended.Add(1)

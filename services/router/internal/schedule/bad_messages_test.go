@@ -16,39 +16,36 @@ type badMessage struct {
 	arrived bool
 }
 
-// repeat sends the message as its client and package handlers do: two calls may be open, and after a late one
-// has ended, only one.
+// repeat sends the message as its client does, whenever the scheduler permits a call.
 func (m *badMessage) repeat(to *router, who turns.Caller) {
-	open, spent, failures := 0, 0, 0
+	var calls Message
+	failures := 0
 	var attempt func()
-	retry := func(after time.Duration) {
-		to.after(max(min(100*ms<<min(failures, 6), 5*time.Second), after), attempt)
-		failures++
-	}
 	attempt = func() {
-		if m.arrived {
-			return
+		c := to.describe(turns.Push, "send", who)
+		switch {
+		case m.arrived:
+		case to.fixed && calls.Open > 1, !to.fixed && !to.Permit(to.clock(), &calls, c):
+			to.after(250*ms, attempt)
+		default:
+			if to.fixed {
+				calls.Open++
+			}
+			to.start(c, job{
+				work: func() time.Duration { return m.work },
+				done: func(_ bool, after time.Duration) {
+					to.after(max(min(100*ms<<min(failures, 6), 5*time.Second), after), attempt)
+					failures++
+				},
+				over: func(outcome Outcome) {
+					if outcome == Busy {
+						outcome = Failed
+					}
+					to.Finished(to.clock(), &calls, c, outcome, 0)
+					m.arrived = m.arrived || outcome == Answered
+				},
+			})
 		}
-		if open > 1 || open == 1 && spent > 0 {
-			to.after(timeout, attempt)
-			return
-		}
-		open++
-		sent := false
-		to.submit(turns.Push, "send", who, job{
-			work: func() time.Duration { sent = true; return m.work },
-			done: func(ok bool, after time.Duration) {
-				if !sent {
-					open--
-				}
-				m.arrived = m.arrived || ok
-				retry(after)
-			},
-			late: func(answered bool) {
-				open, spent = open-1, spent+1
-				m.arrived = m.arrived || answered
-			},
-		})
 	}
 	to.after(m.at, attempt)
 }

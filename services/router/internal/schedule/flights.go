@@ -12,8 +12,10 @@ const maxSilence = 2 * time.Second
 type flight struct {
 	kind  *kind
 	batch *batch
-	load  int // calls at the backend when it was sent, with itself
+	load  int       // calls at the backend when it was sent, with itself
+	asked time.Time // when the client first tried, which can be long before it was sent
 	sent  time.Time
+	retry bool          // an earlier call of its message has timed out
 	place *list.Element // nil if it takes no place
 }
 
@@ -38,6 +40,8 @@ type flights struct {
 	sent    time.Time // the latest call
 	scouts  int       // since the latest response
 	reached time.Time // when the latest of the answered calls was sent
+
+	responded time.Time // the latest response, in time or late
 }
 
 func (fs *flights) load() int { return fs.places.Len() }

@@ -220,25 +220,37 @@ func (r *router) clock() time.Time { return r.now.Add(r.skew) }
 type job struct {
 	work func() time.Duration
 	done reply
-	late func(answered bool) // of a push that has stayed open after its timeout; may be nil
-}
+	over func(Outcome) // receives the outcome when the call has ended, also after its overtime; may be nil
 
-// overtime is the time for which a push stays open after its timeout.
-const overtime = time.Minute
+	close func() // ends a late call
+}
 
 func (r *router) call(class turns.Class, kind string, who turns.Caller, done reply) {
 	r.submit(class, kind, who, job{done: done})
 }
 
-// submit makes a call. A push of the kind "send" has a key, so its client repeats it.
-func (r *router) submit(class turns.Class, kind string, who turns.Caller, j job) {
-	c := &Call{Class: class, Caller: who, Kind: Kind{Event: kind}, Bytes: 8 << 10, Timeout: timeout, Latest: r.clock().Add(timeout * 3 / 4), Owner: j}
+// describe returns a new call. A push of the kind "send" has a key, so its client repeats it.
+func (r *router) describe(class turns.Class, kind string, who turns.Caller) *Call {
+	c := &Call{Class: class, Caller: who, Kind: Kind{Event: kind}, Bytes: 8 << 10, Timeout: timeout, Latest: r.clock().Add(timeout * 3 / 4)}
 	if class == turns.Push {
-		c.Live, c.Latest = kind != "send", r.clock().Add(timeout*9/10)
+		c.Live, c.Latest, c.Overtime = kind != "send", r.clock().Add(timeout*9/10), Overtime
+		c.Channel.Connection = who.User
 	}
+	return c
+}
+
+func (r *router) submit(class turns.Class, kind string, who turns.Caller, j job) {
+	r.start(r.describe(class, kind, who), j)
+}
+
+func (r *router) start(c *Call, j job) {
+	if j.over == nil {
+		j.over = func(Outcome) {}
+	}
+	c.Owner = j
 	switch {
 	case r.fixed && r.open >= defaults.Calls:
-		r.after(ms, func() { j.done(false, 0) })
+		r.after(ms, func() { j.over(Failed); j.done(false, 0) })
 	case r.fixed, r.Submit(r.clock(), c):
 		r.forward(c)
 	default:
@@ -249,12 +261,15 @@ func (r *router) submit(class turns.Class, kind string, who turns.Caller, j job)
 func (r *router) decide() {
 	decisions, wake := r.Decide(r.clock())
 	for _, d := range decisions {
-		if d.RetryAfter == 0 {
+		switch j := d.Call.Owner.(job); {
+		case d.Close:
+			r.after(0, j.close)
+		case d.RetryAfter == 0:
 			r.forward(d.Call)
-			continue
+		default:
+			r.refused++
+			r.after(ms, func() { j.over(Failed); j.done(false, d.RetryAfter) })
 		}
-		r.refused++
-		r.after(ms, func() { d.Call.Owner.(job).done(false, d.RetryAfter) })
 	}
 	if !wake.IsZero() && (wake.Before(r.wake) || !r.wake.After(r.clock())) {
 		r.wake = wake
@@ -266,7 +281,7 @@ func (r *router) forward(c *Call) {
 	r.sent++
 	r.sendings = append(r.sendings, r.elapsed())
 	r.open++
-	j, sent, ended := c.Owner.(job), r.now, false
+	j, sent, ended, open := c.Owner.(job), r.now, false, false
 	end := func(outcome Outcome, asked time.Duration) {
 		if ended {
 			return
@@ -283,6 +298,9 @@ func (r *router) forward(c *Call) {
 		case TimedOut:
 			r.late++
 		}
+		if !open {
+			j.over(outcome)
+		}
 		r.after(ms/5, func() { j.done(outcome == Answered, asked) })
 	}
 	if r.app.refuses != nil {
@@ -291,7 +309,6 @@ func (r *router) forward(c *Call) {
 			return
 		}
 	}
-	open := false
 	endLate := func(answered bool) {
 		if !open {
 			return
@@ -301,13 +318,13 @@ func (r *router) forward(c *Call) {
 			r.Ended(r.clock(), c, answered)
 			r.decide()
 		}
-		if j.late != nil {
-			j.late(answered)
-		}
+		j.over(map[bool]Outcome{true: Answered, false: TimedOut}[answered])
 	}
+	j.close = func() { endLate(false) }
+	c.Owner = j
 	r.after(c.Timeout, func() {
-		if open = !ended && c.Class == turns.Push && (r.fixed || r.Outlast(c, math.MaxInt)); open {
-			r.after(overtime, func() { endLate(false) })
+		if open = !ended && c.Class == turns.Push && (r.fixed || r.Outlast(r.clock(), c, math.MaxInt)); open {
+			r.after(c.Overtime, j.close)
 		}
 		end(TimedOut, 0)
 	})
@@ -318,7 +335,7 @@ func (r *router) forward(c *Call) {
 			j.work = func() time.Duration { return r.app.work(r.random, c.Kind.Event) }
 		}
 		r.app.request(j.work(), func() {
-			if ended && c.Class == turns.Push && r.now.Sub(sent) < timeout {
+			if ended && c.Class == turns.Push && !c.Retry() && r.now.Sub(sent) < timeout {
 				r.cutShort++
 			}
 			end(Answered, 0)

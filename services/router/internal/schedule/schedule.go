@@ -9,6 +9,7 @@
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
 //	late.go       which calls stay open after their timeout
+//	retries.go    when a message whose call has timed out gets another one
 //	rests.go      which places stay empty after the backend has refused a push
 //	pool.go       how many workers the backend seems to have
 //	report.go     what refused callers and operators are told
@@ -17,6 +18,7 @@
 package schedule
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/turns"
@@ -34,6 +36,9 @@ type Limits struct {
 // Kind names calls that take about equally long.
 type Kind struct{ Method, Topics, Event string }
 
+// Channel identifies the channel of a client.
+type Channel struct{ Connection, Topic string }
+
 // Call is one call. The scheduler keeps it from Submit until it is refused, withdrawn or done.
 type Call struct {
 	Class   turns.Class
@@ -45,6 +50,12 @@ type Call struct {
 	Latest  time.Time     // when its wait ends
 	Timeout time.Duration // begins when it is sent
 	Owner   any           // for the caller
+
+	Overtime time.Duration // for which it may stay open after its timeout
+	Channel  Channel       // of a live call; only one call of each may be late
+
+	role     role // set by Permit
+	reserved bool // it counts in lateCalls.reserved
 
 	entry  *turns.Entry[*Call] // nil unless it has waited
 	flight flight
@@ -63,10 +74,11 @@ const (
 	Failed                   // its duration says nothing about the load
 )
 
-// Decision sends or refuses a call.
+// Decision sends or refuses a call that waits, or closes a late one.
 type Decision struct {
 	Call       *Call
 	RetryAfter time.Duration // 0 sends the call
+	Close      bool
 }
 
 // Scheduler schedules the calls of one router to one handler.
@@ -105,6 +117,7 @@ func (s *Scheduler) ExpectMoves(until time.Time) { s.limit.moves = until }
 // Submit adds a call, and reports whether it is sent at once. Otherwise a decision follows.
 func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	c.live = c.Live && !s.limits.Cautious
+	c.flight.asked = cmp.Or(c.flight.asked, now)
 	s.callers.Count(now, c.Caller)
 	s.advance(now)
 	// Small calls need no room, so that a few large ones that hang do not block the handler.
@@ -161,6 +174,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		if hung { // one call of minutes must not make all others seem slow
 			took = min(took, 4*overdue(s.limit.typical.value))
 		}
+		s.flights.responded = now
 		s.limit.typical.follow(took, max(memory, f.load))
 		s.rests.answered(f, s.flights.scouts > 0)
 		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
@@ -168,7 +182,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 			s.flights.answered(now, f, s.limit.typical.value)
 		}
 	case TimedOut:
-		if !s.flights.overtaken(f) {
+		if !s.flights.overtaken(f) && !f.retry { // a retry is expected to be slow
 			s.limit.stall(f)
 		}
 	case Busy:
@@ -192,8 +206,11 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 	for e := s.queue.Expired(now); e != nil; e = s.queue.Expired(now) {
 		s.endWait(now, s.left(e))
 	}
+	s.reclaim(now)
 	if s.queue.Len() > 0 { // time alone can raise the limit
 		wake = now.Add(min(s.queue.Expiry().Sub(now), moment/4))
+	} else if len(s.overdue.open) > 1 && s.flights.load() > 0 { // or show that calls starve
+		wake = now.Add(moment)
 	}
 	decisions := s.decisions
 	s.decisions = s.decisions[:0]
@@ -233,7 +250,7 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 
 func (s *Scheduler) begin(now time.Time, c *Call) {
 	s.flights.begin(now, c, s.flights.load() >= s.places())
-	c.flight.kind = s.limit.kind(c.Kind)
+	c.flight.kind, c.flight.retry = s.limit.kind(c.Kind), c.Retry()
 }
 
 func (s *Scheduler) send(now time.Time, c *Call) {

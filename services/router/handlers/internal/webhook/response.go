@@ -101,9 +101,9 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		code = codes.OutOfRange
 	case s == http.StatusTooManyRequests:
 		code = codes.ResourceExhausted
-	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable:
+	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable, s >= 520 && s <= 523, s == 530: // Cloudflare has its own
 		code = codes.Unavailable
-	case s == http.StatusRequestTimeout, s == http.StatusGatewayTimeout:
+	case s == http.StatusRequestTimeout, s == http.StatusGatewayTimeout, s == 524:
 		code = codes.DeadlineExceeded
 	case s/100 == 3:
 		to, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
