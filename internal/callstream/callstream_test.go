@@ -221,6 +221,20 @@ func TestRefusalKeepsItsTime(t *testing.T) {
 	})
 }
 
+func TestAnEarlyFailureReachesTheEdgeWhileTheCallContinues(t *testing.T) {
+	eachCourier(t, func(t *testing.T, w *world) {
+		w.start(true, func(ctx context.Context, c *Call, _ func()) error {
+			c.FailEarly(ctx, ErrPending)
+			return sleeps(timeout/2)(ctx, c, nil)
+		})
+		o := w.push("1")
+		w.expect(o, codes.DeadlineExceeded, 0)
+		if !errors.Is(o.err, ErrPending) {
+			t.Errorf("got %v, want %v", o.err, ErrPending)
+		}
+	})
+}
+
 func TestOnlyPublishesMayExceedTheDeadline(t *testing.T) {
 	eachForm(t, func(_ *testing.T, w *world, streams bool) {
 		w.start(streams, func(ctx context.Context, c *Call, publishing func()) error {
