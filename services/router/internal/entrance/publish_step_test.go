@@ -14,7 +14,7 @@ func TestEachMessageOfABatchCountsOnce(t *testing.T) {
 	counter := new(steps.Counter)
 	req := &routerv1.PublishBatchRequest{Messages: []*routerv1.PublishRequest{{Topic: "room:1"}, {Topic: "room:2"}}}
 	resp := &routerv1.PublishBatchResponse{Results: []*routerv1.PublishResult{
-		{}, {Error: &routerv1.PublishError{Code: uint32(codes.InvalidArgument), Message: "too large"}},
+		{}, {Error: &routerv1.PublishError{Code: int32(codes.InvalidArgument), Message: "too large"}},
 	}}
 	respond := func(context.Context, any) (any, error) { return resp, nil }
 	if _, err := NewPublishStep(counter, nil).Results(t.Context(), req, nil, respond); err != nil {

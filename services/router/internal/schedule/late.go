@@ -98,7 +98,8 @@ func (s *Scheduler) starves(now time.Time) bool {
 	oldest := s.overdue.open[0]
 	patience := s.patience(oldest.Timeout)
 	if now.Sub(s.flights.responded) < patience {
-		return s.Overtaken(oldest) && s.limit.queues && s.limit.backlog() // it answers, but too few
+		// The backend answers, but too few calls. A late call that only stands in its queue takes nothing from them.
+		return s.flights.reached.Sub(oldest.flight.sent) > patience && s.limit.queues && s.limit.backlog()
 	}
 	for e := s.flights.places.Back(); e != nil; e = e.Prev() {
 		// A call that belongs to the same burst, or to a kind that is slow anyway, proves nothing.
