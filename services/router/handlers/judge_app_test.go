@@ -66,9 +66,9 @@ func newIncident(seed uint64) incident {
 }
 
 func (c incident) String() string {
-	return fmt.Sprintf("seed %d: %s, %d routers of %d calls, pool %d, cancels %t, limit %s, duplicates %s, others every %s, "+
-		"%d messages %s apart, plain %t, %s for %s", c.seed, c.over, c.routers, c.calls, c.pool, c.cancels, c.limit,
-		c.duplicate, c.others, c.messages, c.spacing, c.plain, c.trouble, c.lasts)
+	return fmt.Sprintf("seed %d: %s, %d routers of %d calls, pool %d, cancels %t, limit %s, duplicates %s, "+
+		"others every %s, %d messages %s apart, plain %t, %s for %s", c.seed, c.over, c.routers, c.calls, c.pool,
+		c.cancels, c.limit, c.duplicate, c.others, c.messages, c.spacing, c.plain, c.trouble, c.lasts)
 }
 
 const (
@@ -169,7 +169,8 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 	case !a.cancels:
 		ctx = context.WithoutCancel(ctx)
 	}
-	if err := a.work(ctx, func() time.Duration { return a.needs(req.GetCaller().GetTopic() == "room:trouble") }); err != nil {
+	troubled := req.GetCaller().GetTopic() == "room:trouble"
+	if err := a.work(ctx, func() time.Duration { return a.needs(troubled) }); err != nil {
 		return nil, err
 	}
 	return broadcasts(message), nil
