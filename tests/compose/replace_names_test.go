@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // ownServices has the kinds of services that users add. BROKEN makes them exit.
@@ -21,7 +23,7 @@ services:
   plain: {<<: *app, build: ../../app}
   checked:
     <<: *app
-    healthcheck: {test: [CMD, sh, -c, "exit ${SICK:-0}"], interval: 1s}
+    healthcheck: {test: [CMD, sh, -c, "exit ${SICK:-0}"], interval: 5s}
   published: {<<: *app, ports: ["127.0.0.1:8000:8000"]}
   named: {<<: *app, container_name: my-app}
   stateful: {<<: *app, volumes: ["state:/state"]}
@@ -31,11 +33,23 @@ services:
 volumes: {state: {}}
 `
 
+// nextRelease adds a service, and lets another one wait for a health check that the running container lacks.
+const nextRelease = `
+services:
+  added: {image: "app:1", command: [sleep, "9999"], networks: [front]}
+  plain:
+    healthcheck: {test: [CMD, sh, -c, "exit 0"], interval: 5s}
+  published:
+    environment: {RELEASE: "2"}
+    depends_on: {plain: {condition: service_healthy}}
+  checked: {scale: 2}
+`
+
 // TestReplaceWithNames runs the script on a small fleet with both versions of Compose. Each step
 // continues with the fleet that the earlier ones have left.
 func TestReplaceWithNames(t *testing.T) {
 	t.Run("Debian", func(t *testing.T) { replaceWithNames(t, "docker-compose") })
-	t.Run("current", func(t *testing.T) { replaceWithNames(t, "$ROOT/.ci/tool docker-compose") })
+	t.Run("current", func(t *testing.T) { replaceWithNames(t, currentCompose()) })
 }
 
 func replaceWithNames(t *testing.T, program string) {
@@ -48,10 +62,11 @@ func replaceWithNames(t *testing.T, program string) {
 		i.program("/bin/sleep")
 	})
 	m.removeContainers(t)
-	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000",
-		"SKEIN_ROUTER_COUNT=1", "SKEIN_PRESENCE_COUNT=1", "SKEIN_EDGE_COUNT=1")
+	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000", "COMPOSE="+program, "DOCKER_BUILDKIT=0",
+		"SKEIN_ROUTER_COUNT=1", "SKEIN_PRESENCE_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_REPLACE_TIMEOUT=300")
 	for name, text := range map[string]string{
 		"own services.yaml": ownServices,
+		"next.yaml":         nextRelease,
 		"tuning.yaml":       "services: {edge: {environment: {SKEIN_DRAIN_SPREAD: 1s}}}",
 		"successor.yaml":    "services: {edge: {environment: {SKEIN_DRAIN_SPREAD: 2s}}}",
 	} {
@@ -59,16 +74,14 @@ func replaceWithNames(t *testing.T, program string) {
 			t.Fatal(err)
 		}
 	}
-	m.useCheckout(t, "$ROOT")
-	functions := `export COMPOSE="` + program + `"
-		base=(-p shop -f deploy/compose/compose.yaml -f 'own services.yaml')
+	m.useCheckout(t, process.Root(), allPrograms...)
+	functions := `base=(-p shop -f deploy/compose/compose.yaml -f 'own services.yaml')
 		all=("${base[@]}" -f tuning.yaml)
 		valkey=("${all[@]}" -f deploy/compose/valkey.yaml)
 		replace() { deploy/compose/replace "$@"; }
 	`
-	// The current Compose builds only with a newer Docker than that of Debian.
 	m.run(t, functions+`mkdir app; echo 'FROM shell' >app/Dockerfile
-		docker-compose "${all[@]}" build keys router presence edge plain
+		docker compose "${all[@]}" build keys router presence edge plain
 		docker compose "${all[@]}" --profile extra up -d --no-build --scale checked=2`)
 
 	for _, step := range []struct {
@@ -94,7 +107,8 @@ func replaceWithNames(t *testing.T, program string) {
 		{"no health check, and settings of another service", `replace "${base[@]}" plain`, false, "is replaced", "plain"},
 		{
 			"a health check, and other spellings",
-			`replace --project-name=shop --file="$PWD/deploy/compose/compose.yaml" --file own* --profile router -- checked checked`,
+			`replace --project-name=shop --file="$PWD/deploy/compose/compose.yaml" --file own* \
+				--profile router -- checked checked`,
 			false, "is replaced", "checked",
 		},
 		{
@@ -116,6 +130,10 @@ func replaceWithNames(t *testing.T, program string) {
 			"files that are left out on purpose", `replace --allow-missing "${base[@]}" router`,
 			false, "valkey keeps running", "router",
 		},
+		{
+			"no names", `replace "${base[@]}" -f successor.yaml -f deploy/compose/valkey.yaml -f next.yaml`,
+			false, "all containers are up to date", "router presence edge added plain published",
+		},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			before := m.inventory(t)
@@ -127,13 +145,10 @@ func replaceWithNames(t *testing.T, program string) {
 		})
 	}
 
-	if program != "docker-compose" {
-		return
-	}
 	t.Run("only the named image is built", func(t *testing.T) {
 		const images = "docker images --format '{{.Repository}} {{.ID}}' 'skein*' | sort"
 		before := m.run(t, images)
-		m.run(t, functions+`echo 'ENV RELEASE=2' >>app/Dockerfile; echo >>LICENSE
+		m.run(t, functions+`echo 'ENV RELEASE=2' >>app/Dockerfile; echo 'ENV RELEASE=2' >>deploy/docker/Dockerfile
 			replace "${valkey[@]}" named --build
 			docker inspect my-app | grep RELEASE=2`)
 		if after := m.run(t, images); after != before {

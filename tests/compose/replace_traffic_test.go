@@ -3,6 +3,7 @@
 package compose
 
 import (
+	"archive/tar"
 	"fmt"
 	"maps"
 	"os"
@@ -18,6 +19,10 @@ import (
 )
 
 const updatePage = "docs/update-one-service.md"
+
+// currentCompose returns the command of the current Compose. Debian's Docker has no buildx for it, so it
+// builds only with DOCKER_BUILDKIT=0.
+func currentCompose() string { return process.Root() + "/.ci/tool docker-compose" }
 
 // TestOneServiceIsUpdatedUnderTraffic follows the page while 200 clients chat through the backend. The fleet
 // starts with the files and programs of this checkout, or with those of the last release.
@@ -37,14 +42,14 @@ func updateUnderTraffic(t *testing.T, from string) {
 	m := startMachine(t)
 	m.importHAProxy(t)
 	m.importValkey(t)
-	m.importBackend(t, "skein-go-chat:local")
 	m.importBackend(t, "built-chat")
 	m.removeContainers(t)
-	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000", "COMPOSE=docker-compose")
-	m.useCheckout(t, from)
-	m.run(t, "docker compose "+files+" build keys router presence edge; docker compose "+files+" up -d --no-build")
+	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000", "SKEIN_REPLACE_TIMEOUT=300",
+		"COMPOSE="+currentCompose(), "DOCKER_BUILDKIT=0")
+	m.useCheckout(t, from, allPrograms...)
+	m.run(t, "docker compose "+files+" build keys router presence edge chat; docker compose "+files+" up -d --no-build")
 	m.until(t, "docker compose "+files+" run --rm -T skein members | grep '3 routers agree'")
-	m.useCheckout(t, process.Root())
+	m.useCheckout(t, process.Root(), "skein-router", "skein-presence")
 
 	n := m.startNodeInside(t)
 	var room group
@@ -86,15 +91,29 @@ func updateUnderTraffic(t *testing.T, from string) {
 	t.Logf("%d clients received %d messages each, and reconnected %d times", len(room), len(texts), room.lost()-lost)
 }
 
-// useCheckout puts the files and programs of a folder into the checkout, as a pull and a build would. Its
-// images then need no compiler, which would come from a registry.
-func (m *machine) useCheckout(t *testing.T, folder string) {
+// useCheckout puts the Compose files of a folder into the checkout, as a pull would. Its Dockerfiles then
+// begin with images of the folder's programs, so a build needs neither a compiler nor BuildKit.
+func (m *machine) useCheckout(t *testing.T, folder string, programs ...string) {
 	t.Helper()
-	m.run(t, fmt.Sprintf(`cp -R %[1]q/bin %[1]q/deploy . && chmod -R a+rX .
-		sed -i 's/^ARG BINARIES=.*/ARG BINARIES=prebuilt/' deploy/docker/Dockerfile
+	changes := []string{
+		"USER 65532:65532", `ENTRYPOINT ["/skein"]`,
+		`HEALTHCHECK --interval=10s --timeout=5m --start-period=5m CMD ["/skein", "healthcheck"]`,
+	}
+	for _, program := range programs {
+		m.importImage(t, "built-"+program, changes, func(i image) {
+			i.executable(folder+"/bin/"+program, "/skein")
+			for _, volume := range []string{"authority/", "certs/", "trust/"} {
+				i.header(&tar.Header{Typeflag: tar.TypeDir, Name: volume, Mode: 0o755, Uid: 65532, Gid: 65532})
+			}
+		})
+	}
+	m.run(t, fmt.Sprintf(`rm -rf bin; cp -R %q/deploy . && chmod -R a+rX .
 		mkdir -p examples/go-chat
-		printf 'FROM built-chat\nENV RELEASE=%%s\n' $RANDOM >examples/go-chat/Dockerfile`, folder))
+		printf 'ARG SERVICE\nFROM built-$SERVICE\n' >deploy/docker/Dockerfile
+		echo 'FROM built-chat' >examples/go-chat/Dockerfile`, folder))
 }
+
+var allPrograms = []string{"skein", "skein-router", "skein-presence", "skein-edge"}
 
 // startNodeInside is [startNode] in the network of the machine.
 func (m *machine) startNodeInside(t *testing.T) *node {
