@@ -4,6 +4,7 @@ package compose
 
 import (
 	"archive/tar"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -61,7 +63,7 @@ func updateUnderTraffic(t *testing.T, from string) {
 		room = append(room, n.visit(t, "127.0.0.1:4000", "room:lobby", params))
 	}
 	room.present(t)
-	lost, speeches := room.lost(), speak(t, room[0], "say")
+	lost, messages := room.lost(), 0
 	example := block(t, updatePage, "deploy/compose/replace")
 	for _, update := range []struct{ service, script, image string }{
 		{"chat", example, "skein-go-chat:local"},
@@ -69,16 +71,17 @@ func updateUnderTraffic(t *testing.T, from string) {
 		{"presence", "SKEIN_PRESENCE_TAG=fix-2 " + strings.Replace(example, " chat", " presence", 1), "skein-presence:fix-2"},
 	} {
 		before := m.inventory(t)
-		out := m.run(t, update.script)
+		stop := room.converse(t, update.service)
+		out, err := m.attempt(t.Context(), update.script)
+		messages += stop()
+		if err != nil {
+			t.Fatal(err)
+		}
 		wantReplaced(t, before, m.inventory(t), update.service)
 		if strings.Count(out, "with the image "+update.image+"\n") != len(before[update.service]) {
 			t.Errorf("want the image %s for each container, got:\n%s", update.image, tail(out, 10))
 		}
 		room.stayed(t, lost, update.service+" was updated")
-	}
-	texts := speeches()
-	if err := room.receive(process.Patience, texts...); err != nil {
-		t.Errorf("%v of %d messages", err, len(texts))
 	}
 	_ = room.await(0, func() error {
 		for _, v := range room {
@@ -88,7 +91,36 @@ func updateUnderTraffic(t *testing.T, from string) {
 		}
 		return nil
 	})
-	t.Logf("%d clients received %d messages each, and reconnected %d times", len(room), len(texts), room.lost()-lost)
+	t.Logf("%d clients received %d messages each, and reconnected %d times", len(room), messages, room.lost()-lost)
+}
+
+// converse lets the first visitor say up to ten texts per second, each after all have received the previous
+// one, so that a slow machine builds no backlog. The returned function ends it after one more text, and
+// returns their number.
+func (c group) converse(t *testing.T, about string) (stop func() int) {
+	stopped, count := make(chan struct{}), make(chan int, 1)
+	go func() {
+		tick := time.NewTicker(100 * time.Millisecond)
+		defer tick.Stop()
+		said := 0
+		for last := false; !last; said++ {
+			select {
+			case <-stopped:
+				last = true
+			case <-tick.C:
+			}
+			text := fmt.Sprint(about, " ", said)
+			if err := errors.Join(c[0].send("say", text), c.receive(patience, text)); err != nil {
+				t.Error(err)
+				break
+			}
+		}
+		count <- said
+	}()
+	return func() int {
+		close(stopped)
+		return <-count
+	}
 }
 
 // useCheckout puts the Compose files of a folder into the checkout, as a pull would. Its Dockerfiles then
