@@ -15,39 +15,24 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/tests/process"
-	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// readmeMesh starts the three services, publishes over gRPC, and follows the message in a collector.
+// readmeMesh starts the three services, publishes over gRPC, and finds the message in the chat and in a collector.
 func readmeMesh(r *reader) {
 	traces, shell := collect(r.t), r.open("shell")
 	shell.paste(r.t, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318\n")
 	r.next(shell)
-	r.until(shell, "curl --silent http://127.0.0.1:4000/", "<title>")
-	r.until(shell, "bin/skein doctor", "checked 1 router, 1 presence instance and 1 edge")
-
-	conn, err := wsclient.Open(r.t.Context(), "127.0.0.1:4000")
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	defer conn.Close()
-	receive := func(wanted string) {
-		r.t.Helper()
-		if _, frame, err := conn.Read(); err != nil || !contains(string(frame), wanted) {
-			r.t.Fatalf("received %s (%v), want %s", frame, err, wanted)
-		}
-	}
-	if err := conn.Text(`["1","1","room:lobby","phx_join",{}]`); err != nil {
-		r.t.Fatal(err)
-	}
-	receive(`"ok"`)
+	r.until(shell, "bin/skein doctor", "single-router", "single-edge",
+		"2 findings: checked 1 router, 1 presence instance and 1 edge")
+	chat := r.browse("http://127.0.0.1:4000")
+	chat.shows(r.t, "served by", "IN THIS ROOM 1")
+	r.until(shell, "bin/skein conns --topic room:lobby", "1 connection on 1 edge")
 
 	publish := r.blocks[0].text
 	r.next(shell)
-	receive(`"Hello over gRPC"`)
+	chat.shows(r.t, "Hello over gRPC")
 
 	shell.paste(r.t, "bin/skein trace room:lobby --for 5m\n"+publish)
-	receive(`"Hello over gRPC"`)
 	process.Eventually(r.t, timeout, "one trace leads from the router to the edge", func() bool {
 		return traces.has("router publish", "router fan-out", "edge deliver")
 	})

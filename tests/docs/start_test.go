@@ -10,6 +10,9 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
+// pathOfUser removes the folders from PATH that only root has on Debian.
+const pathOfUser = `PATH=$(tr : '\n' <<<"$PATH" | grep -v '/sbin$' | paste -sd :)` + "\n"
+
 // blocksOf returns refs to blocks of one page.
 func blocksOf(page string, begins ...string) []ref {
 	refs := make([]ref, 0, len(begins))
@@ -20,23 +23,28 @@ func blocksOf(page string, begins ...string) []ref {
 }
 
 // startedFleet runs all commands of docs/getting-started.md and docs/try-a-fleet.md in their
-// order, and opens the web page that they create in a browser.
+// order, and reads their pages in a browser.
 func startedFleet(r *reader) {
 	first, second, third := r.open("first"), r.open("second"), r.open("third")
 	r.next(first) // copies the browser client
 	r.next(first)
+	r.glance("http://127.0.0.1:4000/dashboard", "All is well", "dev-edge")
 	r.next(second)
-	r.browse("http://127.0.0.1:8080/#ada")
+	page := r.browse("http://127.0.0.1:8080/#ada")
+	page.shows(r.t, "Online: ada")
 	r.until(third, `curl -s http://127.0.0.1:5002/v1/presence/list -d '{"topic": "presence:garden"}'`, "ada")
 	if written := r.next(third); !contains(written, `"owner"`) {
 		r.t.Errorf("the publish failed:\n%s", written)
 	}
+	page.shows(r.t, "curl: hello")
 	r.interrupt("skein dev")
 
+	first.paste(r.t, pathOfUser)
 	r.next(first)
 	r.until(third, "bin/skein doctor", "Nothing is wrong", "3 routers, 1 presence instance and 2 edges")
 	r.until(third, "bin/skein presence presence:garden", "ada") // the page has reconnected
-	r.browse("http://127.0.0.1:4000")
+	r.browse("http://127.0.0.1:4000").shows(r.t, "served by e")
+	r.glance("http://127.0.0.1:8404", "Statistics Report", "edge-1", "edge-2")
 	r.until(third, "bin/skein conns --topic room:lobby", "1 connection on 1 edge")
 	r.next(third)
 	r.drain(third)
@@ -54,13 +62,6 @@ func startedFleet(r *reader) {
 	r.interrupt("bin/skein verify")
 	r.next(first)
 	first.paste(r.t, "wait\n")
-}
-
-// browse opens a URL in a browser that runs until the test ends.
-func (r *reader) browse(url string) {
-	r.t.Helper()
-	r.process("browser", "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--remote-debugging-port=0",
-		"--user-data-dir="+r.t.TempDir(), url).Launch(r.t)
 }
 
 // drain drains the edge that serves the demo page. Its clients are closed with code 1012,
