@@ -26,7 +26,8 @@ func sourcesOf(id, service string, node *adminv1.NodeInfo) sources {
 }
 
 func (s sources) ignores(key string) bool {
-	return slices.ContainsFunc(s.settings.GetIgnored(), func(i *adminv1.IgnoredSetting) bool { return i.GetKey() == key })
+	hasKey := func(i *adminv1.IgnoredSetting) bool { return i.GetKey() == key }
+	return slices.ContainsFunc(s.settings.GetIgnored(), hasKey)
 }
 
 // mayUse reports whether the process has a setting that another one ignores, or could have it without saying so.

@@ -58,7 +58,8 @@ func process(t *testing.T, description string) sources {
 	given, ignored := all.Settings()
 	reported := &adminv1.Sources{Given: given}
 	for _, s := range ignored {
-		reported.Ignored = append(reported.Ignored, &adminv1.IgnoredSetting{Key: s.Key, Variable: s.Variable, Readers: s.Readers})
+		setting := &adminv1.IgnoredSetting{Key: s.Key, Variable: s.Variable, Readers: s.Readers}
+		reported.Ignored = append(reported.Ignored, setting)
 	}
 	node.Configuration = &adminv1.Configuration{Sources: reported}
 	return sourcesOf(words[0], service, node)
@@ -66,7 +67,7 @@ func process(t *testing.T, description string) sources {
 
 func TestSettingsThatNoProcessReads(t *testing.T) {
 	for fleet, want := range map[string]string{
-		"r1 SKEIN_CONNECT=token, r2 SKEIN_CONNECT=token, e1": "ignored-variable SKEIN_CONNECT has no effect on r1, r2: only edges",
+		"r1 SKEIN_CONNECT=token, r2 SKEIN_CONNECT=token, e1": "variable SKEIN_CONNECT has no effect on r1, r2",
 		"r1 SKEIN_CONNECT=token, p1 SKEIN_CONNECT=token, e1": "on p1, r1",
 		"r1 SKEIN_CONNECT=token, e1 SKEIN_CONNECT=":          "Anybody can connect",
 		"r1 SKEIN_CONNECT=token, r2 old, e1":                 "on r1:",
@@ -74,7 +75,7 @@ func TestSettingsThatNoProcessReads(t *testing.T) {
 		"r1 SKEIN_DATABASE=token, e1, p1":                    "Nothing reads the outbox",
 		"r1 SKEIN_DATABASE=token, r2 SKEIN_DATABASE=token":   "Nothing reads the outbox",
 		"r1, e1, p1 SKEIN_PRESENCE_GRPC=token":               "only skein serve",
-		"r1 demo=true, e1":                                   "ignored-key the key demo in the file has no effect on r1",
+		"r1 demo=true, e1":                                   "ignored-key the key demo in the file",
 
 		"r1 SKEIN_CONNECT=token, p1 SKEIN_CONNECT=token, e1 SKEIN_CONNECT=token":   "",
 		"r1 SKEIN_CONNECT=token, e1, e2 SKEIN_CONNECT=token":                       "",

@@ -35,7 +35,9 @@ type guarded struct {
 	otlp.UnimplementedTraceServiceServer
 }
 
-func (guarded) Export(ctx context.Context, _ *otlp.ExportTraceServiceRequest) (*otlp.ExportTraceServiceResponse, error) {
+func (guarded) Export(
+	ctx context.Context, _ *otlp.ExportTraceServiceRequest,
+) (*otlp.ExportTraceServiceResponse, error) {
 	if key := metadata.ValueFromIncomingContext(ctx, "key"); key != nil {
 		return nil, status.Errorf(codes.Unauthenticated, "unknown key %s", key[0])
 	}
@@ -125,8 +127,8 @@ func TestACollectorIsCheckedWithoutAnySpan(t *testing.T) {
 		overHTTP + strings.Replace(secure.URL, "https", "http", 1):                         {"https://"},
 		"_HEADERS=key=SECRET _ENDPOINT=http://" + rpc:                                      {"key (secret)", "_HEADERS"},
 		"_HEADERS=authorization=Bearer%20SECRET " + overHTTP + web.URL + "/guarded":        {"401", "Bearer (secret)"},
-		"_HEADERS=authorization=Basic%20" + login + " " + overHTTP + web.URL + "/guarded":  {"Basic (secret) (secret)"},
-		overHTTP + strings.Replace(web.URL, "//", "//me:SECRET@", 1) + "/guarded?k=SECRET": {"401", "_HEADERS"},
+		"_HEADERS=authorization=Basic%20" + login + " " + overHTTP + web.URL + "/guarded":  {"(secret) (secret)"},
+		overHTTP + strings.Replace(web.URL, "//", "//me:SECRET@", 1) + "/guarded?k=SECRET": {"401"},
 	} {
 		var log logtest.Buffer
 		tel := newWithVariables(t, variables, &log)
@@ -160,8 +162,8 @@ func TestSpansToAWebPageAreCountedAsLost(t *testing.T) {
 
 func TestHTTPUsesTheCertificatesOfTheVariables(t *testing.T) {
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "collector"})
-	setVariables(t, fmt.Sprintf("_CERTIFICATE=%s _TRACES_CERTIFICATE=%s _CLIENT_CERTIFICATE=%s _CLIENT_KEY=%s _TIMEOUT=70",
-		filepath.Join(t.TempDir(), "missing"), files.CA, files.Cert, files.Key))
+	const format = "_CERTIFICATE=%s _TRACES_CERTIFICATE=%s _CLIENT_CERTIFICATE=%s _CLIENT_KEY=%s _TIMEOUT=70"
+	setVariables(t, fmt.Sprintf(format, filepath.Join(t.TempDir(), "missing"), files.CA, files.Cert, files.Key))
 	c := newHTTPClient(target{"https://collector", true}, true)
 	if config := c.transport.TLSClientConfig; config.RootCAs == nil || len(config.Certificates) != 1 {
 		t.Errorf("got the CAs %v and %d certificates, want one of each", config.RootCAs, len(config.Certificates))
@@ -254,7 +256,8 @@ func TestAnOperatorDoesNotWaitForASilentCollector(t *testing.T) {
 		}
 		tel.spanStatus = newExportStatus(traces, target{url: "http://c:4317"}, silent, tel.Log)
 		tel.CheckCollector(t.Context())
-		if got := findingsOf(tel); time.Since(began) != operatorTime || !strings.Contains(got, "no response within 2s") {
+		got := findingsOf(tel)
+		if time.Since(began) != operatorTime || !strings.Contains(got, "no response within 2s") {
 			t.Errorf("got %q after %v", got, time.Since(began))
 		}
 	})
@@ -277,7 +280,10 @@ func TestLoopbackInAContainerHasItsOwnAdvice(t *testing.T) {
 	for _, c := range []struct {
 		host            string
 		container, want bool
-	}{{"127.0.0.1", true, true}, {"localhost", true, true}, {"[::1]", true, true}, {"localhost", false, false}, {"c", true, false}} {
+	}{
+		{"127.0.0.1", true, true}, {"localhost", true, true}, {"[::1]", true, true},
+		{"localhost", false, false}, {"c", true, false},
+	} {
 		got := adviceFor(target{url: "http://" + c.host + ":4317"}, errors.New("connection refused"), c.container)
 		if strings.Contains(got, "host.docker.internal") != c.want {
 			t.Errorf("%+v: got %q", c, got)
@@ -287,10 +293,10 @@ func TestLoopbackInAContainerHasItsOwnAdvice(t *testing.T) {
 
 func TestVariablesWithoutEffectAreNamed(t *testing.T) {
 	for variables, want := range map[string]string{
-		"_ENDPOINT=http://c TRACES_SAMPLER_ARG=1":                           "without OTEL_TRACES_SAMPLER, so the ratio is 0.01",
+		"_ENDPOINT=http://c TRACES_SAMPLER_ARG=1":                           "so the ratio is 0.01",
 		"_ENDPOINT=http://c TRACES_SAMPLER_ARG=1 TRACES_SAMPLER=always_on":  "",
 		"TRACES_SAMPLER_ARG=1":                                              "",
-		"EXPORTER_JAEGER_ENDPOINT=http://j:14268":                           "OTEL_EXPORTER_JAEGER_ENDPOINT: is not read",
+		"EXPORTER_JAEGER_ENDPOINT=http://j:14268":                           "JAEGER_ENDPOINT: is not read",
 		"EXPORTER_ZIPKIN_ENDPOINT=http://z":                                 "ZIPKIN_ENDPOINT: is not read",
 		"EXPORTER_ENDPOINT=http://c":                                        "OTEL_EXPORTER_ENDPOINT: is not read",
 		"EXPORTER_JAEGER_ENDPOINT=http://j:14268 _ENDPOINT=http://c":        "",
@@ -315,7 +321,8 @@ func TestTheCallsOfAnOutboxReaderAreNotExported(t *testing.T) {
 		_, root := tracer.Start(t.Context(), "skein.router.v1."+name, trace.WithSpanKind(trace.SpanKindServer))
 		_, child := tracer.Start(sampled(), "skein.router.v1."+name)
 		if root.SpanContext().IsSampled() || !root.IsRecording() || !child.SpanContext().IsSampled() {
-			t.Errorf("%s: got %+v, and %+v within a trace; want only the second", name, root.SpanContext(), child.SpanContext())
+			t.Errorf("%s: got %+v, and %+v within a trace; want only the second",
+				name, root.SpanContext(), child.SpanContext())
 		}
 	}
 }

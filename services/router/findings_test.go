@@ -36,7 +36,8 @@ func TestAStarBeforeTheEndOfAPatternIsNamed(t *testing.T) {
 				if err != nil || strings.Contains(first.GetSubscribed().GetWarning(), "final star") != warned {
 					t.Errorf("%s: got %v and %v, want a warning: %t", pattern, first, err, warned)
 				}
-				if notes := fmt.Sprint(n.described(t).GetNotes()); strings.Contains(notes, "doubtful-pattern") != warned {
+				notes := fmt.Sprint(n.described(t).GetNotes())
+				if strings.Contains(notes, "doubtful-pattern") != warned {
 					t.Errorf("%s: the notes are %s, want one: %t", pattern, notes, warned)
 				}
 				cancel()
