@@ -187,7 +187,7 @@ func TestChangedBesideOtherSessions(t *testing.T) {
 func TestChangedRefusesToStandInForAWrite(t *testing.T) {
 	t.Parallel()
 	s := newAppServer(t).app(t)
-	s.exec(tasks + `CREATE VIEW v AS SELECT * FROM tasks;
+	s.exec(tasks + `CREATE VIEW v AS SELECT id FROM tasks;
 		CREATE TRIGGER live INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION skein.changed('all')`)
 	s.expectError("INSERT INTO v VALUES (1)", "attach it to the tables")
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// countingProxy returns an address that leads to target, and the bytes that it has sent there and received.
-func countingProxy(tb testing.TB, target string) (listen string, sent, received *atomic.Int64) {
-	listen, sent, received = address(), new(atomic.Int64), new(atomic.Int64)
+// countingProxy returns an address that leads to target. It counts the bytes that it sends there and receives.
+func countingProxy(tb testing.TB, target string, sent, received *atomic.Int64) string {
+	listen := address()
 	listener, err := net.Listen("tcp", listen)
 	must(tb, err)
 	tb.Cleanup(func() { listener.Close() })
@@ -34,7 +34,7 @@ func countingProxy(tb testing.TB, target string) (listen string, sent, received 
 			go pass(near, far, received)
 		}
 	}()
-	return listen, sent, received
+	return listen
 }
 
 // BenchmarkIdleReader measures the traffic of a reader with an empty table, without the headers of TCP and TLS.
@@ -42,13 +42,14 @@ func BenchmarkIdleReader(b *testing.B) {
 	for _, poll := range []time.Duration{250 * time.Millisecond, time.Second} {
 		b.Run("poll="+poll.String(), func(b *testing.B) {
 			d, r := newDatabase(b), newRouter(b)
-			proxy, sent, received := countingProxy(b, d.address)
+			var sent, received atomic.Int64
+			proxy := countingProxy(b, d.address, &sent, &received)
 			d.reader(r.grpc, "--database", readerURL(proxy), "--poll", poll.String()).ready()
-			time.Sleep(50 * poll) // until then, the reader polls more often
+			time.Sleep(50 * poll) //nolint:forbidigo // until then, the reader polls more often
 			sent.Store(0)
 			received.Store(0)
 			for b.Loop() {
-				time.Sleep(15 * time.Second)
+				time.Sleep(15 * time.Second) //nolint:forbidigo // the period that is measured
 			}
 			months := b.Elapsed().Hours() / (30 * 24)
 			b.ReportMetric(0, "ns/op")

@@ -11,7 +11,7 @@ DECLARE
   home name;
   owner regrole;
   signature text;
-  installed pg_catalog.pg_proc;
+  installed record;
   role text;
 BEGIN
   PERFORM pg_advisory_xact_lock(1936420709, 0); -- Each replica of an application may migrate at its start.
@@ -32,7 +32,7 @@ BEGIN
   END IF;
   signature := format('%I.changed()', home);
 
-  SELECT p.* INTO installed FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+  SELECT p.oid, prosrc, proowner INTO installed FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
   WHERE nspname = home AND proname = 'changed' AND pronargs = 0;
   IF strpos(installed.prosrc, '-- Installed by skein outbox') = 0 THEN
     RAISE WARNING 'the trigger function is not installed, because another function is named %; rename that one',
