@@ -167,11 +167,11 @@ describe("the inbox, started by its command", () => {
       window.cacheModes = new Set();
       window.fetch = (url, options) => window.cacheModes.add(options.cache) && fetch(url, options);
     });
-    await tab.route("**/messages?*", (route) => route.fulfill({ status: 500 }));
+    await tab.route("**/messages", (route) => route.fulfill({ status: 500 }));
     await tab.reload();
     await tab.click("#tickets a[href='#1']");
     await shows(tab, "#replies-status", "status 500");
-    await tab.unroute("**/messages?*");
+    await tab.unroute("**/messages");
     await shows(tab, ".reply", "I have to go");
     assert.deepEqual(await texts(tab, "#replies-status, .reply p"), await texts(grace, "#replies-status, .reply p"));
     assert.deepEqual(await tab.evaluate(() => [...window.cacheModes]), ["no-store"]);
