@@ -132,8 +132,8 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
 		c.Live, c.Behind = push.GetKey() == "", r.edge.Behind
 		c.Timeout = r.timeout // its broadcasts are published even if the edge has less time
-		if who := push.GetCaller(); c.Live {
-			c.Channel = schedule.Channel{Connection: who.GetConnectionId(), Topic: who.GetTopic()}
+		if c.Live {
+			c.Channel = schedule.Channel{Connection: push.GetCaller().GetConnectionId(), Topic: push.GetCaller().GetTopic()}
 		}
 	}
 	return c

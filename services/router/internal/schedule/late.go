@@ -155,9 +155,11 @@ func (s *Scheduler) Ended(now time.Time, c *Call, answered bool) {
 	if !answered {
 		return
 	}
+	s.flights.responded = now
 	growth := 1
-	if s.flights.responded = now; !s.Overtaken(c) { // nobody else seems to need the backend
-		s.flights.heard, s.flights.scouts, c.flight.kind.late, growth = now, 0, now, 3
+	if !s.Overtaken(c) { // nobody else seems to need the backend
+		s.flights.heard, s.flights.scouts = now, 0
+		c.flight.kind.late, growth = now, 3
 		if len(l.open) == 0 {
 			s.limit.resume()
 		}
