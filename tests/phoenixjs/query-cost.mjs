@@ -6,6 +6,7 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import WebSocket from "ws";
 import { SkeinClient } from "../../clients/js/index.js";
@@ -80,9 +81,13 @@ async function measure(fleet, app, pages) {
   const rows = [];
   async function phase(name, milliseconds) {
     flips = 0;
+    const delays = monitorEventLoopDelay();
+    delays.enable();
     const { times, rejected } = await probe(app, milliseconds);
+    delays.disable();
+    const stall = Math.round(delays.max / 1e6);
     const [median, longest] = [times[times.length >> 1], times.at(-1)];
-    rows.push({ pages, phase: name, median, longest, rejected, "status changes": flips });
+    rows.push({ pages, phase: name, median, longest, rejected, stall, "status changes": flips });
   }
   async function allShown() {
     while (queries.some(({ data }) => data < changedAt)) await sleep(20);
@@ -116,6 +121,7 @@ if (process.send) {
       rows.push(...(await measure(fleet, app, Number(pages))));
     }
     console.log("The median and the longest time of the app's other requests; all times are in milliseconds.");
+    console.log("A long stall of the process with the pages bunches their loads, and spoils the row.");
     console.table(rows);
   } finally {
     child.kill();
