@@ -292,6 +292,11 @@ test("the production settings work behind TLS, with API keys", async () => {
   await lists(ada, notice, "ada: live");
   const doctor = () => sh(`SKEIN_API_KEY=${operatorKey} skein doctor || true`);
   await eventually("doctor finds nothing", () => doctor().includes("Nothing is wrong"));
+  const dashboard = await browser.page("http://127.0.0.1:6002");
+  await dashboard.fill("input[type=password]", operatorKey);
+  await dashboard.press("input[type=password]", "Enter");
+  await shows(dashboard, "body", "serve-edge");
+  await dashboard.close();
   assert.throws(() => sh("flask notify ada"), /401/);
 });
 

@@ -67,7 +67,8 @@ export class World {
         for (const tab of this.tabs) await comeBack(this, tab);
         await this.#settle();
         for (let j = 0; j < writesPerRound; j++) await this.#alone(this.random.pick(this.app.writes));
-        await this.#alone(this.random.pick(this.app.surprises));
+        // Only the refresh repairs a crash, so a run with the default one always puts it to the test.
+        await this.#alone(hasDefaultRefresh ? "crash" : this.random.pick(this.app.surprises));
         for (const action of round(this.random, faultsPerRound)) {
           await action(this, this.random.pick(this.tabs));
           await this.#expect(admitsWhatItLacks);
