@@ -11,10 +11,22 @@ try {
   await bob.locator("#said li", { hasText: "page_ada: hello from the page" }).waitFor();
   await say(ada, "spam");
   await ada.locator("#problem", { hasText: "banned word" }).waitFor();
+  await explainsMistakes();
   await survivesOutage();
   assert.deepEqual(browser.complaints, []);
 } finally {
   await browser.stop();
+}
+
+/** explainsMistakes checks that the page says what is wrong with a message before a join, and with a name. */
+async function explainsMistakes() {
+  const page = await browser.page(process.argv[2]);
+  await say(page, "too early");
+  await page.locator("#problem", { hasText: "join a room first" }).waitFor();
+  await page.fill("#name", "Ada");
+  await page.press("#name", "Enter");
+  await page.locator("#problem", { hasText: "1 to 20 characters" }).waitFor();
+  await page.close();
 }
 
 /** survivesOutage checks that a page keeps its name through a temporary error of the join. */
