@@ -58,7 +58,7 @@ func (p *pod) prepare() (*container, error) {
 	c := &container{spec: spec, pod: p, root: filepath.Join(p.node.dir, "pods", p.created.Name)}
 	security := p.created.Spec.SecurityContext
 	c.user = fmt.Sprintf("+%d:+%d", *security.RunAsUser, *security.RunAsGroup)
-	if program, _, _ := strings.Cut(spec.Image, ":"); strings.HasPrefix(program, "skein") {
+	if program, _, _ := strings.Cut(filepath.Base(spec.Image), ":"); strings.HasPrefix(program, "skein") {
 		c.from, c.to, c.entrypoint = process.Built(p.node.t, program), "/skein", []string{"/skein"} // like deploy/docker/Dockerfile
 	} else {
 		c.from, c.to = "/usr", "/usr" // a program of Debian

@@ -105,15 +105,21 @@ func kustomize(t *testing.T) []byte {
 // follow runs a block of commands of docs/kubernetes.md.
 func (f *fleet) follow(t *testing.T, begin string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(process.Root(), "docs/kubernetes.md"))
+	f.run(t, "sh", "-ec", `kubectl() { "$0" kubectl "$@"; }; `+commands(t, "docs/kubernetes.md", begin), tools())
+}
+
+// commands returns the first block of commands of a page that begins with a text.
+func commands(t *testing.T, name, begin string) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(process.Root(), name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	block := regexp.MustCompile("(?s)```sh\n(" + regexp.QuoteMeta(begin) + ".*?)```").FindSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/kubernetes.md has no commands that begin with %q", begin)
+		t.Fatalf("%s has no commands that begin with %q", name, begin)
 	}
-	f.run(t, "sh", "-ec", `kubectl() { "$0" kubectl "$@"; }; `+string(block[1]), tools())
+	return string(block[1])
 }
 
 func (f *fleet) logPods(t *testing.T) {
