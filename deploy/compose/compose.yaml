@@ -235,7 +235,7 @@ services:
     mem_limit: 256m
 
   # The web dashboard. It has no login, so it only listens in a network of its own, which no
-  # other container can reach. Because it waits for the others, "up -d" returns when the fleet is ready.
+  # other container can reach.
   dashboard:
     <<: *program
     image: skein:${SKEIN_TAG:-local}
@@ -254,7 +254,6 @@ services:
       page: {aliases: [dashboard-page]}
     depends_on:
       presence: {condition: service_healthy}
-      balancer: {condition: service_healthy}
     mem_limit: 256m
 
   # The command line: docker compose run --rm skein members

@@ -98,14 +98,14 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 	}
 }
 
-// TestUpFailsIfTheBalancerCannotStart gives HAProxy more clients than it has descriptors for.
-func TestUpFailsIfTheBalancerCannotStart(t *testing.T) {
+// TestBalancerFitsItsLimitOfDescriptors gives HAProxy more clients than it has descriptors for, and then the default.
+func TestBalancerFitsItsLimitOfDescriptors(t *testing.T) {
 	m := startReader(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_PRESENCE_COUNT=1")
-	const start = "docker compose -f deploy/compose/compose.yaml up --build -d"
-	out, err := m.attempt(t.Context(), "SKEIN_MAX_CLIENTS=20000 "+start)
-	if err == nil || !strings.Contains(out, "unhealthy") {
-		t.Errorf("got %v, want an unhealthy container:\n%s", err, out)
-	}
-	m.run(t, start+" && curl -fsS "+demoPage)
+	const compose = "docker compose -f deploy/compose/compose.yaml "
+	m.run(t, "SKEIN_MAX_CLIENTS=20000 "+compose+"up --build -d")
+	m.until(t, compose+"logs balancer | grep 'Cannot raise FD limit'")
+	m.until(t, compose+"ps balancer | grep -i restarting")
+	m.run(t, compose+"up -d")
+	m.until(t, compose+"ps balancer | grep -F '(healthy)' && curl -fsS "+demoPage)
 }

@@ -40,6 +40,7 @@ func TestReadme(t *testing.T) {
 	start, trace, update, stop := commandsOfReadme(t)
 
 	m.run(t, start)
+	m.until(t, "curl -fsS "+demoPage)
 	names := m.browse(t, twoTabs, "calm="+dashboardPage)
 	for _, want := range []string{"edge-1-", "edge-2-", "edge-3-", "router-1-", "router-3-"} {
 		if !regexp.MustCompile(`(?m)^` + want + `[0-9a-f]{6}$`).MatchString(names) {
