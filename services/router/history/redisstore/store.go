@@ -122,7 +122,7 @@ func Open(o Options) (*Store, error) {
 	s.tried = make(chan struct{})
 	s.layout.Store(&layout{})
 	s.now, s.redial = time.Now, redialInterval
-	s.problem.Store(new(s.explain(errors.New("not connected yet")).Error()))
+	s.problem.Store(new(s.explain(errors.New(historystore.NotConnectedYet)).Error()))
 	s.identity.Store(new(""))
 	return s, nil
 }

@@ -2,10 +2,15 @@ package historystore
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
+
+// NotConnectedYet is part of a store's problem until its first attempt to connect has ended. Every router starts
+// that way, so it is no finding.
+const NotConnectedYet = "not connected yet"
 
 // Findings describes the store for skein doctor.
 func (s *Store) Findings() []*adminv1.Finding {
@@ -21,7 +26,7 @@ func (s *Store) healthFindings() (findings []*adminv1.Finding) {
 			primaries-reached, primaries)
 	}
 	problem := s.Problem()
-	if problem == "" {
+	if problem == "" || strings.Contains(problem, NotConnectedYet) {
 		return findings
 	}
 	return append(findings, checks.HistoryStoreDown.Finding(checks.Details{

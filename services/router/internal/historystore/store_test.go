@@ -51,3 +51,11 @@ func TestAdaptUsesEachMethodThatAStoreHas(t *testing.T) {
 		}
 	}
 }
+
+func TestAStoreThatIsStillConnectingIsNoFinding(t *testing.T) {
+	for problem, want := range map[string]int{"": 0, "redis at a:6379: " + NotConnectedYet: 0, "connection refused": 1} {
+		if got := Adapt(plain{problem: problem}).Findings(); len(got) != want {
+			t.Errorf("%q: got %v, want %d findings", problem, got, want)
+		}
+	}
+}
