@@ -54,7 +54,7 @@ export function plots(view: View, scale: Scale): Plot[] {
     optional(connects(view), "connects or disconnects", "opened", "closed "),
     optional(rejections(view, "sockets", "Rejected sockets", socketReasons, ["origin"]), "rejected sockets", "sockets "),
     optional(rejections(view, "rejections", "Rejected joins", joinReasons, ["handler", "unavailable"]), "rejected joins", "rejections "),
-    optional(delivery(view), silent ? "" : "deliveries to clients", "p99 "),
+    optional(delivery(view), silent || occurs("delivered") ? "" : "deliveries to clients", "p99 "),
   ];
 }
 
