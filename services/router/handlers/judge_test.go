@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -216,7 +215,7 @@ func (v *verdicts) check(o *observed, property string, holds bool, format string
 	v.judged[property]++
 	if !holds {
 		v.broken[property]++
-		v.Logf("%s: %s: %s", property, o.incident, fmt.Sprintf(format, args...))
+		v.Errorf("%s: %s: %s", property, o.incident, fmt.Sprintf(format, args...))
 	}
 }
 
@@ -277,12 +276,7 @@ func oneIf(is bool) int {
 	return 0
 }
 
-// missed has the share of the incidents that miss each aim, in the 1,000 seeds from 1000. The other properties hold
-// for every incident.
-var missed = map[string]float64{}
-
-// TestSlowApplicationsUnderFaults judges late calls and retries by the aims of their decision record. -v lists the
-// incidents that miss one.
+// TestSlowApplicationsUnderFaults judges late calls and retries by the aims of their decision record.
 func TestSlowApplicationsUnderFaults(t *testing.T) {
 	v := &verdicts{T: t, judged: map[string]int{}, broken: map[string]int{}}
 	for i := range *seedCount {
@@ -292,10 +286,5 @@ func TestSlowApplicationsUnderFaults(t *testing.T) {
 	}
 	for _, property := range slices.Sorted(maps.Keys(v.judged)) {
 		fmt.Fprintf(os.Stdout, "%-52s broken by %d of %d\n", property, v.broken[property], v.judged[property])
-		// The known share is tolerated, and three standard deviations for the choice of the seeds.
-		expected := missed[property] * float64(v.judged[property])
-		if most := int(math.Ceil(expected + 3*math.Sqrt(expected))); v.broken[property] > most {
-			t.Errorf("more than %d incidents break %q", most, property)
-		}
 	}
 }
