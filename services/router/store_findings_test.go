@@ -4,15 +4,25 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/services/router/history"
 )
+
+type failingStore struct{ history.Store }
+
+func (failingStore) Problem() string { return "connection refused" }
 
 func TestDoctorSaysHowMuchOfTheStoreIsUnusable(t *testing.T) {
 	cfg := Default()
 	cfg.HistoryStore = "redis+cluster://127.0.0.1:6379"
-	store, err := cfg.openStore(slog.New(slog.DiscardHandler), nil) // it has a problem until it runs
+	store, err := cfg.openStore(slog.New(slog.DiscardHandler), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+	if got := store.Findings(); len(got) > 0 {
+		t.Errorf("before its first attempt to connect: got %v, want no finding", got)
+	}
+	store.Store = failingStore{store.Store}
 	for reached, want := range map[int]string{
 		0: "the history store is unusable: ",
 		2: "the history store is unusable for the topics of 1 of its 3 primaries: ",
