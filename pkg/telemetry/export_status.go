@@ -89,6 +89,8 @@ func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 		return
 	case err == nil || partly && n <= 0 || wantsData(err):
 		err = nil
+	case limited.Err() != nil && limit < probeTime: // a distant collector may still respond in time for an export
+		return
 	case limited.Err() != nil:
 		err = fmt.Errorf("no response within %s: %w", limit, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -27,7 +28,8 @@ func (t *Telemetry) Findings() []*adminv1.Finding {
 		endpoint := t.spanStatus.endpoint()
 		return checks.SpansLost.Findings(checks.Details{
 			Subject: endpoint, Text: "spans cannot be exported to " + endpoint + ": " + quote(err),
-			Meaning: checks.SpansLostMeaning, Advice: t.spanStatus.advice(err),
+			Meaning: checks.SpansLostMeaning,
+			Advice:  t.spanStatus.advice(err) + " To export no traces, set OTEL_TRACES_EXPORTER=none.",
 		})
 	}
 	var all []*adminv1.Finding
@@ -60,7 +62,20 @@ func quote(err error) string {
 	words := strings.FieldsFunc(strings.ToValidUTF8(err.Error(), " "), func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsPrint(r)
 	})
-	return cut(tracing.WithoutCredentials(strings.Join(words, " ")), maxQuote)
+	return cut(withoutPathKeys(tracing.WithoutCredentials(strings.Join(words, " "))), maxQuote)
+}
+
+var (
+	urlWithPath = regexp.MustCompile(`(https?://[^/\s"]+)(/[^\s"]*)`)
+	longSegment = regexp.MustCompile(`[^/]{20,}`)
+)
+
+// withoutPathKeys hides the long segments in the paths of URLs, because some vendors put the API key there.
+func withoutPathKeys(text string) string {
+	return urlWithPath.ReplaceAllStringFunc(text, func(address string) string {
+		parts := urlWithPath.FindStringSubmatch(address)
+		return parts[1] + longSegment.ReplaceAllString(parts[2], "(secret)")
+	})
 }
 
 func mentions(err error, parts ...string) bool {
@@ -70,7 +85,7 @@ func mentions(err error, parts ...string) bool {
 // endpoint returns those parts of the URL that the exporters use.
 func (s *exportStatus) endpoint() string {
 	u := s.to.parsed()
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
+	return withoutPathKeys((&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String())
 }
 
 func (t target) parsed() *url.URL {

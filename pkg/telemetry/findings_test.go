@@ -256,9 +256,12 @@ func TestAnOperatorDoesNotWaitForASilentCollector(t *testing.T) {
 		}
 		tel.spanStatus = newExportStatus(traces, target{url: "http://c:4317"}, silent, tel.Log)
 		tel.CheckCollector(t.Context())
-		got := findingsOf(tel)
-		if time.Since(began) != operatorTime || !strings.Contains(got, "no response within 2s") {
-			t.Errorf("got %q after %v", got, time.Since(began))
+		if got := findingsOf(tel); time.Since(began) != operatorTime || got != "" {
+			t.Errorf("got %q after %v, want no verdict on a collector that may only be distant", got, time.Since(began))
+		}
+		tel.spanStatus.check(t.Context(), probeTime)
+		if got := findingsOf(tel); !strings.Contains(got, "no response within 10s") {
+			t.Errorf("got %q after a full probe, want its timeout", got)
 		}
 	})
 }
