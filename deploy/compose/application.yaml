@@ -34,7 +34,6 @@ services:
     environment:
       <<: *rules
       SKEIN_TOKEN_KEYS: /run/secrets/token_key
-      SKEIN_CONNECT: ${SKEIN_CONNECT:-open}
     secrets: [token_key]
 
   # Compose builds the example only for the command "build chat".

@@ -53,7 +53,6 @@ services:
     environment:
       <<: *namespaces
       SKEIN_TOKEN_KEYS: /run/secrets/token_key
-      SKEIN_CONNECT: ${SKEIN_CONNECT:-open}
     secrets: [token_key]
 
   chat:

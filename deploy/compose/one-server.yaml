@@ -10,7 +10,6 @@
 
 services:
   skein:
-    extends: {service: server, file: options.yaml}
     image: skein:${SKEIN_TAG:-local}
     build:
       context: ../..

@@ -1,8 +1,8 @@
 # The options that each service takes from your shell or from .env, if they are set there. A change of
 # one of them concerns only the services that list it. docs/configuration.md describes them.
 #
-# The lists omit addresses, ids and paths, because those of your machine would be wrong in a container.
-# The other Compose files set them, as well as the namespaces and the options for logs and traces.
+# The lists omit the services' own addresses, ids and paths, because those of your machine would be wrong in a
+# container. The other Compose files set them, as well as the namespaces and the options for logs and traces.
 
 services:
   edge:
@@ -38,12 +38,4 @@ services:
       SKEIN_ALLOWED_HOSTS, SKEIN_API_KEYS, SKEIN_DISCOVERY_INTERVAL, SKEIN_DRAIN_COOLDOWN, SKEIN_HIGH_CPU,
       SKEIN_HIGH_MEMORY, SKEIN_MAX_ARRIVALS_PER_SECOND, SKEIN_MAX_MOVES_PER_SECOND, SKEIN_MIN_MOVE_SHARE,
       SKEIN_MIN_MOVES, SKEIN_MOVE_SPREAD, SKEIN_RECONNECT_WAIT, SKEIN_REDIS_FLEET, SKEIN_WEIGHT_WAIT
-    ]
-  # skein serve has all services in one process.
-  server:
-    extends: {service: edge}
-    environment: [
-      SKEIN_API_KEYS, SKEIN_BUFFER_BYTES, SKEIN_HANDLER_FINAL_SLASH, SKEIN_HANDLER_HEADERS, SKEIN_HANDLER_MIN_CALLS,
-      SKEIN_HISTORY_MEMORY, SKEIN_HISTORY_STORE, SKEIN_HISTORY_WAIT, SKEIN_LOG_LEVEL, SKEIN_NAMESPACES,
-      SKEIN_NOTIFY_DATABASE, SKEIN_POLL, SKEIN_REDIS_FLEET, SKEIN_SUBSCRIBER_BYTES
     ]

@@ -54,9 +54,7 @@ func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
 		if got := fleet["router"].Environment["SKEIN_CHECK_ORIGIN"]; got != "" {
 			t.Errorf("an option of the edges would restart the routers: got %q", got)
 		}
-		for name, edge := range map[string]string{
-			"develop/compose.yaml": "edge", "sites.yaml": "eu-edge", "one-server.yaml": "skein",
-		} {
+		for name, edge := range map[string]string{"develop/compose.yaml": "edge", "sites.yaml": "eu-edge"} {
 			if got := config(name)[edge].Environment["SKEIN_CHECK_ORIGIN"]; got != "given" {
 				t.Errorf("%s: got SKEIN_CHECK_ORIGIN=%q, want given", name, got)
 			}

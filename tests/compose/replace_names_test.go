@@ -119,8 +119,13 @@ func replaceWithNames(t *testing.T, program string) {
 		{"a stopped service", `replace "${all[@]}" named`, false, "named has the new container", "named"},
 		{"a service of a profile", `replace "${all[@]}" optional`, false, "is replaced", "optional"},
 		{
+			"a forgotten file beside a new one",
+			`replace "${base[@]}" -f successor.yaml edge`, true, "edge runs with settings from .*tuning.yaml", "",
+		},
+		{
 			"several names, and a successor of a file",
-			`replace "${base[@]}" -f successor.yaml -f deploy/compose/valkey.yaml balancer edge presence router valkey`, false,
+			`replace --allow-missing "${base[@]}" -f successor.yaml -f deploy/compose/valkey.yaml ` +
+				`balancer edge presence router valkey`, false,
 			"(?s)valkey has.*router .* replaced.*presence .* replaced.*edge .* replaced.*balancer has the new",
 			"valkey router presence edge balancer",
 		},
