@@ -206,3 +206,18 @@ func TestUnitsRestartAlone(t *testing.T) {
 		}
 	}
 }
+
+// skein doctor can only report a setting on the wrong service if it reaches the process.
+func TestSettingOfTheWrongServiceReachesIt(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]bool{
+		"router.settings.connect=token": true, "presence.settings.check_origin=//a.example": true,
+		"settings.connect=token": false, "edge.settings.connect=token": false,
+	} {
+		manifests := helm(t, "template", "skein", "deploy/helm/skein", "--set="+values)
+		got := strings.Contains(manifests, "SKEIN_CONNECT") || strings.Contains(manifests, "SKEIN_CHECK_ORIGIN")
+		if got != want {
+			t.Errorf("%s becomes a variable: got %t, want %t", values, got, want)
+		}
+	}
+}

@@ -11,7 +11,7 @@ Decides how each setting reaches the service, and returns JSON:
 
   file        reloadable settings, by their keys in the ConfigMap
   references  keys of Secrets that become files, for options with an alternative such as handler_secret_file
-  moved       variables that the pods do not have: those above, and what only other services reload
+  moved       variables that the pods do not have: those above, and the common settings that only other services reload
   unknown     settings that no program has
   name        of the ConfigMap
 
@@ -34,7 +34,9 @@ and the old ones must not reload a file without this option, because they would 
   {{- else if not $known }}
     {{- if toString $value }}{{ $_ := set $unknown $key $value }}{{ end }}
   {{- else if not (hasKey $own $key) }}
-    {{- if $reloadable }}{{ $moved = append $moved $variable }}{{ end }}
+    {{- /* One that was meant for this very service stays a variable, so that skein doctor can report the mistake. */}}
+    {{- $meant := (index $root.Values $name).settings | default dict }}
+    {{- if and $reloadable (not (hasKey $meant $key)) (not (hasKey $meant $option)) }}{{ $moved = append $moved $variable }}{{ end }}
   {{- else if not (and $reloads (get $own $key)) }}
   {{- else if kindIs "map" $value }}
     {{- $secret := $value.secretKeyRef | default dict }}
