@@ -20,7 +20,7 @@ const (
 )
 
 // commandsOfReadme returns the commands that start the fleet, add traces, update the routers and stop the fleet.
-func commandsOfReadme(t *testing.T) (start, trace, update, stop string) {
+func commandsOfReadme(t *testing.T) []string {
 	t.Helper()
 	page, err := os.ReadFile(root + "/README.md")
 	if err != nil {
@@ -30,14 +30,16 @@ func commandsOfReadme(t *testing.T) (start, trace, update, stop string) {
 	if len(commands) != 4 {
 		t.Fatalf("the README has the commands %q, want four", commands)
 	}
-	return commands[0], commands[1], commands[2], commands[3]
+	return commands
 }
 
 // TestReadme runs the Compose commands of the README in their order, and uses each page in a browser.
 func TestReadme(t *testing.T) {
 	m := startReader(t)
 	m.importObservability(t)
-	start, trace, update, stop := commandsOfReadme(t)
+	commands := commandsOfReadme(t)
+	start, trace := commands[0], commands[1]
+	update, stop := commands[2], commands[3]
 
 	m.run(t, start)
 	m.until(t, "curl -fsS "+demoPage)

@@ -35,7 +35,7 @@ func (e *engine) importValkey(t *testing.T) {
 // filesOfReadme returns the files in the Compose command of the README.
 func filesOfReadme(t *testing.T) (files []string) {
 	t.Helper()
-	start, _, _, _ := commandsOfReadme(t)
+	start := commandsOfReadme(t)[0]
 	for _, option := range regexp.MustCompile(` -f (\S+)`).FindAllStringSubmatch(start, -1) {
 		files = append(files, filepath.Join(root, option[1]))
 	}
