@@ -20,7 +20,11 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
 	}
-	s.publish(ctx, handlerOrigin{keys.Stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
+	var stored func(channel.Position)
+	if keys.Stored != nil {
+		stored = keys.Stored.Note
+	}
+	s.publish(ctx, handlerOrigin{stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
 }
 
 // handlerOrigin implements [exchange.Origin].

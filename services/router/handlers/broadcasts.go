@@ -61,7 +61,7 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			continue
 		}
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
-		keys.Stored = from.once.stored
+		keys.Stored = from.once
 		counted := p.count(ctx, from.caller, m.GetTopic())
 		p.publish(ctx, m, keys, func(owner string, err error) {
 			counted(err)

@@ -58,8 +58,8 @@ func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receip
 	return receipt
 }
 
-// stored implements [callstream.Keys.Stored].
-func (o *publishedOnce) stored(at channel.Position) {
+// Note implements [callstream.Keys.Stored].
+func (o *publishedOnce) Note(at channel.Position) {
 	if o != nil && at.Epoch != 0 {
 		o.cursor.CompareAndSwap(nil, &at)
 	}

@@ -76,7 +76,7 @@ func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test fu
 			a.lock.Lock()
 			defer a.lock.Unlock()
 			a.published = append(a.published, b.GetEvent())
-			keys.Stored(channel.Position{Epoch: 1, Offset: uint64(len(a.published))})
+			keys.Stored.Note(channel.Position{Epoch: 1, Offset: uint64(len(a.published))})
 			done("owner", nil)
 		}
 		if over == "http" {
