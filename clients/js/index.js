@@ -1682,6 +1682,21 @@ function pageIsHiding() {
   return globalThis.window?.event?.type === "pagehide";
 }
 
+// src/refusal.js
+
+// A page hides its data when the route refuses it, so no later problem may take that status out of its error.
+
+function isRefusal(error) {
+  const { status } = Object(error);
+  return Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
+}
+
+const deniesData = (error) => [403, 404, 410].includes(Object(error).status);
+
+function refusalAfter(earlier, error) {
+  return deniesData(error) || (isRefusal(error) && !deniesData(earlier)) ? error : earlier;
+}
+
 // src/schedule.js
 
 // When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
@@ -1703,8 +1718,6 @@ const slowLoad = 1000;
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
-
-const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
 
 class LoadSchedule {
   constructor() {
@@ -1791,9 +1804,9 @@ class LoadSchedule {
   }
 
   failed(time, duration, error) {
-    const { status, retry_after_ms: retryAfter } = Object(error);
+    const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
-    this.wasRefused = isRefusal(status);
+    this.wasRefused = isRefusal(error);
     // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
@@ -3586,9 +3599,11 @@ class StatusReporter {
     if (cause === null) return null;
     const fields = typeof cause === "object" ? Object(cause) : {};
     const reason = String(fields.reason || fields.message || cause);
-    if (reason === this.latest?.reason) return this.latest;
-    const status = typeof fields.status === "number" && { status: fields.status };
-    this.latest = reason === fields.reason ? fields : { reason, ...status, ...(reason !== cause && { cause }) };
+    const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
+    const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
+    const { status } = Object(this.subject.refusal() ?? error);
+    if (reason === this.latest?.reason && status === this.latest.status) return this.latest;
+    this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
 
@@ -3926,6 +3941,7 @@ class LiveList {
     this.interrupted = false; // an attempt to connect or join has failed
     this.badMessage = (null); // its error, until a load has made up for it
     this.badSort = (null);
+    this.refusal = (null); // the error with which the route has refused, until a load succeeds
     this.isHeldBack = false; // a message has waited too long for a listener
     this.holdTimer = (undefined);
 
@@ -3937,6 +3953,7 @@ class LiveList {
     this.reporter = new StatusReporter({
       hasLoaded: () => this.hasLoaded,
       cause: () => this.cause(),
+      refusal: () => this.refusal,
       data: () => this.currentItems(),
       report: this.report,
     });
@@ -3985,7 +4002,7 @@ class LiveList {
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
     this.refetcher.reset();
-    this.badMessage = null;
+    this.badMessage = this.refusal = null;
     this.notifyLater();
   }
 
@@ -3994,6 +4011,7 @@ class LiveList {
     const began = now();
     const rows = await this.fetchRows(signal);
     return () => {
+      this.refusal = null;
       const before = this.currentItems();
       const hadMessages = this.rows.puts > puts;
       const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
@@ -4014,9 +4032,14 @@ class LiveList {
 
   async fetchRows(signal) {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
-    const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
-    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
-    return Array.from(items, (item) => rowOf(item, source));
+    try {
+      const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+      if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+      return Array.from(items, (item) => rowOf(item, source));
+    } catch (error) {
+      if (!signal?.aborted) this.refusal = refusalAfter(this.refusal, error);
+      throw error;
+    }
   }
 
   reload(argument) {
@@ -4123,7 +4146,7 @@ class LiveList {
   }
 
   forgetUser() {
-    [this.rows, this.items, this.hasLoaded] = [new Rows(), [], false];
+    [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
     this.refetcher.reset();
   }
@@ -4641,6 +4664,7 @@ class LiveQuery {
     this.join = join;
     this.joins = new Map();
     this.result = null;
+    this.refusal = null;
     this.login = connection.logins.current;
     this.invalidations = 0;
     this.repaired = 0;
@@ -4654,6 +4678,7 @@ class LiveQuery {
     this.reporter = new StatusReporter({
       hasLoaded: () => this.result !== null,
       cause: () => this.cause(),
+      refusal: () => this.refusal,
       data: () => this.data,
       report: this.report,
     });
@@ -4663,7 +4688,10 @@ class LiveQuery {
       mayLoad: () => this.mayLoad(),
       load: (signal) => this.load(signal),
       onChange: () => this.update(),
-      report: this.report,
+      report: (error) => {
+        this.refusal = refusalAfter(this.refusal, error);
+        this.report(error);
+      },
     });
     this.subscriptions = [
       subscribe(connection.connector.listeners, () => this.updateSoon()),
@@ -4686,10 +4714,10 @@ class LiveQuery {
     if (this.hasLeft) return;
     if (load !== undefined) {
       this.options.load = load;
-      this.refetcher.reset(); // the failures and the speed of another route do not apply
-      this.invalidations++;
+      this.restart();
     }
     if (names) this.setTopics(names);
+    this.rejoinClosed();
     this.refetcher.request();
     this.updateSoon();
   }
@@ -4741,6 +4769,15 @@ class LiveQuery {
     }
   }
 
+  rejoinClosed() {
+    if (this.connection.connector.state === "closed") return;
+    for (const [topic, { channel }] of this.joins) {
+      if (channel.state !== "closed") continue;
+      channel.leave();
+      this.addTopic(topic);
+    }
+  }
+
   addTopic(topic) {
     const { params } = this.options;
     // The channel calls onLoad after its first join and after each gap.
@@ -4753,7 +4790,11 @@ class LiveQuery {
       if (this.isReplaying(screen)) return this.invalidate();
       if (this.refetcher.changed()) this.updateSoon();
     });
-    channel.onChange(() => this.updateSoon());
+    channel.onChange(() => {
+      // The close of a removed member's channel can overtake the message about the removal.
+      if (channel.state === "closed") this.refetcher.changed();
+      this.updateSoon();
+    });
     this.joins.set(topic, { screen, channel });
   }
 
@@ -4767,14 +4808,19 @@ class LiveQuery {
     this.updateSoon();
   }
 
+  restart() {
+    this.invalidations++;
+    this.refetcher.reset();
+    if (this.result === null) this.refusal = null;
+  }
+
   followUser() {
     const { logins } = this.connection;
     const { result } = this;
     if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
     if (this.login !== logins.current) {
       this.login = logins.current;
-      this.invalidations++;
-      this.refetcher.reset();
+      this.restart();
       this.refetcher.request();
     }
     this.updateSoon();
@@ -4798,13 +4844,15 @@ class LiveQuery {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed };
       this.repaired = invalidations;
+      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      this.refusal = null;
     };
   }
 
   dataToShow(data, text) {
     const { result } = this;
     if (!result || text === null) return data;
-    if (text === result.text) return result.data;
+    if (text === result.text && text === comparableText(result.data)) return result.data;
     return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
   }
 
@@ -4835,7 +4883,8 @@ class LiveQuery {
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
-    const problem = rejectionOf(connection, channels) ?? refetcher.error;
+    const refusal = connection.admission.refusal ?? this.refusal;
+    const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {
       return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;

@@ -84,6 +84,16 @@ test("an unchanged result keeps its identity, and calls no listener", async (t) 
   assert.deepEqual([seen.length, site.loads.length, query.data === data], [1, 4, true]);
 });
 
+test("a load restores data that the page has modified", async (t) => {
+  const { site, query, seen } = await opened(t);
+  site.change({ done: false });
+  await site.pass(2000);
+  query.data.done = true;
+  query.reload();
+  await site.pass(0);
+  assert.deepEqual([query.data, seen.length], [{ done: false }, 2]);
+});
+
 for (const value of [null, 0, false, "", []]) {
   test(`${JSON.stringify(value)} is a result`, async (t) => {
     const { site, query } = await opened(t);

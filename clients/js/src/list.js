@@ -6,6 +6,7 @@ import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js"
 import { warnOfNoHistory, warnOfUnknownField } from "./options.js";
 import { byId, orderOf } from "./order.js";
 import { Refetcher } from "./refetcher.js";
+import { refusalAfter } from "./refusal.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "./request.js";
 import { Rows, rowOf } from "./rows.js";
 import { handleOf, subscribe } from "./screen.js";
@@ -59,6 +60,7 @@ export class LiveList {
     this.interrupted = false; // an attempt to connect or join has failed
     this.badMessage = /** @type {unknown} */ (null); // its error, until a load has made up for it
     this.badSort = /** @type {unknown} */ (null);
+    this.refusal = /** @type {unknown} */ (null); // the error with which the route has refused, until a load succeeds
     this.isHeldBack = false; // a message has waited too long for a listener
     this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
 
@@ -71,6 +73,7 @@ export class LiveList {
     this.reporter = new StatusReporter({
       hasLoaded: () => this.hasLoaded,
       cause: () => this.cause(),
+      refusal: () => this.refusal,
       data: () => this.currentItems(),
       report: this.report,
     });
@@ -122,7 +125,7 @@ export class LiveList {
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
     this.refetcher.reset();
-    this.badMessage = null;
+    this.badMessage = this.refusal = null;
     this.notifyLater();
   }
 
@@ -132,6 +135,7 @@ export class LiveList {
     const began = now();
     const rows = await this.fetchRows(signal);
     return () => {
+      this.refusal = null;
       const before = this.currentItems();
       const hadMessages = this.rows.puts > puts;
       const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
@@ -154,9 +158,14 @@ export class LiveList {
   /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
   async fetchRows(signal) {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
-    const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
-    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
-    return Array.from(items, (item) => rowOf(item, source));
+    try {
+      const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+      if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+      return Array.from(items, (item) => rowOf(item, source));
+    } catch (error) {
+      if (!signal?.aborted) this.refusal = refusalAfter(this.refusal, error);
+      throw error;
+    }
   }
 
   /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => void} */
@@ -273,7 +282,7 @@ export class LiveList {
 
   /** @returns {void} A channel drops its response when another user has logged in, who must not see these items. */
   forgetUser() {
-    [this.rows, this.items, this.hasLoaded] = [new Rows(), [], false];
+    [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
     this.refetcher.reset();
   }

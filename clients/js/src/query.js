@@ -4,6 +4,7 @@ import { isBlank } from "./login.js";
 import { checkJSON } from "./message.js";
 import { warnOfSimilarEvent } from "./options.js";
 import { Refetcher } from "./refetcher.js";
+import { refusalAfter } from "./refusal.js";
 import { failure, jsonIn } from "./request.js";
 import { handleOf, subscribe } from "./screen.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
@@ -63,6 +64,12 @@ export class LiveQuery {
      */
     this.result = null;
     /**
+     * The error with which the route has refused a load, until one succeeds.
+     * @private
+     * @type {unknown}
+     */
+    this.refusal = null;
+    /**
      * The login for which the running and the following loads are meant.
      * @private
      */
@@ -106,6 +113,7 @@ export class LiveQuery {
     this.reporter = new StatusReporter({
       hasLoaded: () => this.result !== null,
       cause: () => this.cause(),
+      refusal: () => this.refusal,
       data: () => this.data,
       report: this.report,
     });
@@ -116,7 +124,10 @@ export class LiveQuery {
       mayLoad: () => this.mayLoad(),
       load: (signal) => this.load(signal),
       onChange: () => this.update(),
-      report: this.report,
+      report: (error) => {
+        this.refusal = refusalAfter(this.refusal, error);
+        this.report(error);
+      },
     });
     /** @private */
     this.subscriptions = [
@@ -142,10 +153,10 @@ export class LiveQuery {
     if (this.hasLeft) return;
     if (load !== undefined) {
       this.options.load = load;
-      this.refetcher.reset(); // the failures and the speed of another route do not apply
-      this.invalidations++;
+      this.restart();
     }
     if (names) this.setTopics(names);
+    this.rejoinClosed();
     this.refetcher.request();
     this.updateSoon();
   }
@@ -226,6 +237,19 @@ export class LiveQuery {
 
   /**
    * @private
+   * @returns {void}
+   */
+  rejoinClosed() {
+    if (this.connection.connector.state === "closed") return;
+    for (const [topic, { channel }] of this.joins) {
+      if (channel.state !== "closed") continue;
+      channel.leave();
+      this.addTopic(topic);
+    }
+  }
+
+  /**
+   * @private
    * @type {(topic: string) => void}
    */
   addTopic(topic) {
@@ -240,7 +264,11 @@ export class LiveQuery {
       if (this.isReplaying(screen)) return this.invalidate();
       if (this.refetcher.changed()) this.updateSoon();
     });
-    channel.onChange(() => this.updateSoon());
+    channel.onChange(() => {
+      // The close of a removed member's channel can overtake the message about the removal.
+      if (channel.state === "closed") this.refetcher.changed();
+      this.updateSoon();
+    });
     this.joins.set(topic, { screen, channel });
   }
 
@@ -263,6 +291,17 @@ export class LiveQuery {
   }
 
   /**
+   * restart forgets the failures and the speed of another route or login. A refusal stays with the data that it hides.
+   * @private
+   * @returns {void}
+   */
+  restart() {
+    this.invalidations++;
+    this.refetcher.reset();
+    if (this.result === null) this.refusal = null;
+  }
+
+  /**
    * followUser acts at once, so that no code can read the previous user's data after a login.
    * @private
    * @returns {void}
@@ -273,8 +312,7 @@ export class LiveQuery {
     if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
     if (this.login !== logins.current) {
       this.login = logins.current;
-      this.invalidations++;
-      this.refetcher.reset();
+      this.restart();
       this.refetcher.request();
     }
     this.updateSoon();
@@ -306,18 +344,20 @@ export class LiveQuery {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed };
       this.repaired = invalidations;
+      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      this.refusal = null;
     };
   }
 
   /**
-   * dataToShow keeps the identity of the data if it is unchanged, and only then.
+   * dataToShow keeps the identity of the data if neither the route nor the page has changed it, and only then.
    * @private
    * @type {(data: unknown, text: string | null) => unknown}
    */
   dataToShow(data, text) {
     const { result } = this;
     if (!result || text === null) return data;
-    if (text === result.text) return result.data;
+    if (text === result.text && text === comparableText(result.data)) return result.data;
     return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
   }
 
@@ -357,7 +397,8 @@ export class LiveQuery {
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
-    const problem = rejectionOf(connection, channels) ?? refetcher.error;
+    const refusal = connection.admission.refusal ?? this.refusal;
+    const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {
       return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;

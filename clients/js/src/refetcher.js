@@ -13,7 +13,7 @@ import { catchingUp } from "./status.js";
  * @property {() => "now" | "soon" | "never"} mayLoad with "soon", a load waits a few seconds for "now"
  * @property {(signal: AbortSignal) => Promise<() => void>} load returns a function that shows the result, or throws
  * @property {() => void} onChange follows whatever may have changed the problem or the data
- * @property {(error: unknown) => void} report
+ * @property {(error: unknown) => void} report receives the error of each failed load
  *
  * @typedef {object} RunningLoad
  * @property {AbortController | undefined} controller

@@ -1,5 +1,7 @@
 // When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
 
+import { isRefusal } from "./refusal.js";
+
 // All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
 const changeSpread = 1200;
 // With this many recent changes, a topic counts as fully busy.
@@ -17,9 +19,6 @@ const slowLoad = 1000;
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
-
-/** @type {(status: unknown) => boolean} */
-const isRefusal = (status) => Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
 
 /**
  * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it
@@ -194,9 +193,9 @@ export class LoadSchedule {
 
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
-    const { status, retry_after_ms: retryAfter } = Object(error);
+    const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
-    this.wasRefused = isRefusal(status);
+    this.wasRefused = isRefusal(error);
     // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;

@@ -28,6 +28,7 @@ export class StatusReporter {
    * @param {object} subject
    * @param {() => boolean} subject.hasLoaded
    * @param {() => unknown} subject.cause returns why the data may differ from the backend's, or null
+   * @param {() => unknown} subject.refusal returns the route's refusal, whose status is part of every error, or null
    * @param {() => unknown} subject.data
    * @param {(error: unknown) => void} subject.report
    */
@@ -35,7 +36,7 @@ export class StatusReporter {
     /** @private */
     this.subject = subject;
     /**
-     * The latest error, which keeps its identity for as long as its reason is the same.
+     * The latest error, which keeps its identity for as long as its reason and its status are the same.
      * @private
      * @type {api.ListError | null}
      */
@@ -60,9 +61,11 @@ export class StatusReporter {
     if (cause === null) return null;
     const fields = typeof cause === "object" ? Object(cause) : {};
     const reason = String(fields.reason || fields.message || cause);
-    if (reason === this.latest?.reason) return this.latest;
-    const status = typeof fields.status === "number" && { status: fields.status };
-    this.latest = reason === fields.reason ? fields : { reason, ...status, ...(reason !== cause && { cause }) };
+    const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
+    const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
+    const { status } = Object(this.subject.refusal() ?? error);
+    if (reason === this.latest?.reason && status === this.latest.status) return this.latest;
+    this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
 
