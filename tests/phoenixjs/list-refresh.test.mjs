@@ -111,6 +111,33 @@ test("a deletion during a refill causes another", async (t) => {
   assert.deepEqual([idsOf(list), stateOf(list)], [[4, 5, 6], "current"]);
 });
 
+for (const [latency, period, most] of [[0, 250, 12], [1000, 1000, 20]]) {
+  test(`refills of ${latency} ms that follow each other get the pauses of a busy topic`, async (t) => {
+    const { site, list, remove } = await opened(t, rows(300), { limit: 20 });
+    site.latency = latency;
+    for (let id = 300; id > 240; id--) {
+      remove(id);
+      await site.pass(period, 250);
+    }
+    assert.ok(site.loads.length <= most, `${site.loads.length} loads`);
+    await site.pass(45_000, 500);
+    assert.deepEqual([list.items.length, stateOf(list)], [20, "current"]);
+  });
+}
+
+test("a list fills up if its route returns the deleted rows besides its limit", async (t) => {
+  const site = new Site(t);
+  const table = rows(30);
+  const load = () => [...table.filter((row) => !row.deleted).slice(-10), ...table.filter((row) => row.deleted)];
+  const list = site.client.list("room:1", { event: "item", load });
+  await site.pass(100);
+  for (let id = 30; id > 25; id--) {
+    site.publish("room:1", "item", (table[id - 1] = { id, version: 2, deleted: true }));
+    await site.pass(5000, 500);
+  }
+  assert.deepEqual(idsOf(list), [16, 17, 18, 19, 20, 21, 22, 23, 24, 25]);
+});
+
 test("deletions cost a list without a limit one load, and a list that has grown none", async (t) => {
   const { site, remove, send } = await opened(t, rows(100));
   site.value = rows(101);

@@ -139,6 +139,14 @@ for (const count of [600, 2000]) {
   });
 }
 
+test("600 queries that open together slow down even for one change in 4 s", async (t) => {
+  const { run } = await crowd(t, 600, { together: true });
+  await run(40, 0.25);
+  const waits = await run(40, 0.25);
+  t.diagnostic(`median ${median(waits)} ms, longest ${waits.at(-1)} ms`);
+  assert.ok(median(waits) < 1000, `${median(waits)} ms`);
+});
+
 for (const [count, queue] of [[200, 10], [600, 20]]) {
   test(`${count} queries leave room in a queue of ${queue} that rejects`, async (t) => {
     const { site, app, run, areRight } = await crowd(t, count, { queue });

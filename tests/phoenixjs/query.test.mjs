@@ -340,6 +340,22 @@ test("a route that needs 15 s times out only once, and its late result is ignore
   assert.deepEqual([site.errors.length, query.data, seen.some((text) => text.endsWith(" 1"))], [1, 2, false]);
 });
 
+for (const [latency, period] of [[1500, 5000], [2000, 8000], [3000, 10_000]]) {
+  test(`a route that always needs ${latency} ms shows a change every ${period} ms without a pause`, async (t) => {
+    const site = Object.assign(new Site(t), { latency });
+    const query = site.query();
+    await site.pass(8000, 500);
+    const seen = watch(query);
+    for (let value = 2; value < 22; value++) {
+      site.change(value);
+      await site.pass(latency + 1750, 250);
+      assert.equal(query.data, value);
+      await site.pass(period - latency - 1750, 1000);
+    }
+    assert.deepEqual(seen.filter((text) => !text.startsWith("current")), []);
+  });
+}
+
 test("calls of reload share a load, which follows the running one", async (t) => {
   const { site, query, seen } = await opened(t);
   site.latency = 500;

@@ -6,16 +6,17 @@ import { isRefusal } from "./refusal.js";
 const changeSpread = 1200;
 // With this many recent changes, a topic counts as fully busy.
 const busyChanges = 6;
-// A change is recent for this long, or for as long as the page would rest.
-const recentTime = 3000;
+// A change is recent for as long as the page would rest, within these limits. So a crowd also backs off from a
+// moderately busy topic, but a page on a poor network does not take occasional changes for one.
+const shortestRecency = 3000;
+const longestRecency = 15_000;
 // Changes that arrive this close together, such as those of one transaction in several topics, count for less.
 const simultaneous = 20;
 const simultaneousWeight = 0.2;
 const shortestRest = 2000;
 const longestRest = 40_000;
-// A load that takes this much longer than the fastest one has waited in a queue, and so has any load above slowLoad.
+// A load that takes this much longer than the fastest one has waited in a queue.
 const normalVariation = 250;
-const slowLoad = 1000;
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
@@ -118,7 +119,7 @@ export class LoadSchedule {
    */
   dueAt(refresh) {
     if (this.isRequested) return -Infinity;
-    const regular = Math.min(this.afterChanges(), this.plannedAt, this.refreshAt(refresh));
+    const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
     if (this.failures === 0) return regular;
     const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
     const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
@@ -139,21 +140,18 @@ export class LoadSchedule {
   /** @type {(time: number) => void} */
   changed(time) {
     if (this.isRequested) return; // that load begins later than now, and covers the change
-    const gap = time - this.latestChangeAt;
-    const weight = gap < simultaneous ? simultaneousWeight : 1;
-    const earlier = this.recentChanges * Math.exp(-gap / Math.max(recentTime, this.rest));
-    this.recentChanges = Math.min(earlier + weight, busyChanges);
-    this.latestChangeAt = time;
+    this.count(time);
     this.changedAt = Math.min(this.changedAt, time);
   }
 
   /**
    * plan asks for a load at a random moment within the spread, which is at least that of a change.
+   * It counts as a change, so plans that follow each other get the pauses of a busy topic.
    * @type {(time: number, spread: number) => void}
    */
   plan(time, spread) {
-    const due = Math.max(time + this.random * Math.max(spread, changeSpread), this.restedAt(0.25));
-    this.plannedAt = Math.min(this.plannedAt, due);
+    this.count(time);
+    this.plannedAt = Math.min(this.plannedAt, time + this.random * Math.max(spread, changeSpread));
   }
 
   /** @type {(time: number) => void} */
@@ -208,9 +206,7 @@ export class LoadSchedule {
    * @returns {number}
    */
   get rest() {
-    const isFailing = this.failures > 0 && !this.wasRefused;
-    const retrying = isFailing ? Math.min(500 * 2 ** this.failures, longestRetry) : 0;
-    return Math.min(shortestRest + this.slowdown + this.penalty + retrying, longestRest);
+    return Math.min(shortestRest + this.slowdown + this.penalty, longestRest);
   }
 
   /**
@@ -221,7 +217,7 @@ export class LoadSchedule {
     this.endedAt = time;
     if (duration === null) return;
     // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
-    const queued = Math.max(duration - Math.min(this.fastest + normalVariation, slowLoad), 0);
+    const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = 3 * duration + queued ** 2 / 25;
     // The pause moves there in steps, so that one slow load does little harm, and the pages do not swing together.
     this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + 3 * duration, longestRest);
@@ -229,24 +225,37 @@ export class LoadSchedule {
 
   /**
    * @private
-   * @returns {number}
+   * @type {(time: number) => void}
    */
-  afterChanges() {
-    if (!this.hasChanges) return Infinity;
-    // The spread grows during a burst, before any page has seen a slow load.
-    const spread = changeSpread * (1 + this.busyness);
-    return Math.max(this.changedAt + this.random * spread, this.restedAt(this.busyness));
+  count(time) {
+    const gap = time - this.latestChangeAt;
+    const weight = gap < simultaneous ? simultaneousWeight : 1;
+    const recency = Math.min(Math.max(this.rest, shortestRecency), longestRecency);
+    const earlier = this.recentChanges * Math.exp(-gap / recency);
+    this.recentChanges = Math.min(earlier + weight, busyChanges);
+    this.latestChangeAt = time;
   }
 
   /**
-   * restedAt returns the end of the pause after the latest load. The topic is busy from 0 to 1.
+   * When changes and plans would cause a load if there were no pause.
    * @private
-   * @type {(busy: number) => number}
+   * @returns {number}
    */
-  restedAt(busy) {
+  get wantedAt() {
+    // The spread grows during a burst, before any page has seen a slow load.
+    const spread = changeSpread * (1 + this.busyness);
+    return Math.min(this.changedAt + this.random * spread, this.plannedAt);
+  }
+
+  /**
+   * The end of the pause after the latest load.
+   * @private
+   * @returns {number}
+   */
+  get restedAt() {
     if (this.endedAt === Infinity) return -Infinity;
     // A few changes after one slow load are no reason for a long pause.
-    const pause = Math.sqrt(busy) * shortestRest + busy ** 2 * (this.rest - shortestRest);
+    const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
 
