@@ -183,6 +183,11 @@ test("the component of docs/react.md shows its project and its status", async (t
   assert.equal(await page.after(1300), "/projects/1 task 2");
   await act(async () => page.client.disconnect());
   assert.equal(await page.after(0), "/projects/1This may be out of date: not connected task 2");
+  fetch.mock.mockImplementation(async () => ({ status: 403, headers: new Headers(), text: async () => "" }));
+  await act(async () => page.client.connect());
+  page.publish("users");
+  assert.equal(await page.after(3000), "/projects/1: status 403");
+  page.errors.length = 0;
 });
 
 test("the composable of docs/vue.md follows its arguments, and ends with its component", async (t) => {

@@ -316,14 +316,15 @@ test("neither a change nor a reconnect shortens the time of Retry-After", async 
   assert.deepEqual([query.data, stateOf(query)], [2, "current"]);
 });
 
-for (const [cause, begin, wait] of [["change", (site) => site.change(2), 0], ["refresh", () => {}, 66_000]]) {
+for (const [cause, begin, wait] of [["change", (site) => site.change(2), 1300], ["refresh", () => {}, 66_100]]) {
   test(`a query is stale within seconds if the load of a ${cause} hangs`, async (t) => {
     const { site, query, seen } = await opened(t);
     [site.latency, site.value] = [Infinity, 2];
     begin(site);
-    await site.pass(wait + 6100);
+    await site.pass(wait);
+    site.latency = 0; // the load has begun, and its retry has not
+    await site.pass(cause === "change" ? 4800 : 6000);
     assert.equal(seen[0], "stale: catching up 1");
-    site.latency = 0;
     await site.pass(12_000);
     assert.deepEqual([site.loads[1].signal.aborted, query.data, stateOf(query)], [true, 2, "current"]);
     assert.deepEqual(site.errors, ['load of "project:1" took more than 10000 ms']);
