@@ -28,6 +28,12 @@ func (s *session) follow(changes ...change) {
 	}
 }
 
+// forced runs sql while row-level security applies to the owner of the outbox.
+func forced(sql string) string {
+	const alter = "ALTER TABLE skein.skein_outbox "
+	return alter + "FORCE ROW LEVEL SECURITY;" + sql + ";" + alter + "NO FORCE ROW LEVEL SECURITY"
+}
+
 func TestChangedPublishes(t *testing.T) {
 	t.Parallel()
 	d := newAppServer(t, "-c", "max_prepared_transactions=1")
@@ -122,6 +128,30 @@ func TestChangedPublishes(t *testing.T) {
 				CREATE POLICY blind ON tasks FOR INSERT WITH CHECK (true); GRANT INSERT ON tasks TO writer`, "", ""},
 			{"SET LOCAL ROLE writer;" + first, "project:1|user:ada", ""},
 		},
+		"as far as forced row security on the outbox allows": {
+			{tasks + "ALTER TABLE skein.skein_outbox ENABLE ROW LEVEL SECURITY", "", ""},
+			{forced(first + "INSERT INTO tasks VALUES (2, 2)"), "", "NO FORCE ROW LEVEL SECURITY"},
+			{"CREATE POLICY p ON skein.skein_outbox WITH CHECK (topic LIKE 'user:%')", "", ""},
+			{forced("UPDATE tasks SET title = 'a'"), "user:ada", "row-level security rejects it"},
+			{"ALTER POLICY p ON skein.skein_outbox WITH CHECK (topic = current_setting('app.tenant'))", "", ""},
+			{forced("DELETE FROM tasks"), "", "app.tenant"},
+		},
+		"every topic of rows that resemble earlier ones": {
+			{"CREATE TABLE t (gone int, a text, k text, z text); ALTER TABLE t DROP gone;" + live("t", "'}', 't:{k}'") +
+				`INSERT INTO t (a, k) VALUES ('', '1'), ('x,1', '2'), ('x,1', '3'), ('",1,"', '4'), ('",1,"', '5'),
+				('\', '6'), ('\', '7'), ('', NULL), ('', ''), ('', 'a b'), ('', 'a c')`,
+				"t:1|t:2|t:3|t:4|t:5|t:6|t:7|t:|t:a b|t:a c", "'}' is not"},
+			{"UPDATE t SET k = '0'", "t:0|t:1|t:2|t:3|t:4|t:5|t:6|t:7|t:|t:a b|t:a c", "'}' is not"},
+		},
+		"for a repeated row after a rollback, a migration, or in another trigger": {
+			{"CREATE TABLE t (a int, b int);" + live("t", "'t:{a}'"), "", ""},
+			{`BEGIN; INSERT INTO t VALUES (0); SAVEPOINT s; INSERT INTO t VALUES (1), (1); ROLLBACK TO s;` +
+				"INSERT INTO t VALUES (1); COMMIT", "t:0|t:1", ""},
+			{"INSERT INTO t VALUES (1, 2), (1, 2); ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a;" +
+				"INSERT INTO t VALUES (1, 2)", "t:1|t:2", ""},
+			{"CREATE TABLE u (a int);" + live("u", "'u:{a}'") + "INSERT INTO u VALUES (1), (1); DROP TRIGGER live ON u;" +
+				live("u", "'v:{a}'") + "INSERT INTO u VALUES (1)", "u:1|v:1", ""},
+		},
 		"from other kinds of triggers, which keep their writes": {
 			{`CREATE TABLE t (id int); CREATE TRIGGER live BEFORE INSERT OR UPDATE OR DELETE ON t
 				FOR EACH ROW EXECUTE FUNCTION skein.changed('t:{id}'); INSERT INTO t VALUES (1)`, "t:1", ""},
@@ -133,11 +163,11 @@ func TestChangedPublishes(t *testing.T) {
 			{"UPDATE t SET id = 3", "all", "FOR EACH ROW"},
 		},
 		"only for a new name, as in the reference": {
-			{"CREATE TABLE users (name text, seen int); INSERT INTO users VALUES ('Ada');" +
-				block(t, "reference/triggers", "CREATE OR REPLACE TRIGGER live AFTER UPDATE ON users"), "", ""},
+			{`CREATE TABLE users (name text, seen int, prefs json); INSERT INTO users VALUES ('Ada', 0, '["\u0000"]');` +
+				block(t, "reference/triggers", "CREATE OR REPLACE TRIGGER live AFTER UPDATE OF name"), "", ""},
 			{"UPDATE users SET seen = 1", "", ""},
-			{"ALTER TABLE users ALTER name TYPE varchar(9); UPDATE users SET name = 'Ada L.'", "users", ""},
-			{"ALTER TABLE users DROP name; UPDATE users SET seen = 2", "", ""},
+			{"UPDATE users SET name = 'Ada L.'", "users", ""},
+			{"ALTER TABLE users RENAME name TO full_name; UPDATE users SET full_name = 'Ada'", "users", ""},
 		},
 		"after the rename of the reference": {
 			{tasks + block(t, "reference/triggers", "ALTER TABLE tasks RENAME") + first, "project:1|user:ada", ""},
@@ -182,6 +212,27 @@ func TestChangedBesideOtherSessions(t *testing.T) {
 	s.exec("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
 	other.exec("ALTER TABLE tasks RENAME assignee_id TO owner")
 	s.follow(change{"INSERT INTO tasks VALUES (7, 7, 'ada'); COMMIT", "project:7", "column assignee_id"})
+
+	// In this snapshot, project_id is still the second column.
+	s.exec("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+	other.exec("ALTER TABLE tasks DROP id")
+	s.follow(change{"INSERT INTO tasks VALUES (1), (2), (3); COMMIT", "project:1|project:2|project:3", "assignee_id"})
+}
+
+// Each dynamic statement is planned again, which is what makes a row expensive.
+func TestChangedPlansNoStatementForARepeatedRow(t *testing.T) {
+	t.Parallel()
+	s := newAppServer(t, "-c", "shared_preload_libraries=pg_stat_statements", "-c", "pg_stat_statements.track=all",
+		"-c", "pg_stat_statements.track_planning=on").app(t)
+	admin := s.as("postgres")
+	s.exec("CREATE TYPE mood AS ENUM ('fine'); CREATE TABLE t (title text, id int, mood mood);" +
+		live("t", "'{mood}:{id}'"))
+	admin.exec("CREATE EXTENSION pg_stat_statements; SELECT pg_stat_statements_reset()")
+	s.follow(change{"INSERT INTO t SELECT 'a, b' || n, n % 2, 'fine' FROM generate_series(1, 1000) n",
+		"fine:0|fine:1", ""})
+	if plans := admin.number("SELECT sum(plans) FROM pg_stat_statements"); plans == 0 || plans > 100 {
+		t.Errorf("1,000 rows with two topics needed %d plans", plans)
+	}
 }
 
 func TestChangedRefusesToStandInForAWrite(t *testing.T) {
@@ -209,9 +260,9 @@ func TestChangedInAnImport(t *testing.T) {
 			if rows != c.topics || writers != 1 {
 				t.Errorf("got %d messages from %d transactions, want %d from 1", rows, writers, c.topics)
 			}
-			bytes := s.number(`SELECT sum(octet_length(current_setting('skein.changed_' || n, true)))
-				FROM generate_series(0, 63) n`)
-			if bytes > 1<<18 {
+			bytes := s.number(`SELECT sum(octet_length(current_setting(prefix || n, true)))
+				FROM generate_series(0, 63) n, unnest('{skein.changed_,skein.changed_rows_}'::text[]) prefix`)
+			if bytes > 1<<19 {
 				t.Errorf("the transaction remembers its topics in %d bytes", bytes)
 			}
 			s.exec("COMMIT")
@@ -240,5 +291,5 @@ func TestChangedGivesNoRightsAway(t *testing.T) {
 		CREATE CAST (mood AS json) WITH FUNCTION as_json; CREATE CAST (mood AS text) WITH FUNCTION as_text AS IMPLICIT;
 		CREATE TABLE moods (mood mood);` + live("moods", "'{mood}', '{to_json}'") + `
 		CREATE TEMP TABLE pg_attribute (); CREATE DOMAIN pg_temp.text AS pg_catalog.text CHECK (false);
-		INSERT INTO moods VALUES ('fine'); DISCARD TEMP`, "fine", "to_json"})
+		INSERT INTO moods VALUES ('fine'), ('fine'), ('fine'); DISCARD TEMP`, "fine", "to_json"})
 }

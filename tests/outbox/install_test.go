@@ -31,6 +31,11 @@ func printedSchema(tb testing.TB) string {
 	return string(sql)
 }
 
+// recipe returns the migration of the reference.
+func recipe(tb testing.TB) string {
+	return strings.Replace(block(tb, "reference/triggers", "CREATE SCHEMA"), "-- the output of", printedSchema(tb)+"--", 1)
+}
+
 func expectOutput(t *testing.T, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) {
@@ -45,13 +50,13 @@ func TestFunctionIsInstalledBesideItsOutbox(t *testing.T) {
 	must(t, err)
 	format2, _, _ := strings.Cut(schema, "-- The trigger function")
 	const inSkein = "CREATE SCHEMA skein; SET LOCAL search_path = skein;"
-	migration := strings.Replace(block(t, "reference/triggers", "CREATE SCHEMA"), "-- the output of", schema+"--", 1)
+	migration := recipe(t)
 	for name, c := range map[string]struct{ before, parameters, function, outbox string }{
 		"format 1":             {inSkein + string(format1), "&schema=skein", "skein", "skein"},
 		"format 2":             {inSkein + format2, "&schema=skein", "skein", "skein"},
 		"a migration, twice":   {migration + migration, "&schema=skein", "skein", "skein"},
 		"public":               {format2, "", "skein", "public"},
-		"public beside skein":  {migration, "", "public", "public"},
+		"public, as told":      {format2 + strings.Replace(migration, "= skein;", "= public;", 1), "", "skein", "public"},
 		"a name with quotes":   {migration, `&schema=It's%20%22B%22`, `"It's ""B"""`, `"It's ""B"""`},
 		"a moved table":        {schema + manual(t, "`(CREATE SCHEMA.*?)`"), "&schema=skein", "skein", "skein"},
 		"a renamed schema":     {migration + "ALTER SCHEMA skein RENAME TO b", "&schema=b", "b", "b"},
@@ -70,6 +75,55 @@ func TestFunctionIsInstalledBesideItsOutbox(t *testing.T) {
 
 const outdated = `CREATE OR REPLACE FUNCTION skein.changed() RETURNS trigger LANGUAGE plpgsql
 	AS 'BEGIN RETURN NULL; END -- Installed by skein outbox'`
+
+func TestFunctionStaysWithItsOutbox(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s := d.emptyApp(t, "")
+	s.migrate("")
+	s.exec(tasks, recipe(t), "INSERT INTO tasks VALUES (1, 1)")
+	s.expectWarnings("keeps publishing to public.skein_outbox")
+	s.expectTopics("public", "project:1")
+	expectOutput(t, s.migrate("&schema=skein"), "warning: skein.changed() keeps publishing to public.skein_outbox")
+	s.exec("DROP TABLE public.skein_outbox")
+	s.migrate("&schema=skein")
+	s.follow(change{"DELETE FROM tasks", "project:1", ""})
+
+	// The outbox in public is older than the function.
+	s = d.emptyApp(t, "")
+	s.migrate("")
+	s.exec("DROP SCHEMA skein CASCADE", recipe(t), tasks)
+	s.expectWarnings("not to public.skein_outbox")
+	s.exec("DROP TABLE skein.skein_outbox")
+	s.migrate("")
+	s.exec("INSERT INTO tasks VALUES (1, 1)")
+	s.expectTopics("public", "project:1")
+}
+
+func TestSchemaLocksOnlyAnOutdatedOutbox(t *testing.T) {
+	t.Parallel()
+	s, migration := newAppServer(t).app(t), recipe(t)
+	locks := func() int {
+		s.exec("BEGIN", migration)
+		defer s.exec("COMMIT")
+		return s.number("SELECT count(*) FROM pg_locks WHERE relation = 'skein.skein_outbox'::regclass")
+	}
+	for _, damage := range []string{
+		"DROP INDEX skein.skein_outbox_commits",
+		"DROP TRIGGER skein_outbox_correct ON skein.skein_outbox",
+		"ALTER TABLE skein.skein_outbox DISABLE TRIGGER skein_outbox_insert",
+	} {
+		s.exec(damage)
+		if first, second := locks(), locks(); first == 0 || second != 0 {
+			t.Errorf("after %s, the repair took %d locks, and the next run %d", damage, first, second)
+		}
+	}
+
+	app := s.as("postgres")
+	s.exec("BEGIN", migration)
+	app.exec("SET lock_timeout = 1; INSERT INTO skein.skein_outbox (topic, event) VALUES ('room:1', 'e')")
+	s.follow(change{"COMMIT", "room:1", ""})
+}
 
 func TestTwoOutboxesGetTheSameTopic(t *testing.T) {
 	t.Parallel()
@@ -132,17 +186,23 @@ func TestInstallationByOtherRoles(t *testing.T) {
 		t.Error("the application's function was replaced")
 	}
 
-	expectOutput(t, d.emptyApp(t, "").migrate("&role=writer"), "the trigger function is public.changed()")
+	// The function is never in public, and the remedies of the reference work.
 	d.exec("CREATE ROLE skein")
-	expectOutput(t, d.emptyApp(t, "").migrate(""), "the trigger function is public.changed()")
+	s = d.emptyApp(t, "")
+	expectOutput(t, s.migrate("&role=writer"), "would receive the new tables of the role skein")
+	d.exec("DROP ROLE skein")
+	expectOutput(t, s.migrate("&role=writer"), "warning: cannot install the trigger function skein.changed()")
+	if s.number("SELECT count(*) FROM pg_proc WHERE proname = 'changed'") != 0 {
+		t.Error("the function is in another schema")
+	}
+	s.exec("CREATE SCHEMA skein AUTHORIZATION writer")
+	expectOutput(t, s.migrate("&role=writer"), "the trigger function is skein.changed()")
 }
 
-func TestTriggersSurviveARestore(t *testing.T) {
-	t.Parallel()
-	d := newAppServer(t)
-	s, restored := d.app(t), d.emptyApp(t, "")
-	s.follow(change{tasks + "INSERT INTO tasks VALUES (1, 1)", "project:1", ""})
-	dump, err := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/pg_dump"), s.url).Output()
+// restore copies the database into a new one. options are those of pg_dump.
+func (s *session) restore(t *testing.T, d *database, options ...string) *session {
+	restored := d.emptyApp(t, "")
+	dump, err := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/pg_dump"), append(options, s.url)...).Output()
 	must(t, err)
 	restore := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/psql"), "-v", "ON_ERROR_STOP=1",
 		restored.as("postgres").url)
@@ -150,6 +210,24 @@ func TestTriggersSurviveARestore(t *testing.T) {
 	if out, err := restore.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return restored
+}
+
+func TestRestoreWithoutPrivilegesLetsNoStrangerPublish(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s := d.emptyApp(t, "")
+	s.migrate("")
+	s.restore(t, d, "--no-privileges", "--no-owner").expectError(
+		"SET LOCAL ROLE stranger; CREATE TEMP TABLE own (id int);"+live("own", "'all'"), "permission denied for schema")
+}
+
+func TestTriggersSurviveARestore(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s := d.app(t)
+	s.follow(change{tasks + "INSERT INTO tasks VALUES (1, 1)", "project:1", ""})
+	restored := s.restore(t, d)
 	restored.follow(change{"UPDATE tasks SET project_id = 2", "project:1|project:2", ""})
 	if restored.number("SELECT has_function_privilege('stranger', 'skein.changed()', 'EXECUTE')::int") != 0 {
 		t.Error("every role can attach the restored function")

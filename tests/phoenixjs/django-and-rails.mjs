@@ -194,7 +194,7 @@ for (const framework of [django, rails]) {
     await shows(...empty);
     app.addTask();
     await shows("Website: 1 open", "Logo: open, ada", "Logo: open, ada", "My tasks: 1");
-    sql(`ALTER TABLE ${users} ALTER ${column} TYPE varchar(300); UPDATE ${users} SET ${column} = 'Ada L.'`);
+    sql(`ALTER TABLE ${tasks} ALTER project_id TYPE int; UPDATE ${users} SET ${column} = 'Ada L.'`);
     await shows("Website: 1 open", "Logo: open, Ada L.", "Logo: open, Ada L.", "My tasks: 1");
     sql(`UPDATE ${tasks} SET project_id = 2`);
     await shows(...empty);

@@ -8,6 +8,7 @@ DO $install$
 DECLARE
   source text := $source$` + changedSource + `$source$;
   outbox text;
+  rival text;
   home name;
   owner regrole;
   signature text;
@@ -20,17 +21,20 @@ BEGIN
   source := replace(source, 'OUTBOX_TABLE', outbox);
   source := replace(source, 'OUTBOX_NAME', quote_literal(outbox));
 
-  -- The function belongs in the schema of its table, but public is the application's. A new schema would capture
-  -- the new tables of a role with the same name.
-  IF home = 'public' AND to_regnamespace('skein') IS NULL AND to_regrole('skein') IS NULL
-    AND has_database_privilege(current_database(), 'CREATE') AND pg_has_role(owner, 'USAGE') THEN
-    EXECUTE format('CREATE SCHEMA skein AUTHORIZATION %s', owner);
-  END IF;
-  IF home = 'public' AND has_schema_privilege(owner, to_regnamespace('skein'), 'CREATE')
-    AND NOT EXISTS (SELECT FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'skein_outbox') THEN
+  -- The function belongs in the schema of its table, but never in public: after a restore without privileges,
+  -- every role could attach it there.
+  IF home = 'public' THEN
     home := 'skein';
   END IF;
   signature := format('%I.changed()', home);
+  IF to_regnamespace(quote_ident(home)) IS NULL THEN
+    IF to_regrole('skein') IS NOT NULL THEN
+      RAISE WARNING 'the trigger function is not installed, because a new schema skein would receive the new tables '
+        'of the role skein; set the search_path of that role to public, create the schema, and run this again';
+      RETURN;
+    END IF;
+    EXECUTE format('CREATE SCHEMA skein AUTHORIZATION %s', owner);
+  END IF;
 
   SELECT p.oid, prosrc, proowner INTO installed FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
   WHERE nspname = home AND proname = 'changed' AND pronargs = 0;
@@ -39,9 +43,23 @@ BEGIN
       signature;
     RETURN;
   END IF;
+
+  -- The outboxes in public and in skein compete for one function. It stays with the first, which has the reader.
+  SELECT name INTO rival FROM pg_tables, format('%I.skein_outbox', schemaname) name
+  WHERE home = 'skein' AND schemaname IN ('public', 'skein') AND tablename = 'skein_outbox' AND name <> outbox;
+  IF strpos(installed.prosrc, quote_literal(rival)) > 0 THEN
+    RAISE WARNING '% keeps publishing to %, not to %; drop the table that no reader reads, and run this again',
+      signature, rival, outbox;
+    RETURN;
+  ELSIF rival IS NOT NULL THEN
+    RAISE WARNING '% publishes to %, not to %; drop the table that no reader reads, and run this again',
+      signature, outbox, rival;
+  END IF;
+
   IF installed.prosrc IS DISTINCT FROM source OR installed.proowner <> owner THEN
     EXECUTE format('CREATE OR REPLACE FUNCTION %s RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER '
-      'SET search_path = pg_catalog, pg_temp SET datestyle = ISO AS %L', signature, source);
+      'SET search_path = pg_catalog, pg_temp SET datestyle = ISO SET plan_cache_mode = force_generic_plan AS %L',
+      signature, source);
     EXECUTE format('ALTER FUNCTION %s OWNER TO %s', signature, owner);
   END IF;
 
@@ -57,13 +75,13 @@ BEGIN
   END LOOP;
   RAISE NOTICE 'the trigger function is %', signature;
 EXCEPTION WHEN insufficient_privilege THEN
-  RAISE WARNING 'cannot install the trigger function %: %; run this as %, who needs CREATE on its schema',
-    signature, SQLERRM, owner;
+  RAISE WARNING 'cannot install the trigger function %: %; run this as %, who needs CREATE on the schema %, '
+    'or on the database if that schema is missing', signature, SQLERRM, owner, home;
 END
 $install$;
 `
 
-// changedSource is the body of the trigger function. It reads only the columns of its topics, with dynamic SQL. A
+// changedSource is the body of the trigger function. It reads the columns of its topics with dynamic SQL. A
 // conversion of the row to JSON would be faster, but fails for some values, and runs the casts of the table's owner
 // with the rights of the definer.
 const changedSource = `
@@ -84,6 +102,7 @@ DECLARE
   digest bigint;
   setting text;
   seen text;
+  step integer := 0;
 BEGIN
   IF TG_WHEN = 'INSTEAD OF' THEN
     RAISE wrong_object_type USING MESSAGE = 'skein.changed cannot write the view ' || TG_TABLE_NAME
@@ -93,7 +112,7 @@ BEGIN
   ELSIF TG_NARGS = 0 THEN
     problems := ARRAY['it names no topic; pass one, as in changed(''project:{project_id}'')'];
   END IF;
-
+` + repeatedRowSQL + `
   <<patterns>>
   FOREACH pattern IN ARRAY coalesce(TG_ARGV, '{}') LOOP
     IF pattern !~ '^(?:[^{}]|[{][^{}]+[}])+$' THEN
@@ -156,18 +175,26 @@ BEGIN
   -- A transaction publishes each topic once, and warns of each problem once. It remembers their digests in 64 local
   -- settings, which roll back together with the messages. A full setting forgets its oldest digest. Searching the
   -- outbox instead would make serializable transactions conflict.
-  FOR i IN 1 .. cardinality(topics) + cardinality(problems) LOOP
-    item := coalesce(topics[i], format('the trigger %I on %I.%I skips a message: %s',
-      TG_NAME, TG_TABLE_SCHEMA, TG_TABLE_NAME, problems[i - cardinality(topics)]));
+  WHILE step < cardinality(topics) + cardinality(problems) LOOP
+    step := step + 1;
+    item := coalesce(topics[step], format('the trigger %I on %I.%I skips a message: %s',
+      TG_NAME, TG_TABLE_SCHEMA, TG_TABLE_NAME, problems[step - cardinality(topics)]));
     digest := hashtextextended(OUTBOX_NAME || item, pg_current_xact_id()::text::bigint);
     setting := 'skein.changed_' || (digest & 63)::text;
     seen := coalesce(current_setting(setting, true), '');
     CONTINUE WHEN strpos(seen, to_hex(digest)) > 0;
     seen := set_config(setting, left(to_hex(digest) || ' ' || seen, 4096), true);
-    IF i <= cardinality(topics) THEN
+    IF step > cardinality(topics) THEN
+      RAISE WARNING 'skein.changed: %', item;
+    ELSIF NOT row_security_active(OUTBOX_NAME) THEN
       INSERT INTO OUTBOX_TABLE (topic, event) VALUES (item, 'changed');
     ELSE
-      RAISE WARNING 'skein.changed: %', item;
+      BEGIN -- A policy can raise any error. Catching it costs a subtransaction, which the usual insert avoids.
+        INSERT INTO OUTBOX_TABLE (topic, event) VALUES (item, 'changed');
+      EXCEPTION WHEN others THEN
+        problems := problems || format('row-level security rejects it (%s); run ALTER TABLE %s NO FORCE ROW LEVEL '
+          'SECURITY', SQLERRM, OUTBOX_NAME);
+      END;
     END IF;
   END LOOP;
 
@@ -177,4 +204,44 @@ BEGIN
   END IF;
   RETURN NEW;
 END
+`
+
+// repeatedRowSQL is the part of [changedSource] that makes imports cheap. It returns early if the transaction has
+// already handled a row with the same values in its placeholders. It finds them in the row's text, such as
+// (7,ada,"Draw a logo"), which needs no dynamic SQL and runs no cast. It builds no topic, and leaves every doubtful
+// row to the rest of the function.
+const repeatedRowSQL = `
+  -- Skip a row that repeats the placeholders of an earlier one. Most transactions have only one row. A large row is
+  -- slow to print, and the snapshot of a higher isolation level can show outdated columns.
+  IF current_setting('skein.changed_before', true) IS DISTINCT FROM 'on' THEN
+    seen := set_config('skein.changed_before', 'on', true);
+  ELSIF TG_WHEN = 'AFTER' AND TG_LEVEL = 'ROW' AND TG_NARGS > 0
+    AND current_setting('transaction_isolation') = 'read committed'
+    AND coalesce(pg_column_size(OLD), 0) < 4096 AND coalesce(pg_column_size(NEW), 0) < 4096 THEN
+    DECLARE
+      columns name[] := ARRAY(SELECT attname FROM pg_attribute
+        WHERE attrelid = TG_RELID AND attnum > 0 AND NOT attisdropped ORDER BY attnum);
+      -- A field in quotes can contain commas, so it shrinks to one quote, which stands for an unknown value.
+      old_fields text[] := string_to_array(regexp_replace(concat(OLD), '(?:"[^"]*")+', '"', 'g'), ',');
+      new_fields text[] := string_to_array(regexp_replace(concat(NEW), '(?:"[^"]*")+', '"', 'g'), ',');
+      arguments text := array_to_string(TG_ARGV, '{}');
+      place integer;
+      fields text := '';
+    BEGIN
+      FOREACH item IN ARRAY string_to_array(arguments, '{') LOOP
+        place := array_position(columns, split_part(item, '}', 1)::name);
+        fields := concat(fields, ',', old_fields[place], ',', new_fields[place]);
+      END LOOP;
+      IF strpos(fields, '"') = 0 THEN
+        digest := hashtextextended(concat(OUTBOX_NAME, TG_RELID, TG_NAME, arguments, fields),
+          pg_current_xact_id()::text::bigint);
+        setting := 'skein.changed_rows_' || (digest & 63)::text;
+        seen := coalesce(current_setting(setting, true), '');
+        IF strpos(seen, to_hex(digest)) > 0 THEN
+          RETURN NULL;
+        END IF;
+        seen := set_config(setting, left(to_hex(digest) || ' ' || seen, 4096), true);
+      END IF;
+    END;
+  END IF;
 `

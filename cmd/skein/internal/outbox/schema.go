@@ -1,11 +1,34 @@
 package outbox
 
 // Schema is the SQL that creates the table and the trigger function, or brings them up to date. It can run
-// several times.
-const Schema = outboxSQL + "\n" + changedSQL
+// several times. It does not lock a table that is current, because an application's migration would keep that lock
+// while it waits for the application's tables, and so deadlock with their writers.
+const Schema = `-- The outbox of Skein. This SQL can run again, and does not lock a table that is up to date.
+DO $outbox$
+DECLARE
+  outbox regclass;
+BEGIN
+PERFORM pg_advisory_xact_lock(1936420709, 0); -- Each replica of an application may migrate at its start.
+
+` + admitSQL + `
+outbox := to_regclass(quote_ident(current_schema()) || '.skein_outbox');
+IF (SELECT count(*) FROM pg_trigger WHERE tgrelid = outbox AND tgenabled = 'A'
+    AND tgname IN ('skein_outbox_insert', 'skein_outbox_correct')) = 2
+  AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = outbox AND tgname = 'skein_outbox_notify')
+  AND (SELECT count(*) FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = outbox
+    AND relname IN ('skein_outbox_waiting', 'skein_outbox_retries', 'skein_outbox_commits')) = 3 THEN
+  RETURN;
+END IF;
+
+` + tableSQL + "\n" + columnsSQL + "\n" + triggersSQL + "\n" + indexSQL + `END
+$outbox$;
+
+` + changedSQL
 
 // outboxSQL creates format 2, or adds it to a table of format 1.
-const outboxSQL = tableSQL + "\n" + additionsSQL + "\nCREATE INDEX IF NOT EXISTS skein_outbox_commits ON skein_outbox (xact_id);\n"
+const outboxSQL = tableSQL + "\n" + additionsSQL + "\n" + indexSQL
+
+const indexSQL = "CREATE INDEX IF NOT EXISTS skein_outbox_commits ON skein_outbox (xact_id);\n"
 
 // tableSQL creates format 1.
 //
@@ -45,7 +68,9 @@ CREATE INDEX IF NOT EXISTS skein_outbox_retries ON skein_outbox (retry_at) WHERE
 // additionsSQL adds format 2 without its index. It touches no row, so its lock is short. The
 // checks are a trigger, because a constraint would also fail the update that sets an earlier row
 // aside, and because PostgreSQL prepares constraints again for each statement.
-const additionsSQL = `ALTER TABLE skein_outbox
+const additionsSQL = columnsSQL + "\n" + admitSQL + "\n" + triggersSQL
+
+const columnsSQL = `ALTER TABLE skein_outbox
   -- Your application can also insert these columns.
   ADD IF NOT EXISTS traceparent          text,
   ADD IF NOT EXISTS tracestate           text,
@@ -57,8 +82,9 @@ const additionsSQL = `ALTER TABLE skein_outbox
 
   -- Readers find new rows by their transaction.
   ADD IF NOT EXISTS xact_id xid8;
+`
 
-CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql AS $$
+const admitSQL = `CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   problem text;
 BEGIN
@@ -116,8 +142,9 @@ BEGIN
   RETURN NEW;
 END
 $$;
+`
 
-CREATE OR REPLACE TRIGGER skein_outbox_insert BEFORE INSERT ON skein_outbox
+const triggersSQL = `CREATE OR REPLACE TRIGGER skein_outbox_insert BEFORE INSERT ON skein_outbox
   FOR EACH ROW EXECUTE FUNCTION skein_outbox_admit();
 CREATE OR REPLACE TRIGGER skein_outbox_correct BEFORE UPDATE OF failed_at, topic ON skein_outbox
   FOR EACH ROW WHEN (NEW.failed_at IS NULL AND (OLD.failed_at IS NOT NULL OR OLD.topic <> NEW.topic)) EXECUTE FUNCTION skein_outbox_admit();
