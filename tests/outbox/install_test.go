@@ -76,6 +76,36 @@ func TestFunctionIsInstalledBesideItsOutbox(t *testing.T) {
 const outdated = `CREATE OR REPLACE FUNCTION skein.changed() RETURNS trigger LANGUAGE plpgsql
 	AS 'BEGIN RETURN NULL; END -- Installed by skein outbox'`
 
+func TestStoredFunctionIsUpgradedUnderItsTriggers(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	first, err := os.ReadFile("testdata/changed1.sql")
+	must(t, err)
+	table, _, _ := strings.Cut(printedSchema(t), "-- The trigger function")
+	const inSkein = "CREATE SCHEMA skein; SET LOCAL search_path = skein;"
+	for name, c := range map[string]struct{ before, parameters, function, outbox string }{
+		"beside its outbox":       {inSkein, "&schema=skein", "skein", "skein"},
+		"for an outbox in public": {"", "", "skein", "public"},
+		"in public":               {"SET LOCAL ROLE writer;", "", "public", "public"}, // it may not create a schema
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, function := d.emptyApp(t, ""), c.function+".changed"
+			s.exec(c.before+table+string(first), strings.Replace(tasks, "skein.changed", function, 1),
+				"GRANT EXECUTE ON FUNCTION "+function+" TO stranger")
+			expectOutput(t, s.migrate(c.parameters), "the trigger function is "+function+"()")
+			current := s.number(`SELECT count(*) FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+				WHERE tgname = 'live' AND prosrc LIKE '%skein.changed_rows_%' AND proconfig::text LIKE '%generic_plan%'
+				AND has_function_privilege('stranger', p.oid, 'EXECUTE')`)
+			if current != 1 {
+				t.Error("the trigger does not call the current function, or a grant is lost")
+			}
+			s.exec("INSERT INTO tasks VALUES (1, 1), (2, 1), (3, 1), (4, 2)")
+			s.expectTopics(c.outbox, "project:1", "project:2")
+			s.expectWarnings()
+		})
+	}
+}
+
 func TestFunctionStaysWithItsOutbox(t *testing.T) {
 	t.Parallel()
 	d := newAppServer(t)

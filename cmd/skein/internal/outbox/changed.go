@@ -21,9 +21,10 @@ BEGIN
   source := replace(source, 'OUTBOX_TABLE', outbox);
   source := replace(source, 'OUTBOX_NAME', quote_literal(outbox));
 
-  -- The function belongs in the schema of its table, but never in public: after a restore without privileges,
-  -- every role could attach it there.
-  IF home = 'public' THEN
+  -- The function belongs in the schema of its table, but not in public: after a restore without privileges, every
+  -- role could attach it there. One that is there already stays, because the application's migrations name it.
+  IF home = 'public' AND NOT EXISTS (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('public')
+    AND proname = 'changed' AND proowner = owner AND strpos(prosrc, '-- Installed by skein outbox') > 0) THEN
     home := 'skein';
   END IF;
   signature := format('%I.changed()', home);
