@@ -21,7 +21,7 @@ var standIns = map[string][]string{
 	"git":     {"git"},
 	"sudo":    {"sudo"},
 	"sysctl":  {"sysctl"},
-	"paths":   {"go", "haproxy", "kubectl", "nginx", "node", "npm", "openssl"},
+	"paths":   {"flask", "go", "haproxy", "kubectl", "nginx", "node", "npm", "openssl"},
 }
 
 // rehearse runs a block with scripts instead of the real programs.

@@ -4,7 +4,13 @@ package docs
 
 import "testing"
 
-// TestWebApp follows the first four pages of the manual in Chromium.
+// TestWebAppSteps follows the tutorial in Chromium, and checks the result of each step.
+func TestWebAppSteps(t *testing.T) {
+	shell := newReader(t, nil).open("shell")
+	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/web-app-steps.mjs"`))
+}
+
+// TestWebApp uses the tutorial's finished app in Chromium, during failures and with the settings for production.
 func TestWebApp(t *testing.T) {
 	shell := newReader(t, nil).open("shell")
 	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/web-app.mjs"`))

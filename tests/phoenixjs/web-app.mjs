@@ -1,109 +1,32 @@
-// Builds the app of the manual's first four pages as they are printed, and uses it in Chromium. Each test continues
-// with what the earlier ones have left. The pages have fixed ports, so tests/docs runs this file in its namespaces.
+// Uses the finished app of the tutorial in Chromium, and at last with the settings for production. Each test continues
+// with what the earlier ones have left.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
-import { after, before, test } from "node:test";
-import { Browser } from "./browser.mjs";
+import { writeFileSync } from "node:fs";
+import { test } from "node:test";
+import {
+  app, blocks, browser, createProject, lists, notice, read, ready, reloadingFlask, say, secrets, serve, sh, shows,
+  start, stopAll, stops,
+} from "./tutorial-reader.mjs";
+import { tutorial } from "./tutorial.mjs";
 import { eventually } from "./wait.mjs";
 
 /** @typedef {import("playwright-core").Page} Page */
 
-/** @type {(page: string, language: string) => string[]} */
-function blocks(page, language) {
-  const text = readFileSync(new URL(`../../docs/${page}.md`, import.meta.url), "utf8");
-  return [...text.matchAll(/```(\w+)\n(.*?)```/gs)].filter((match) => match[1] === language).map((match) => match[2]);
-}
-
-/** @type {(commands: string) => string} */
-const sh = (commands) => execFileSync("bash", ["-ec", commands], { encoding: "utf8", stdio: "pipe" });
-
-/** @type {Map<string, () => Promise<unknown>>} */
-const stops = new Map();
-
-/**
- * start runs a server, and returns its process id when a URL responds.
- * @type {(command: string, url: string) => Promise<number>}
- */
-async function start(command, url) {
-  const child = spawn("bash", ["-c", `exec ${command}`], { stdio: "inherit" });
-  const exited = once(child, "exit");
-  stops.set(command, () => {
-    child.kill();
-    return exited;
-  });
-  await eventually(`${command} is ready`, () => {
-    assert.equal(child.exitCode, null);
-    return fetch(url).then((response) => response.status < 500, () => false);
-  });
-  return child.pid;
-}
-
-async function stopAll() {
-  await browser.closeTabs();
-  for (const stop of stops.values()) await stop();
-}
-
-/** @type {(page: Page, text: string) => Promise<void>} */
-async function say(page, text) {
-  await page.fill("input", text);
-  await page.press("input", "Enter");
-}
-
-/** @type {(page: Page, selector: string, text: string) => Promise<void>} */
-const shows = (page, selector, text) => page.locator(selector, { hasText: text }).waitFor();
-
-/** @type {(page: Page, ...lines: string[]) => Promise<void>} */
-async function lists(page, ...lines) {
-  for (const line of lines) await shows(page, "li", line);
-  assert.equal(await page.locator("li").count(), lines.length);
-}
-
-const browser = new Browser();
-const [secrets, servers] = blocks("your-web-app", "sh");
-const [flask, serve] = servers.split("\n");
-const [rules] = blocks("your-web-app", "yaml");
-const backend = blocks("your-web-app", "python").join("\n");
+const flask = reloadingFlask.replace(" --reload", ""); // these tests decide when the app restarts
+const { rules, python: backend, script } = tutorial(read);
 const briefTokens = backend.replace("+ 600", "+ 5"); // they expire during the tests
-const [app, ready] = ["http://127.0.0.1:8000", "http://127.0.0.1:4000/readyz"];
-const notice = "app: Your export is ready";
 /** @type {Page} */
 let ada;
 /** @type {Page} */
 let bob;
 
-// Skein and its doctor would warn about the variables of the tests.
-for (const name of Object.keys(process.env)) if (name.startsWith("SKEIN_")) delete process.env[name];
-
-before(() => browser.start());
-after(async () => {
-  await stopAll();
-  await browser.stop();
-});
-
-test("the first page chats without a backend", async (t) => {
-  t.after(stopAll);
-  const [dev, page, publish] = blocks("getting-started", "sh");
-  const [files, server] = page.split(/^(?=python3)/m);
-  sh(blocks("install", "sh")[1] + files);
-  process.chdir("../my-app");
-  await start(dev, ready);
-  await start(server, "http://127.0.0.1:8080");
-  ada = await browser.page("http://127.0.0.1:8080/#ada");
-  bob = await browser.page("http://127.0.0.1:8080/#bob");
-  await shows(bob, "output", "ada");
-  await say(ada, "hi");
-  sh(publish);
-  await lists(bob, "ada: hi", "curl: hello");
-});
-
 test("users log in, see each other and chat", async () => {
+  createProject();
   sh(secrets);
   writeFileSync("skein.yaml", rules);
   writeFileSync("app.py", briefTokens);
-  writeFileSync("static/chat.js", `${blocks("your-web-app", "js").join("")}window.client = client`);
+  writeFileSync("static/chat.js", `${script}window.client = client`);
   await start(flask, app);
   await start(serve, ready);
   ada = await browser.page(`${app}/login/ada`);

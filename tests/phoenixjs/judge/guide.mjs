@@ -1,6 +1,7 @@
-// The app of docs/your-web-app.md. Other apps replace some of its members.
+// The app of docs/your-web-app.md and docs/edits-and-logouts.md. Other apps replace some of its members.
 
 import { readFileSync } from "node:fs";
+import { tutorial } from "../tutorial.mjs";
 import { users } from "./actions.mjs";
 import { probe, worker } from "./probe.mjs";
 
@@ -52,8 +53,8 @@ export class Guide {
     return readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8");
   }
 
-  /** @type {(language: string, page?: string) => string[]} */
-  blocks(language, page = "your-web-app") {
+  /** @type {(language: string, page: string) => string[]} */
+  blocks(language, page) {
     const all = [...this.read(`docs/${page}.md`).matchAll(/^```(\w+)\n(.*?)^```/gms)];
     return all.filter((match) => match[1] === language).map((match) => match[2]);
   }
@@ -61,16 +62,17 @@ export class Guide {
   /** @type {(world: World) => Promise<{rules: string, python: string, flags: string[]}>} */
   async prepare() {
     const [, html] = /index.html <<'EOF'\n(.*?)^EOF/ms.exec(this.read("docs/getting-started.md"));
+    const { rules, python, script } = tutorial((file) => this.read(file));
     this.files = {
       // Painting only costs time.
       "/index.html": `${html}<script>(${probe})()</script><img src="/image"><style>body { display: none }</style>`,
       "/worker.js": `(${worker})()`,
       "/other.html": "<!doctype html><title>Another page</title>",
-      "/chat.js": this.blocks("js").join("").replace("127.0.0.1:4000", '" + location.host + "')
+      "/chat.js": script.replace("127.0.0.1:4000", '" + location.host + "')
         .replace("client.connect()", "applyRefresh(client)\n$&"),
       "/skein.js": this.read("clients/js/index.js"),
     };
-    return { rules: this.blocks("yaml")[0], python: this.blocks("python").join("\n") + routes, flags: [] };
+    return { rules, python: python + routes, flags: [] };
   }
 
   /** @type {(user: string) => string[]} */
