@@ -103,7 +103,7 @@ func TestReleasedLinksWork(t *testing.T) {
 		"reference/reloading.md#while-processes-differ", "chat.md", "clients.md#screens", "clients.md#users", "grpc-handlers.md",
 		"clients.md#where-the-clients-have-run", "mobile-apps.md", "server-sent-events.md", "subscribing.md", "vue.md",
 		"reference/delivery-exceptions.md#a-repeated-push-arrives-twice",
-		"reference/stored-formats.md#the-store-of-the-javascript-client",
+		"reference/stored-formats.md#the-store-of-the-javascript-client", "../CHANGELOG.md#migrate-the-outbox-table",
 	} {
 		page, anchor, _ := strings.Cut(target, "#")
 		text := pageText(t, "docs/"+page)

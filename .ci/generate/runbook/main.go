@@ -83,8 +83,8 @@ Doctor and the dashboard print a fix with each of these checks. The links explai
 Troubleshooting covers these cases:
 
 - <a id="clients-cannot-connect"></a>[Clients cannot connect](troubleshooting.md#clients-cannot-connect).
-- <a id="a-user-gets-no-messages"></a><a id="rejections-and-endings-of-a-user"></a>[A user gets no messages](troubleshooting.md#a-user-gets-no-messages).
-- <a id="checking-a-deployment"></a>You want to [check a deployment](troubleshooting.md#checking-a-deployment).
+- [A user gets no messages](troubleshooting.md#a-user-gets-no-messages).
+- You want to [check a deployment](troubleshooting.md#checking-a-deployment).
 `
 
 func write(w io.Writer, alerts []alert) {

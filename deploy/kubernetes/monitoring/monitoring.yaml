@@ -466,7 +466,7 @@ spec:
         # `SELECT pid, xact_start, query FROM pg_stat_activity WHERE backend_xmin IS NOT NULL OR backend_xid IS NOT NULL ORDER BY xact_start`.
         #
         # **Fix.** Restore the database or the routers, give the API key the topic, or end the transaction that has locked a row.
-        # An old snapshot slows only a table of [format 1](../CHANGELOG.md#migrate-the-outbox-table); run `skein outbox migrate`.
+        # If the reader's log asks you to migrate the table, do that, because an open snapshot slows a table that is not migrated.
         # If none of these applies, the application inserts more rows than the reader can publish.
         - alert: SkeinOutboxStalls
           # The age is absent while the table cannot be read. All readers report the same table.

@@ -1,4 +1,4 @@
--- Finds the history of a topic, or begins one. docs/reference/stored-formats.md describes the format.
+-- Finds the history of a topic, or begins one. docs/decisions/stored-formats.md describes the format.
 -- KEYS: 1 meta; 2 head; 3 messages
 -- ARGV: 1 continues with the packed values of Store.header in scripts.go
 --

@@ -1,7 +1,7 @@
 // Package redisstore keeps the histories of topics in Redis or Valkey.
 //
 // The scripts in this folder are the only code that writes a history. Its keys are in
-// docs/reference/stored-formats.md, and docs/decisions/0021-histories-in-redis.md has the reasons.
+// docs/decisions/stored-formats.md, and docs/decisions/0021-histories-in-redis.md has the reasons.
 package redisstore
 
 import (
