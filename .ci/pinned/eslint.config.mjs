@@ -21,7 +21,7 @@ const newerMethods = [
 const message = "It is newer than the oldest platforms in clients/js/README.md.";
 /** @type {import("eslint").Linter.Config} */
 const oldestPlatforms = {
-  files: ["clients/js/{index,react}.js", "clients/js/src/*.js"],
+  files: ["clients/js/{index,react}.js", "clients/js/src/**/*.js"],
   languageOptions: {
     ecmaVersion: 2021,
     globals: Object.fromEntries(Object.keys({ ...globals.nodeBuiltin, ...globals.browser }).map((name) => {

@@ -3,8 +3,9 @@
 // them declare the same name, so a checkout needs no installed tools for this.
 
 import { readFileSync, writeFileSync } from "node:fs";
+import { posix } from "node:path";
 
-const imports = /^import \{.*\} from "\.\/(.*)";\n/gm;
+const imports = /^import \{.*\} from "(\..*)";\n/gm;
 const target = new URL("index.js", import.meta.url);
 /** @type {Map<string, string>} */
 const modules = new Map();
@@ -13,7 +14,7 @@ const modules = new Map();
 function add(name) {
   if (modules.has(name)) return;
   const source = readFileSync(new URL(`src/${name}`, import.meta.url), "utf8");
-  for (const [, imported] of source.matchAll(imports)) add(imported);
+  for (const [, imported] of source.matchAll(imports)) add(posix.join(posix.dirname(name), imported));
   modules.set(name, source.replace(imports, "").replace(/^ *\/\*\*[^]*?\*\/\n/gm, "").replace(/\/\*\* @type .*? \*\/ /g, "").replace(/\n{3,}/g, "\n\n").trim());
 }
 add("index.js");

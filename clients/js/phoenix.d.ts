@@ -1,7 +1,7 @@
 // The parts of phoenix.js 1.7 and 1.8 that the package uses. Several are private there, so
 // tests/phoenixjs runs the package with each supported version.
 
-import type { Frame, Timing } from "./src/wire.js";
+import type { Frame, Timing } from "./src/connection/wire.js";
 
 export type Params = Record<string, unknown>;
 

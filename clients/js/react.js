@@ -17,7 +17,7 @@ import { SkeinClient } from "./index.js";
  * @typedef {import("./index.js").QueryOptions} QueryOptions
  * @typedef {import("./index.js").SkeinQuery} SkeinQuery
  * @typedef {Pick<SkeinQuery, "data" | "status" | "error">} QueryState
- * @typedef {import("./src/screen.js").Hook} Hook
+ * @typedef {import("./src/channel/screen.js").Hook} Hook
  */
 
 const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
@@ -133,7 +133,7 @@ class Member {
     this.channel = /** @type {Channel | null} */ (null); // while it is subscribed
     this.state = /** @type {State | null} */ (null);
     this.position = options.since ?? null; // of the component's state, while it is not subscribed
-    this.login = /** @type {import("./src/login.js").Login | undefined} */ (undefined); // whose state that is, after the first join
+    this.login = /** @type {import("./src/login/logins.js").Login | undefined} */ (undefined); // whose state that is, after the first join
     this.known = /** @type {WeakSet<Promise<unknown>>} */ (new WeakSet()); // the replies of the messages that the component has sent or seen
 
     /** @type {(render: () => void) => () => void} */

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { versions } from "../phoenixjs/client.mjs";
-import { App, Storage } from "../phoenixjs/scripted-app.mjs";
-import { Edge, settle } from "../phoenixjs/scripted-edge.mjs";
+import { App, Storage } from "../../clients/js/src/testing/scripted-app.mjs";
+import { Edge, settle } from "../../clients/js/src/testing/scripted-edge.mjs";
 
 const released = await import(pathToFileURL(process.argv[2]));
 const range = (length) => Array.from({ length }, (_, n) => n);

@@ -18,7 +18,7 @@ func TestJavaScriptClientsAndServersMix(t *testing.T) {
 	t.Parallel()
 	const groups = "^(receiving|sending|tokens|store|users):"
 	eachRelease(t, func(t *testing.T, released string) {
-		if _, err := os.Stat(released + "/../clients/js/src/store.js"); err != nil {
+		if store, _ := filepath.Glob(released + "/../clients/js/src/store*"); len(store) == 0 { // a file or a folder
 			t.Skip("the reliable client began with 0.4.0")
 		}
 		const driver = "node drivers/js.mjs"

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { act, createElement as h, StrictMode } from "react";
 import { createRoot, renderToString, useChannel, useList, usePresence } from "./react.mjs";
-import { settle } from "./scripted-edge.mjs";
-import { ListApp } from "./scripted-list.mjs";
+import { settle } from "../../clients/js/src/testing/scripted-edge.mjs";
+import { ListApp } from "../../clients/js/src/testing/scripted-list.mjs";
 
 globalThis.IS_REACT_ACT_ENVIRONMENT = true;
 

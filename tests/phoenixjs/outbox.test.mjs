@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { SkeinClient, authenticate, resume, send } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
-import { Edge } from "./scripted-edge.mjs";
+import { Edge } from "../../clients/js/src/testing/scripted-edge.mjs";
 
 for (const [version, phoenix] of Object.entries(versions)) {
   describe(version, () => {

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { act, createElement as h, StrictMode, useEffect } from "react";
 import { blocks, evaluate } from "./blocks.mjs";
 import { createRoot, renderToString, useList, useQuery } from "./react.mjs";
-import { Site, stateOf } from "./scripted-query.mjs";
+import { Site, stateOf } from "../../clients/js/src/testing/scripted-query.mjs";
 
 globalThis.IS_REACT_ACT_ENVIRONMENT = true;
 globalThis.Element ??= window.Element;

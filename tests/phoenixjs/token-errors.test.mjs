@@ -6,8 +6,8 @@ import { inspect } from "node:util";
 import WebSocket from "ws";
 import { SkeinClient, follow } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
-import { App } from "./scripted-app.mjs";
-import { settle } from "./scripted-edge.mjs";
+import { App } from "../../clients/js/src/testing/scripted-app.mjs";
+import { settle } from "../../clients/js/src/testing/scripted-edge.mjs";
 
 const secret = "s3cr3t".repeat(4);
 const tokens = [

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { authenticate, identify, persist, resume, send } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
-import { Edge, settle } from "./scripted-edge.mjs";
+import { Edge, settle } from "../../clients/js/src/testing/scripted-edge.mjs";
 import { sign } from "./signed.mjs";
 
 /** relogin ends the connection as a page does, and begins the next one. */

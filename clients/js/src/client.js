@@ -1,24 +1,24 @@
-import { checkedUser } from "./admission.js";
-import { storedTopics } from "./archive.js";
-import { Authenticator } from "./authenticator.js";
-import { callListener, checkFunctions, patience, reporter, within } from "./callback.js";
-import { labelOf } from "./guess.js";
-import { Item, checkStore, writesOf } from "./item.js";
-import { LiveList, checkListOptions, handleOfList } from "./list.js";
-import { checkLoadOptions } from "./load.js";
-import { checkJSON } from "./message.js";
-import { oldTopics } from "./old-pages.js";
-import { warnOfSimilarEvent, warnOfUnknown } from "./options.js";
-import { adoptSocket } from "./phoenix-socket.js";
-import { LiveQuery, checkedTopics, handleOfQuery } from "./query.js";
-import { Screen, handleOf, subscribe } from "./screen.js";
-import { ChannelStore, prefixOfUser } from "./store.js";
-import { SharedTopic } from "./topic.js";
-import { WebSocketWire, currentParams } from "./websocket.js";
+import { checkedUser } from "./login/identity.js";
+import { storedTopics } from "./store/stored-messages.js";
+import { Authenticator } from "./login/authenticator.js";
+import { callListener, checkFunctions, patience, reporter, within } from "./base/callback.js";
+import { labelOf } from "./login/hints.js";
+import { Item, checkStore, writesOf } from "./store/item.js";
+import { LiveList, checkListOptions, handleOfList } from "./live/list.js";
+import { checkLoadOptions } from "./live/load.js";
+import { checkJSON } from "./channel/message.js";
+import { oldTopics } from "./store/old-pages.js";
+import { warnOfSimilarEvent, warnOfUnknown } from "./base/options.js";
+import { adoptSocket } from "./transport/phoenix-socket.js";
+import { LiveQuery, checkedTopics, handleOfQuery } from "./live/query.js";
+import { Screen, handleOf, subscribe } from "./channel/screen.js";
+import { ChannelStore, prefixOfUser } from "./store/store.js";
+import { SharedTopic } from "./channel/topic.js";
+import { WebSocketWire, currentParams } from "./transport/websocket.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Socket } from "../phoenix.js" */
-/** @import { Hook } from "./screen.js" */
+/** @import { Hook } from "./channel/screen.js" */
 
 /** SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes it. */
 export class SkeinClient {
@@ -190,7 +190,7 @@ class Client {
   }
 }
 
-/** @type {(url: string | Socket, options: api.ClientOptions) => import("./wire.js").Wire} */
+/** @type {(url: string | Socket, options: api.ClientOptions) => import("./connection/wire.js").Wire} */
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
   if (options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");

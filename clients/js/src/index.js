@@ -1,17 +1,17 @@
 // The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
 
-import { Authenticator } from "./authenticator.js";
-import { backoff } from "./backoff.js";
-import { reporter } from "./callback.js";
+import { Authenticator } from "./login/authenticator.js";
+import { backoff } from "./base/backoff.js";
+import { reporter } from "./base/callback.js";
 import { SkeinClient } from "./client.js";
-import { Cursor } from "./cursor.js";
-import { follow } from "./follow.js";
-import { checkStore } from "./item.js";
-import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
-import { warnOfUnknown } from "./options.js";
-import { adoptChannel, adoptSocket } from "./phoenix-socket.js";
-import { Reader } from "./reader.js";
-import { ChannelStore } from "./store.js";
+import { Cursor } from "./channel/cursor.js";
+import { follow } from "./sse/follow.js";
+import { checkStore } from "./store/item.js";
+import { SendError, checkedMessage, outgoing, randomKey } from "./channel/message.js";
+import { warnOfUnknown } from "./base/options.js";
+import { adoptChannel, adoptSocket } from "./transport/phoenix-socket.js";
+import { Reader } from "./channel/reader.js";
+import { ChannelStore } from "./store/store.js";
 
 /** @import { Channel, Socket } from "../phoenix.js" */
 /** @import * as api from "../index.js" */

@@ -1,0 +1,117 @@
+// The requests that the package makes to the application's backend: for a token, and for the data of a list or a query.
+
+import { randomKey } from "../channel/message.js";
+import { withoutSecrets } from "./secrets.js";
+
+/** @type {(value: unknown) => string | null} returns null for anything but a string or a URL */
+export function urlIn(value) {
+  const url = typeof value === "string" ? value : Object(value).href;
+  return typeof url === "string" && url !== "" ? url : null;
+}
+
+/** @type {(url: string) => string} A query can have a secret. */
+export const withoutQuery = (url) => url.split(/[?#]/)[0];
+
+/** @type {(reason: string, more?: object) => Error} A page can show its reason, like that of a rejected join. */
+export const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
+
+/** @type {(url: string) => string} returns a URL that no cache has seen */
+const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
+
+/**
+ * @typedef {object} RequestOptions
+ * @property {AbortSignal} [signal]
+ * @property {"include" | "omit" | "same-origin"} [credentials]
+ * @property {Record<string, string>} [headers] with names in lower case
+ *
+ * @typedef {{ response: Response, text: string }} Fetched
+ */
+
+/**
+ * requestFresh returns what read makes of the body of a successful response. Its error has the status of any other.
+ * @template T
+ * @param {string} url
+ * @param {RequestOptions} options
+ * @param {string} expected describes the body in an error
+ * @param {(text: string, status: number) => T | undefined} read returns undefined for another body
+ * @returns {Promise<T>}
+ */
+export async function requestFresh(url, options, expected, read) {
+  const name = withoutQuery(url);
+  const { response, text } = await fetchPastCaches(url, options).catch((error) => {
+    const cause = withoutSecrets(error);
+    throw failure(`${name}: ${Object(cause).message ?? cause}`, { cause });
+  });
+  const { status } = response;
+  if (!response.ok) throw failure(`${name}: status ${status}`, { status, ...retryAfterOf(response) });
+  const value = read(text, status);
+  if (value !== undefined) return value;
+  const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
+  const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
+  throw failure(`${name}: the response is not ${expected}${page}${redirect}`);
+}
+
+/**
+ * Retry-After is a number of seconds or a date. A date is compared with the server's own clock if possible.
+ * @type {(response: Response) => { retry_after_ms?: number }}
+ */
+function retryAfterOf({ headers }) {
+  const value = headers?.get("retry-after") ?? "";
+  const serverTime = Date.parse(headers?.get("date") ?? "") || Date.now();
+  const milliseconds = /^[\d.]+$/.test(value) ? 1000 * Number(value) : Date.parse(value) - serverTime;
+  return milliseconds > 0 ? { retry_after_ms: milliseconds } : {};
+}
+
+/**
+ * With no-store, a browser skips its cache and asks proxies to do the same. A header of our own would cause a CORS
+ * preflight. Service workers, CDNs and Expo can ignore that option. A new URL gets past them, but some backends
+ * reject its parameter, so it needs a cause.
+ * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
+ */
+async function fetchPastCaches(url, options) {
+  if (mayIgnoreNoStore()) return fetchJSON(unseen(url), options);
+  const result = await fetchJSON(url, options);
+  return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
+}
+
+/** @returns {boolean} */
+function mayIgnoreNoStore() {
+  try {
+    const { navigator } = globalThis;
+    return navigator?.product === "ReactNative" || Boolean(navigator?.serviceWorker?.controller);
+  } catch {
+    return false; // a sandboxed frame may not read serviceWorker, and has none
+  }
+}
+
+/**
+ * The routes that have refused to respond with JSON, such as those in the browser pipeline of Phoenix.
+ * @type {Set<string>}
+ */
+const refusingRoutes = new Set();
+const maxRefusingRoutes = 1000;
+
+/**
+ * fetchJSON accepts other types only after the status 406, because Rails takes such a request for a page view.
+ * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
+ */
+async function fetchJSON(url, options) {
+  const route = withoutQuery(url);
+  const acceptsAny = refusingRoutes.has(route);
+  const headers = { accept: acceptsAny ? "application/json, */*;q=0.1" : "application/json", ...options.headers };
+  const response = await fetch(url, { ...options, headers, cache: "no-store" });
+  const text = await response.text();
+  if (response.status !== 406 || acceptsAny || options.headers?.accept) return { response, text };
+  if (refusingRoutes.size >= maxRefusingRoutes) refusingRoutes.clear();
+  refusingRoutes.add(route);
+  return fetchJSON(url, options);
+}
+
+/** @type {(text: string) => unknown} returns undefined for text that is not JSON */
+export function jsonIn(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,126 @@
+// What send accepts, and what it keeps of a message.
+
+import { utf8 } from "../transport/frame.js";
+
+/** @import { Reply } from "../../phoenix.js" */
+/** @import { Login } from "../login/logins.js" */
+
+/**
+ * @typedef {object} Content
+ * @property {string} event
+ * @property {string} key
+ * @property {unknown} payload
+ * @property {number} size in bytes, or characters of JSON
+ *
+ * @typedef {object} Delivery
+ * @property {Login} login of its author
+ * @property {Outcome} reply
+ * @property {Outcome} stored
+ * @property {string[]} refs the numbers in the refs of its attempts
+ * @property {number} suspicion see SizeGuard
+ * @property {number} failures of its attempts
+ * @property {import("./screen.js").Screen} [sender]
+ * @property {boolean} [announced] an onRestore has received it
+ * @property {() => void} [unlisten] removes its listener from the signal
+ *
+ * @typedef {Content & Delivery} Outgoing
+ * @typedef {{ promise: Promise<any>, resolve(value: unknown): void, reject(error: unknown): void }} Outcome
+ */
+
+const maxKey = 128; // bytes
+const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
+const maxDepth = 512; // levels of a JSON payload
+
+/** SendError is the reason why send gave up. */
+export class SendError extends Error {
+  /**
+   * @param {string | null} event null if the current user must not see it
+   * @param {string} reason
+   * @param {Reply} [reply]
+   */
+  constructor(event, reason, reply) {
+    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
+    this.name = "SendError";
+    this.reason = reason;
+    this.status = reply?.status;
+    this.response = reply?.response;
+  }
+}
+
+/** @type {(topic: string, message: Content, reason: string, cancel: () => void) => import("../../index.js").RetryError} */
+export function retryError(topic, { event, key, payload }, reason, cancel) {
+  const error = new Error(`send "${event}" in "${topic}" keeps failing: ${reason}; the client keeps trying, and later messages wait`);
+  return Object.assign(error, { name: /** @type {const} */ ("RetryError"), reason, topic, event, payload, key, cancel });
+}
+
+/** @type {number[]} A call of getRandomValues costs about as much for 256 words as for four. */
+const randomWords = [];
+
+/** @returns {string} */
+export function randomKey() {
+  if (randomWords.length === 0) {
+    const words = new Uint32Array(256);
+    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+  }
+  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+}
+
+/**
+ * checkedMessage copies a payload, because the caller may change it before a repetition. It throws
+ * a TypeError for a message that no edge accepts.
+ * @param {string} event
+ * @param {string} key
+ * @param {unknown} payload
+ * @returns {Content}
+ */
+export function checkedMessage(event, key, payload) {
+  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+  const copy = snapshot(payload);
+  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
+  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
+  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
+  return { event, key, ...copy };
+}
+
+/** @type {(content: Content, login: Login) => Outgoing} */
+export function outgoing(content, login) {
+  const [reply, stored] = [outcome(), outcome()];
+  // A message with a final reply needs no store, and that of a closed client is still written.
+  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
+  return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
+}
+
+/** @returns {Outcome} */
+function outcome() {
+  const settlers = { resolve() {}, reject() {} };
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  promise.catch(() => {}); // the application need not wait for it
+  return { promise, ...settlers };
+}
+
+/** @type {(payload: unknown) => { payload: unknown, size: number }} */
+function snapshot(payload) {
+  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
+  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
+  const text = JSON.stringify(payload);
+  return { payload: JSON.parse(text), size: text.length };
+}
+
+/**
+ * checkJSON throws if an edge would close the connection instead of replying. Each repetition of
+ * such a message would do that again, and no channel of the socket could continue.
+ * @param {unknown} value
+ * @param {string} name of the value in the error
+ * @param {number} level
+ * @returns {void}
+ */
+export function checkJSON(value, name, level = 1) {
+  // With the flag u, a whole pair is one character, and does not match.
+  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  if (typeof value !== "object" || value === null) return;
+  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
+  for (const [field, item] of Object.entries(value)) {
+    checkJSON(field, name);
+    checkJSON(item, name, level + 1);
+  }
+}

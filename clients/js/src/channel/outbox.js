@@ -1,0 +1,276 @@
+import { repeatAfterMs, retryTime } from "../base/backoff.js";
+import { callListener } from "../base/callback.js";
+import { SendError, retryError } from "./message.js";
+import { worthReporting } from "../base/time-limit.js";
+
+/** @import { Reply } from "../../phoenix.js" */
+/** @import { ChannelState } from "./channel.js" */
+/** @import { Outgoing } from "./message.js" */
+/** @import { RestoredMessage } from "../../index.js" */
+
+const maxQueued = 5000; // messages of one channel
+const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
+const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
+const maxInFlightSize = 64 * 2 ** 10;
+const temporaryReasons = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
+
+/** @type {(reason: unknown) => boolean} */
+export const isTemporary = (reason) => temporaryReasons.includes(String(reason));
+
+/** @type {(ref: string | null) => string} */
+const numberOf = (ref) => String(ref).split(";")[0];
+
+/** @type {(event: string) => Error} The signals of React Native have no reason. */
+const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+
+/**
+ * Outbox has the messages of a channel that have no final reply. It sends them in rounds. A round
+ * begins with the oldest message, and ends with a temporary error or with its join. It has no
+ * timeout: the edge replies to each push of a join, so a copy would only wait behind the original.
+ * The outbox writes only to a joined channel, because a copy in a buffer of phoenix.js could
+ * overtake a later round.
+ */
+export class Outbox {
+  /** @param {ChannelState} owner */
+  constructor(owner) {
+    this.owner = owner;
+    this.queue = /** @type {Set<Outgoing>} */ (new Set());
+    this.size = 0;
+    this.attempts = /** @type {Map<string, Outgoing>} */ (new Map()); // of all rounds, by the number in the ref
+    this.round = /** @type {Set<Outgoing>} */ (new Set()); // the messages in transit
+    this.backlog = /** @type {Set<Outgoing>} */ (new Set()); // the messages that have waited for the latest join
+    this.failures = 0; // since the last final reply
+    this.pause = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next round
+    this.postponed = /** @type {Outgoing | null} */ (null); // the message whose failure has begun that pause
+    this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
+  }
+
+  /** @returns {Outgoing | undefined} the oldest message, unless the channel has to wait anyway */
+  get next() {
+    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.holds;
+    return ready ? this.queue.values().next().value : undefined;
+  }
+
+  /** @type {(ref: string | null) => Outgoing | undefined} */
+  find(ref) {
+    return this.attempts.get(numberOf(ref));
+  }
+
+  /** @type {(message: Outgoing, signal?: AbortSignal) => void} queues a message, or rejects it */
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) return reply.reject(new SendError(event, "queue full"));
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.owner.store?.add(message);
+    this.flush();
+  }
+
+  /** @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void} adds stored messages */
+  merge(messages, timeOf) {
+    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) {
+      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    }
+  }
+
+  /**
+   * watch passes the messages of an earlier page to onRestore, and with queued also those that wait now.
+   * @param {(message: RestoredMessage) => unknown} onRestore
+   * @param {(error: unknown) => void} report
+   * @param {{ queued: boolean }} options
+   * @returns {() => void} ends the calls
+   */
+  watch(onRestore, report, { queued }) {
+    /** @type {(message: RestoredMessage) => void} */
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
+    };
+  }
+
+  /** @returns {void} shows the watchers those messages that are known to be the current user's */
+  announce() {
+    const { logins } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (logins.over || !logins.mayShow(login)) continue; // a disconnect may have been a logout
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
+      }
+    }
+  }
+
+  /** @type {(message: Outgoing, options: { replied: boolean }) => void} */
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.backlog.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.remove(message, replied);
+  }
+
+  /** @type {(message: Outgoing, error: unknown) => void} */
+  fail(message, error) {
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
+    this.flushSoon(); // the same signal may abort further messages
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  /** @type {(message: Outgoing, reason?: unknown) => void} */
+  cancel(message, reason) {
+    if (!this.queue.has(message)) return;
+    this.owner.store?.tellCancelled(message);
+    this.fail(message, reason ?? abortError(message.event));
+  }
+
+  /** @type {(message: Outgoing, reason: string) => void} */
+  giveUp(message, reason) {
+    this.fail(message, new SendError(message.event, reason));
+  }
+
+  /** @type {(message: Outgoing, ending: import("../store/tabs.js").Ending) => void} follows what another tab has done */
+  endedElsewhere(message, { sent, response }) {
+    message.announced = true; // that tab has told the app
+    this.remove(message, { replied: sent });
+    if (sent) message.reply.resolve(response);
+    else message.reply.reject(abortError(message.event));
+    this.flushSoon();
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  /** @returns {void} follows news about the user */
+  identified() {
+    const { logins } = this.owner.connection;
+    for (const message of this.queue) {
+      const verdict = logins.compare(message.login);
+      if (verdict === "other") this.giveUp(message, "user changed");
+      if (verdict === "same" && logins.current.heard) message.login = logins.current; // which may know the user better
+    }
+    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+    this.flushSoon();
+  }
+
+  /** @type {(reason: string) => void} */
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  /** @returns {void} */
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
+  }
+
+  /**
+   * interrupt ends the round, because its join has ended. A pause continues: the backend is still busy.
+   * @param {string} [reason] is absent if the client has ended the join
+   * @returns {void}
+   */
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
+    this.round.clear();
+    this.owner.connection.sizes.passed();
+  }
+
+  /** @returns {void} */
+  endPause() {
+    clearTimeout(this.pause);
+    [this.pause, this.postponed] = [undefined, null];
+  }
+
+  /** @returns {void} */
+  flushSoon() {
+    void Promise.resolve().then(() => this.flush());
+  }
+
+  /** @returns {void} */
+  flush() {
+    if (!this.next) return;
+    const { round } = this;
+    const { logins, sizes } = this.owner.connection;
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      // After a failure, one message finds out whether the next attempt succeeds.
+      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+      if (logins.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      this.transmit(message);
+    }
+  }
+
+  /** @type {(message: Outgoing) => void} */
+  transmit(message) {
+    const { connection, cursor } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
+    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+    this.round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    cursor?.expectJump();
+    try {
+      this.owner.write(event, payload, ref);
+    } catch (error) {
+      this.fail(message, error); // it cannot be encoded
+    }
+  }
+
+  /** @type {(reply: Reply, ref: string | null) => void} */
+  replied(reply, ref) {
+    const message = this.find(ref);
+    if (!message) return;
+    const reason = reply.response?.reason;
+    if (reply.status === "error" && isTemporary(reason)) {
+      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
+      if (isOfThisRound) this.postpone(message, reply);
+      return;
+    }
+    this.failures = 0;
+    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
+    this.remove(message, { replied: true });
+    if (reply.status === "ok") message.reply.resolve(reply.response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    this.flush();
+  }
+
+  /** @type {(message: Outgoing, reply: Reply) => void} ends the round, whose later pushes the edge refuses too */
+  postpone(message, reply) {
+    this.round.clear();
+    this.owner.connection.sizes.passed(message);
+    this.postponed = message;
+    this.pause = setTimeout(() => {
+      this.endPause();
+      this.flush();
+    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+    const reason = String(reply.response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+
+  /** @type {(message: Outgoing, reason: string) => void} The application may cancel or disconnect, so it is called later. */
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
+  }
+}

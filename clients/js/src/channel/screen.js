@@ -1,0 +1,196 @@
+import { callListener, checkFunctions, guarded } from "../base/callback.js";
+import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
+import { warnOfUnknown } from "../base/options.js";
+import { Reader } from "./reader.js";
+import { currentParams } from "../transport/websocket.js";
+
+/** @import * as api from "../../index.js" */
+/** @import { Params } from "../../phoenix.js" */
+/** @import { MessageListener } from "./reader.js" */
+
+/**
+ * Hook is what react.js passes to join besides the options. It is no part of the API.
+ * @typedef {object} Hook
+ * @property {string} caller the name of the hook
+ * @property {object} options as the application has passed them
+ * @property {(event: string) => MessageListener[]} [listenersOf]
+ * @property {() => boolean} [listens]
+ * @property {(apply: () => void) => void} [onOpen] gets a function that shows the effect of new options at once
+ * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
+ * @property {{ login?: import("../login/logins.js").Login }} component keeps its state while it is hidden, and remembers whose that is
+ * @property {api.Store} [store]
+ */
+
+/** Screen is the part of one call of join in a channel. */
+export class Screen {
+  /**
+   * @param {import("./topic.js").SharedTopic} topic
+   * @param {api.JoinOptions} options
+   * @param {(error: unknown) => void} report
+   * @param {Hook} [hook]
+   */
+  constructor(topic, options, report, hook) {
+    const { channel } = topic;
+    this.topic = topic;
+    this.channel = channel;
+    this.report = report;
+    this.hook = hook;
+    this.options = options;
+    this.params = () => currentParams(options.params);
+    this.left = false;
+    this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
+    this.onUnheard = /** @type {((event: string) => void) | null} */ (null); // for an event that no screen listens to
+    this.onProgress = /** @type {(() => void) | null} */ (null); // follows each message that arrives or is handled
+    this.observers = /** @type {Set<() => unknown>} */ (new Set());
+    this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }} */ ({}); // to the observers
+    this.reader = new Reader(channel.wire.topic, options, {
+      report,
+      listenersOf: (event) => {
+        const listeners = this.listenersOf(event);
+        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        return listeners;
+      },
+      listens: hook?.listens ?? (() => this.listeners.size > 0),
+      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
+      foreign: () => channel.connection.admission.foreign,
+      ordered: !hook?.stock,
+      stored: options.storeCursor ?? true,
+      onProgress: () => this.progressed(),
+    });
+    const earlier = hook?.component.login;
+    if (earlier) this.reader.started = true;
+    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
+    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+  }
+
+  /** @type {(event: string) => MessageListener[]} */
+  listenersOf(event) {
+    return this.hook?.listenersOf?.(event) ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
+  }
+
+  /** @returns {api.ChannelStatus} */
+  get status() {
+    return this.left ? "closed" : this.channel.wire.status;
+  }
+
+  /** @type {(ofChannel: () => Params) => void} reports parameters that cannot take effect */
+  expectParams(ofChannel) {
+    guarded(this.report, () => {
+      const used = ofChannel();
+      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
+      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
+    });
+  }
+
+  /** @returns {boolean} */
+  get loadHasChanged() {
+    return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
+  }
+
+  /** @returns {void} The observers come later, because onLoad may have yet to follow an onGap that has returned. */
+  progressed() {
+    this.channel.store?.saveCursor();
+    this.onProgress?.();
+    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+  }
+
+  /** @returns {void} */
+  notify() {
+    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries && !this.loadHasChanged)) return;
+    this.shown = { status, error, entries, loaded, loadError };
+    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
+    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    for (const observer of [...this.observers]) callListener(this.report, observer);
+  }
+
+  /** @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing} */
+  enqueue(event, payload, options = {}) {
+    const { key = randomKey(), signal } = options;
+    warnOfUnknown("send", options);
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
+    message.sender = this;
+    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
+    else this.channel.outbox.add(message, signal);
+    return message;
+  }
+
+  /** @type {(event: string, payload?: unknown) => boolean} */
+  push(event, payload) {
+    const { channel } = this;
+    const content = checkedMessage(event, "unused", payload ?? {});
+    channel.connection.author(); // ends the connection of an earlier user
+    if (this.left || !channel.isJoined) return false;
+    channel.cursor?.expectJump();
+    channel.write(event, content.payload);
+    return true;
+  }
+
+  /** @type {(options?: { discard?: boolean }) => void} */
+  leave(options = {}) {
+    const { discard = false } = options;
+    warnOfUnknown("leave", options);
+    if (this.left) return;
+    this.left = true;
+    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.reader.close();
+    this.unwatch?.();
+    this.topic.remove(this);
+    if (!discard) return;
+    this.channel.store?.discard();
+    this.channel.outbox.clear("channel closed");
+  }
+}
+
+/** @type {<T>(set: Set<T>, element: T) => () => void} returns a function that removes the element again */
+export function subscribe(set, element) {
+  set.add(element);
+  return () => void set.delete(element);
+}
+
+/**
+ * handleOf returns what the application gets of a screen. It has only closures, so a Proxy around
+ * it, as in reactive() of Vue, reaches no state.
+ * @type {(screen: Screen) => api.SkeinChannel}
+ */
+export function handleOf(screen) {
+  const { channel, reader, topic } = screen;
+  return {
+    topic: reader.topic,
+    get state() {
+      return screen.status;
+    },
+    get error() {
+      return screen.left ? null : channel.error;
+    },
+    get response() {
+      return channel.response;
+    },
+    get presence() {
+      return topic.presence.entries;
+    },
+    get cursor() {
+      return reader.cursor;
+    },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
+    },
+    reload: () => reader.refresh(),
+    on(event, listener) {
+      checkFunctions(`on "${event}"`, { listener: listener ?? false });
+      return subscribe(screen.listeners, { event, listener: /** @type {MessageListener} */ (listener) });
+    },
+    onChange: (listener) => subscribe(screen.observers, () => listener()),
+    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
+    enqueue(event, payload, options) {
+      const message = screen.enqueue(event, payload, options);
+      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
+      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
+    },
+    push: (event, payload) => screen.push(event, payload),
+    leave: (options) => screen.leave(options),
+  };
+}

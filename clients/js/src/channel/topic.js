@@ -1,0 +1,130 @@
+import { Cursor } from "./cursor.js";
+import { worthReporting } from "../base/time-limit.js";
+import { PresenceList } from "./presence.js";
+
+/** @import { Screen } from "./screen.js" */
+
+/** SharedTopic is the one channel of all screens of a topic. It stays open while it has screens, or messages without a reply. */
+export class SharedTopic {
+  /**
+   * @param {import("../connection/wire.js").Wire} wire
+   * @param {string} name
+   * @param {() => void} onClosed
+   */
+  constructor(wire, name, onClosed) {
+    this.onClosed = onClosed;
+    this.screens = /** @type {Set<Screen>} */ (new Set());
+    this.sources = /** @type {Screen[]} */ ([]); // of the parameters: the first screen, and the hooks
+    this.fresh = true; // a join with the cursor and parameters of a first screen is due
+    this.rejection = /** @type {unknown} */ (undefined); // the latest reason for a rejected join
+    this.planned = false; // a call of reconcile
+    this.channel = wire.channel(name, () => this.params());
+    this.cursor = this.channel.cursor = new Cursor(this.channel, null);
+    this.presence = this.channel.presence = new PresenceList();
+    this.channel.onChange = () => this.changed();
+    this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
+  }
+
+  /** @type {(sender?: Screen) => (error: unknown) => void} A message can outlast its screen and its page. */
+  reporterOf(sender) {
+    const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
+    return screen?.report ?? this.channel.connection.report;
+  }
+
+  /** @type {(event: string) => boolean} */
+  hears(event) {
+    return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
+  }
+
+  /** @returns {import("../../phoenix.js").Params} */
+  params() {
+    return Object.assign({}, ...this.sources.map((screen) => screen.params()));
+  }
+
+  /** @type {(screen: Screen) => void} */
+  add(screen) {
+    if (screen.hook) {
+      this.sources.push(screen);
+    } else if (this.screens.size === 0) {
+      [this.sources, this.fresh] = [[screen], true];
+      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
+    } else {
+      screen.expectParams(() => this.params());
+    }
+    this.screens.add(screen);
+    this.channel.readers.add(screen.reader);
+    this.reconcileSoon();
+  }
+
+  /** @type {(screen: Screen) => void} */
+  remove(screen) {
+    this.screens.delete(screen);
+    this.channel.readers.delete(screen.reader);
+    this.reconcileSoon();
+  }
+
+  /** @returns {void} */
+  changed() {
+    if (this.channel.ended) this.onClosed();
+    if (this.screens.size === 0) this.reconcileSoon();
+    if (this.screens.size === 0) this.reportRejection();
+    for (const screen of [...this.screens]) screen.notify();
+  }
+
+  /** @returns {void} tells the application why the messages of a topic without a screen wait */
+  reportRejection() {
+    const { connection, error, failures, outbox, wire } = this.channel;
+    if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
+    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
+    this.rejection = error.reason;
+    if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
+  }
+
+  /**
+   * The caller of join adds its listeners first. React also runs the effects of a commit without a
+   * pause, including the second mount of strict mode, so they cause a single join.
+   * @returns {void}
+   */
+  reconcileSoon() {
+    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
+    this.planned = true;
+  }
+
+  /** @returns {void} */
+  reconcile() {
+    const { channel, cursor, screens } = this;
+    this.planned = false;
+    if (channel.ended) return;
+    if (channel.outbox.queue.size === 0 && screens.size === 0) {
+      return channel.store?.mayAdd ? undefined : channel.wire.leave();
+    }
+    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
+      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
+    }
+    if (this.fresh) this.join();
+    for (const screen of [...screens]) {
+      screen.notify();
+      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
+    }
+    channel.outbox.announce();
+  }
+
+  /** @returns {void} */
+  join() {
+    const { channel } = this;
+    this.fresh = false;
+    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
+    channel.store?.rewind();
+    channel.abandon("another screen");
+    channel.join();
+  }
+
+  /** @returns {void} leaves the unsent messages in the store */
+  close() {
+    const { channel } = this;
+    channel.store?.close();
+    channel.outbox.clear("client closed");
+    for (const screen of this.screens) screen.reader.close();
+    channel.wire.leave();
+  }
+}

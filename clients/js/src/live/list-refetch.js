@@ -1,0 +1,63 @@
+import { now } from "../base/clock.js";
+
+const longestRefillSpread = 30_000;
+// A list that lacks a tenth of its items is refilled within this time, and one that lacks fewer takes longer.
+const refillSpread = 1200;
+const versionCheckSpread = 5000;
+
+/** ListRefetchRules decides when the messages of a list call for a load in the background. */
+export class ListRefetchRules {
+  /** @param {import("./refetcher.js").Refetcher} refetcher */
+  constructor(refetcher) {
+    /** @private */
+    this.refetcher = refetcher;
+    /**
+     * The largest number of items that a load has returned. A limit of the route cannot be lower.
+     * @private
+     */
+    this.largest = 0;
+    /**
+     * Whether the latest load returned that many. Otherwise it has left nothing out, and needs no refill.
+     * @private
+     */
+    this.mayBeLimited = false;
+    /**
+     * When a lower version last caused a load.
+     * @private
+     */
+    this.versionCheckedAt = -Infinity;
+  }
+
+  /**
+   * loaded takes the number of items in a result. After a load that is not in the background, the limit may be new.
+   * @type {(count: number, options: { background: boolean }) => void}
+   */
+  loaded(count, { background }) {
+    this.largest = background ? Math.max(this.largest, count) : count;
+    this.mayBeLimited = count === this.largest;
+  }
+
+  /**
+   * counted takes the number of items after a message. All pages of the topic lose an item at the same moment, so
+   * a small loss is spread over a longer time. The result says whether a load is needed.
+   * @type {(count: number) => boolean}
+   */
+  counted(count) {
+    const missing = this.largest - count;
+    if (!this.mayBeLimited || missing <= 0) return false;
+    this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
+    return true;
+  }
+
+  /**
+   * overruled follows a message with a lower version. It is usually just late, but the version may really have gone
+   * down. A list with refresh finds out, at the cost of at most one more load in each period.
+   * @type {(refresh: number) => boolean}
+   */
+  overruled(refresh) {
+    if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
+    this.versionCheckedAt = now();
+    this.refetcher.plan(versionCheckSpread);
+    return true;
+  }
+}

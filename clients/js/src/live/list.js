@@ -1,0 +1,334 @@
+import { anotherUser } from "../login/identity.js";
+import { callListener } from "../base/callback.js";
+import { now } from "../base/clock.js";
+import { ListRefetchRules } from "./list-refetch.js";
+import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
+import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
+import { byId, orderOf } from "./order.js";
+import { Refetcher } from "./refetcher.js";
+import { refusalAfter } from "./refusal.js";
+import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
+import { Rows, rowOf } from "./rows.js";
+import { handleOf, subscribe } from "../channel/screen.js";
+import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
+
+/** @import * as api from "../../index.js" */
+/** @import { Connection } from "../connection/connection.js" */
+
+// Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
+const shortestDelay = 10;
+const longestDelay = 250;
+const burstGap = 50; // a message that follows the listeners within this time continues a burst
+// A list is stale once a message has waited this long for an async listener of its channel.
+const toleratedHold = 250;
+// A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
+const replicaLag = 3000;
+
+/** @type {(topic: string, options: api.ListOptions) => void} */
+export function checkListOptions(topic, options) {
+  const { event, sort } = options;
+  if (typeof event !== "string" || event === "") {
+    throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
+  }
+  checkLoadOptions(`list "${topic}"`, options, "the items");
+  if (!["function", "string"].includes(typeof (sort ?? ""))) {
+    throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+  }
+}
+
+/**
+ * LiveList keeps the items of a topic equal to those of the backend. It relies on the promises of
+ * join: a load begins after all earlier messages, and later ones wait until it has ended. A refresh or
+ * a refill runs in the background instead: messages apply at once, and again on top of its result.
+ */
+export class LiveList {
+  /**
+   * @param {Connection} connection
+   * @param {api.ListOptions} options those of a hook follow its renders
+   * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
+   */
+  constructor(connection, options, join) {
+    this.connection = connection;
+    this.options = options;
+    this.rows = new Rows();
+    this.items = /** @type {readonly any[]} */ ([]);
+    this.sortedBy = options.sort;
+    this.loads = 0;
+    this.hasLoaded = false;
+    this.hasJoined = false;
+    this.owesLoad = false; // it begins as soon as the list is live
+    this.interrupted = false; // an attempt to connect or join has failed
+    this.badMessage = /** @type {unknown} */ (null); // its error, until a load has made up for it
+    this.badSort = /** @type {unknown} */ (null);
+    this.refusal = /** @type {unknown} */ (null); // the error with which the route has refused, until a load succeeds
+    this.isHeldBack = false; // a message has waited too long for a listener
+    this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+    this.delay = shortestDelay;
+    this.notified = -Infinity;
+
+    /** @type {(error: unknown) => void} */
+    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.hasLoaded,
+      cause: () => this.cause(),
+      refusal: () => this.refusal,
+      data: () => this.currentItems(),
+      report: this.report,
+    });
+    this.refetcher = new Refetcher({
+      name: () => `load of "${this.channel.topic}"`,
+      refresh: () => options.refresh ?? Infinity,
+      mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
+      load: (signal) => this.refetch(signal),
+      onChange: () => {
+        connection.probeIfSlept();
+        this.update();
+      },
+      report: this.report,
+    });
+    this.rules = new ListRefetchRules(this.refetcher);
+    const { params, onRestore } = options;
+    /** @type {(signal: AbortSignal) => Promise<void>} The channel learns of a success in the very next microtask. */
+    const onLoad = (signal) => {
+      const loading = this.load(signal);
+      loading.then(() => (this.hasLoaded = true), () => {});
+      return loading;
+    };
+    const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onProgress = () => this.watchHold(screen.reader.waiting);
+    this.channel = channel;
+    this.channelState = channel.state;
+    this.replayMark = () => screen.channel.replayMark;
+    const update = () => this.update();
+    channel.on(options.event, (payload) => this.receive(payload));
+    channel.onChange(update);
+    this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
+  }
+
+  /** @returns {boolean} Otherwise the page can have missed another user's login, whose cookie a load would carry. */
+  get isLive() {
+    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.echo.inDoubt;
+  }
+
+  /** @type {(signal: AbortSignal) => Promise<void>} */
+  async load(signal) {
+    this.owesLoad = !this.isLive;
+    if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
+    const number = ++this.loads;
+    this.refetcher.abort();
+    const rows = await this.fetchRows(signal);
+    // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
+    if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
+    this.rows.replace(rows);
+    this.rules.loaded(this.rows.count, { background: false });
+    this.refetcher.reset();
+    this.badMessage = this.refusal = null;
+    this.notifyLater();
+  }
+
+  /** @type {(signal: AbortSignal) => Promise<() => void>} loads in the background */
+  async refetch(signal) {
+    const { puts } = this.rows;
+    const began = now();
+    const rows = await this.fetchRows(signal);
+    return () => {
+      this.refusal = null;
+      const before = this.currentItems();
+      const hadMessages = this.rows.puts > puts;
+      const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
+      this.rows.replace(rows);
+      this.rules.loaded(this.rows.count, { background: true });
+      this.rows.restore(changes);
+      if (hadMessages) this.rules.counted(this.rows.count);
+      const text = comparableText(this.currentItems());
+      if (text !== null && text === comparableText(before)) this.keepItems(before);
+      this.notifyLater();
+    };
+  }
+
+  /** @type {(items: readonly any[]) => void} puts equal items back, so that an unchanged list does not render */
+  keepItems(items) {
+    this.rows.sorted.forEach((row, i) => (row.item = items[i]));
+    this.items = items;
+  }
+
+  /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
+  async fetchRows(signal) {
+    const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
+    try {
+      const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+      if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+      return Array.from(items, (item) => rowOf(item, source));
+    } catch (error) {
+      if (!signal?.aborted) this.refusal = refusalAfter(this.refusal, error);
+      throw error;
+    }
+  }
+
+  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => void} */
+  reload(argument) {
+    const { load } = changesOf("list.reload", argument);
+    if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
+    if (load !== undefined) this.options.load = load;
+    this.channel.reload();
+  }
+
+  /** @type {(payload: unknown) => void} */
+  receive(payload) {
+    const { channel, rows, rules } = this;
+    const row = this.rowOfMessage(payload);
+    if (!row.item) row.deletedAt = now();
+    if (rows.isOverruled(row) && rules.overruled(this.options.refresh ?? Infinity)) this.updateSoon();
+    if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
+    const ambiguous = rows.isAmbiguous(row);
+    const { count } = rows;
+    if (!ambiguous) rows.put(row);
+    if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
+    if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
+    if (rows.changed) this.notifyLater();
+  }
+
+  /** @type {(waiting: import("../channel/reader.js").Incoming[]) => void} notices items that wait behind an async listener */
+  watchHold(waiting) {
+    if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
+      this.holdTimer ??= setTimeout(() => {
+        this.isHeldBack = true;
+        this.reporter.notifySoon();
+      }, toleratedHold);
+    } else if (this.holdTimer !== undefined) {
+      clearTimeout(this.holdTimer);
+      [this.holdTimer, this.isHeldBack] = [undefined, false];
+      this.reporter.notifySoon();
+    }
+  }
+
+  /** @type {(payload: unknown) => import("./rows.js").Row} After an exception, join reports it and loads again. */
+  rowOfMessage(payload) {
+    try {
+      return rowOf(payload, `"${this.options.event}" in "${this.channel.topic}"`);
+    } catch (error) {
+      this.badMessage ??= error;
+      throw error;
+    }
+  }
+
+  /** @returns {readonly any[]} sorts only when somebody needs the items */
+  currentItems() {
+    const { rows, options: { sort }, badSort, items } = this;
+    const { changed } = rows;
+    if (!changed && sort === this.sortedBy) return items;
+    try {
+      rows.sort(orderOf(sort), { anew: sort !== this.sortedBy || badSort !== null });
+      this.badSort = null;
+    } catch (error) {
+      rows.sort(byId, { anew: true });
+      this.badSort ??= failure(`sort of "${this.channel.topic}": ${Object(error).message ?? error}`, { cause: error });
+      if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
+    }
+    this.sortedBy = sort;
+    const sorted = rows.sorted.map(({ item }) => item);
+    if (items.length === 0) warnOfUnknownField(this.channel.topic, sort, sorted);
+    if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
+    return this.items;
+  }
+
+  /** @returns {unknown} why the items may differ from the backend's; null also during an undisturbed first load */
+  cause() {
+    const { channel, connection, hasLoaded } = this;
+    const { connector, echo } = connection;
+    const rejection = rejectionOf(connection, [channel]);
+    if (rejection !== null) return rejection;
+    if (channel.state !== "joined" || !connection.isOpen) {
+      return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
+    }
+    if (echo.inDoubt) return notConnected;
+    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
+    if (echo.replied <= this.replayMark() || this.isHeldBack) return catchingUp;
+    this.currentItems();
+    return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
+  }
+
+  /** @returns {void} shows the effect of a hook's new options at once */
+  optionsChanged() {
+    this.refetcher.update();
+    this.reporter.notify({ statusOnly: false });
+  }
+
+  /** @returns {void} */
+  updateSoon() {
+    void Promise.resolve().then(() => this.update());
+  }
+
+  /** @returns {void} follows a change of the channel or the connection */
+  update() {
+    const { channel, connection, channelState } = this;
+    const { state, response } = channel;
+    if (this.hasJoined && response === null) this.forgetUser();
+    const lostJoin = state === "waiting" && channelState !== "waiting";
+    this.interrupted ||= lostJoin || connection.connector.state === "waiting";
+    [this.channelState, this.hasJoined] = [state, response !== null];
+    this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
+    if (this.owesLoad && this.isLive) channel.reload();
+    if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
+    if (state === "joined") connection.echo.request(this.replayMark());
+    if (state === "closed") for (const end of this.subscriptions) end();
+    if (state === "closed" || connection.admission.foreign) this.refetcher.abort();
+    this.refetcher.update();
+    this.reporter.notifySoon();
+  }
+
+  /** @returns {void} A channel drops its response when another user has logged in, who must not see these items. */
+  forgetUser() {
+    [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
+    this.loads++;
+    this.refetcher.reset();
+  }
+
+  /** @returns {void} */
+  notifyLater() {
+    if (this.timer !== undefined) return;
+    this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
+    this.timer = setTimeout(() => {
+      this.timer = undefined;
+      this.reporter.notify({ statusOnly: false });
+      this.notified = now();
+    }, this.delay);
+  }
+
+  /** @type {(options?: { discard?: boolean }) => void} */
+  leave(options) {
+    this.reporter.close();
+    clearTimeout(this.holdTimer);
+    clearTimeout(this.timer);
+    this.channel.leave(options);
+    this.update();
+  }
+}
+
+/** @type {(text: string) => unknown[] | undefined} */
+function arrayIn(text) {
+  const value = jsonIn(text);
+  return Array.isArray(value) ? value : undefined;
+}
+
+/** @type {(list: LiveList) => api.SkeinList} has only closures, like the handle of a channel */
+export function handleOfList(list) {
+  return {
+    channel: list.channel,
+    get items() {
+      return list.currentItems();
+    },
+    get status() {
+      return list.reporter.status;
+    },
+    get error() {
+      return list.reporter.error;
+    },
+    onChange: (listener) => list.reporter.onChange(listener),
+    reload: (changes) => list.reload(changes),
+    leave: (options) => list.leave(options),
+  };
+}

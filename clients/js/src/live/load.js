@@ -1,0 +1,95 @@
+// The options load, refresh, headers and credentials, which queries and lists share.
+
+import { checkFunctions } from "../base/callback.js";
+import { warnOfUnknown, warnOnce } from "../base/options.js";
+import { failure, requestFresh, urlIn } from "../base/request.js";
+
+/** @import * as api from "../../index.js" */
+/** @import { Connection } from "../connection/connection.js" */
+/** @typedef {api.QueryOptions<unknown>} LoadOptions */
+
+/**
+ * checkLoadOptions throws for an invalid option. The result describes what a function in load returns.
+ * @type {(caller: string, options: LoadOptions, result: string) => void}
+ */
+export function checkLoadOptions(caller, { load, refresh, headers, credentials, onError }, result) {
+  if (typeof load !== "function" && !urlIn(load)) {
+    throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
+  }
+  if (!(typeof (refresh ?? 1) === "number" && (refresh ?? 1) > 0)) {
+    throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
+  }
+  if (!["object", "function"].includes(typeof (headers ?? {}))) {
+    throw new TypeError(`${caller}: headers must be an object, or a function that returns one`);
+  }
+  if (!["include", "omit", "same-origin"].includes(credentials ?? "omit")) {
+    throw new TypeError(`${caller}: credentials must be "include", "omit" or "same-origin"`);
+  }
+  checkFunctions(caller, { onError });
+  if ((refresh ?? Infinity) < 100) {
+    warnOnce("refresh", `${caller}: refresh is in milliseconds, so ${refresh} causes many requests per second`);
+  }
+}
+
+/**
+ * changesOf returns the argument of reload, which may also be the event of a click or the result of a promise.
+ * @type {<T extends object>(caller: string, argument: T | undefined) => Partial<T>}
+ */
+export function changesOf(caller, argument) {
+  if (urlIn(argument)) throw new TypeError(`${caller}: pass another URL as { load: url }`);
+  if (!argument || Object.getPrototypeOf(argument) !== Object.prototype) return {};
+  warnOfUnknown(caller, argument);
+  return argument;
+}
+
+/**
+ * runLoad calls the function in load, or requests its URL. The status 401 makes the client check its login.
+ * @param {Connection} connection
+ * @param {LoadOptions} options
+ * @param {AbortSignal} signal
+ * @param {{ expected: string, read: (text: string, status: number) => unknown }} body as for requestFresh
+ * @returns {Promise<unknown>}
+ */
+export async function runLoad(connection, { load, headers, credentials }, signal, { expected, read }) {
+  try {
+    if (typeof load === "function") return await load(signal);
+    const given = typeof headers === "function" ? await headers() : headers;
+    const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
+    return await requestFresh(String(urlIn(load)), options, expected, read);
+  } catch (error) {
+    if (Object(error).status === 401) connection.authenticator?.confirmLogin();
+    throw error;
+  }
+}
+
+/**
+ * inLowerCase takes each form of headers that fetch does, and leaves out those without a value.
+ * @type {(headers: object | null | undefined) => Record<string, string>}
+ */
+function inLowerCase(headers) {
+  const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
+  const present = pairs.filter(([, value]) => value !== undefined && value !== null);
+  // The error of fetch would quote the value, which is often a secret.
+  const [invalid] = present.find(([, value]) => /[\r\n]/.test(String(value).trim())) ?? [];
+  if (invalid) throw failure(`the header "${invalid.toLowerCase()}" has an invalid value`);
+  return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
+}
+
+/**
+ * comparableText returns a text that is equal for equal results. It returns null for a value that JSON cannot
+ * describe, such as a Map, which therefore always counts as changed.
+ * @type {(value: unknown) => string | null}
+ */
+export function comparableText(value) {
+  let isPlain = true;
+  try {
+    const text = JSON.stringify(value, (_, part) => {
+      const isObject = typeof part === "object" && part !== null && !Array.isArray(part);
+      if (isObject && ![Object.prototype, null].includes(Object.getPrototypeOf(part))) isPlain = false;
+      return part;
+    });
+    return isPlain ? text : null;
+  } catch {
+    return null; // it has a BigInt or a cycle
+  }
+}

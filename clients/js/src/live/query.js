@@ -1,0 +1,435 @@
+import { callListener } from "../base/callback.js";
+import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
+import { isBlank } from "../login/logins.js";
+import { checkJSON } from "../channel/message.js";
+import { warnOfSimilarEvent } from "../base/options.js";
+import { Refetcher } from "./refetcher.js";
+import { refusalAfter } from "./refusal.js";
+import { failure, jsonIn } from "../base/request.js";
+import { handleOf, subscribe } from "../channel/screen.js";
+import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
+
+/** @import * as api from "../../index.js" */
+/** @import { Connection } from "../connection/connection.js" */
+/** @import { Screen } from "../channel/screen.js" */
+
+const changeEvent = "changed";
+const defaultRefresh = 60_000;
+const anyJSON = {
+  expected: "JSON",
+  /** @type {(text: string, status: number) => unknown} */
+  read: (text, status) => (status === 204 ? null : jsonIn(text)),
+};
+
+/**
+ * checkedTopics returns each topic once, or throws.
+ * @type {(topics: unknown) => string[]}
+ */
+export function checkedTopics(topics) {
+  const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
+  if (!names.every((name) => typeof name === "string" && name !== "")) {
+    throw new TypeError('query: topics must be a string such as "project:1", or an array of such strings');
+  }
+  checkJSON(names, "query: a topic");
+  return names;
+}
+
+/**
+ * LiveQuery keeps the result of a load fresh. It also loads without a connection, but only the server can confirm
+ * whose cookie the page has. Such a result is therefore never current, and is loaded again after the next connect.
+ */
+export class LiveQuery {
+  /**
+   * @param {Connection} connection
+   * @param {string[]} topics
+   * @param {api.QueryOptions} options those of a hook follow its renders
+   * @param {(topic: string, options: api.JoinOptions) => Screen} join
+   */
+  constructor(connection, topics, options, join) {
+    /** @private */
+    this.connection = connection;
+    /** @private */
+    this.options = options;
+    /** @private */
+    this.join = join;
+    /**
+     * @private
+     * @type {Map<string, { screen: Screen, channel: api.SkeinChannel }>}
+     */
+    this.joins = new Map();
+    /**
+     * The latest result that was shown, with the login under which its load began.
+     * @private
+     * @type {{ data: unknown, text: string | null, login: import("../login/logins.js").Login, confirmed: boolean } | null}
+     */
+    this.result = null;
+    /**
+     * The error with which the route has refused a load, until one succeeds.
+     * @private
+     * @type {unknown}
+     */
+    this.refusal = null;
+    /**
+     * The login for which the running and the following loads are meant.
+     * @private
+     */
+    this.login = connection.logins.current;
+    /**
+     * The number of events, such as gaps, after which the result is stale until a later load has succeeded.
+     * @private
+     */
+    this.invalidations = 0;
+    /**
+     * That number at the beginning of the load whose result is shown.
+     * @private
+     */
+    this.repaired = 0;
+    /**
+     * Whether the connection was confirmed at the latest update.
+     * @private
+     */
+    this.wasConfirmed = false;
+    /**
+     * Whether a load has begun without a confirmed connection, so that the next connection owes another one.
+     * @private
+     */
+    this.owesLoad = false;
+    /**
+     * Whether an attempt to connect has failed before the first result, which then does not wait for another.
+     * @private
+     */
+    this.wasInterrupted = false;
+    /** @private */
+    this.updateIsPlanned = false;
+    /** @private */
+    this.hasLeft = false;
+
+    /**
+     * @private
+     * @type {(error: unknown) => void}
+     */
+    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    /** @readonly */
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.result !== null,
+      cause: () => this.cause(),
+      refusal: () => this.refusal,
+      data: () => this.data,
+      report: this.report,
+    });
+    /** @private */
+    this.refetcher = new Refetcher({
+      name: () => this.name,
+      refresh: () => options.refresh ?? defaultRefresh,
+      mayLoad: () => this.mayLoad(),
+      load: (signal) => this.load(signal),
+      onChange: () => this.update(),
+      report: (error) => {
+        this.refusal = refusalAfter(this.refusal, error);
+        this.report(error);
+      },
+    });
+    /** @private */
+    this.subscriptions = [
+      subscribe(connection.connector.listeners, () => this.updateSoon()),
+      subscribe(connection.echo.listeners, () => this.updateSoon()),
+      subscribe(connection.userListeners, () => this.followUser()),
+    ];
+    this.setTopics(topics);
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  /** @returns {unknown} */
+  get data() {
+    return this.result?.data;
+  }
+
+  /** @type {(argument?: api.QueryChanges) => void} */
+  reload(argument) {
+    const { load, topics } = changesOf("query.reload", argument);
+    const names = topics === undefined ? null : checkedTopics(topics);
+    if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
+    if (this.hasLeft) return;
+    if (load !== undefined) {
+      this.options.load = load;
+      this.restart();
+    }
+    if (names) this.setTopics(names);
+    this.rejoinClosed();
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  /** @returns {void} */
+  leave() {
+    this.hasLeft = true;
+    this.reporter.close();
+    for (const end of this.subscriptions) end();
+    for (const { channel } of this.joins.values()) channel.leave();
+    this.refetcher.abort();
+    this.refetcher.update();
+  }
+
+  /**
+   * updateSoon lets the events of one task, such as the two mounts of React's Strict Mode, cause a single load.
+   * @returns {void}
+   */
+  updateSoon() {
+    if (this.updateIsPlanned) return;
+    this.updateIsPlanned = true;
+    void Promise.resolve().then(() => {
+      this.updateIsPlanned = false;
+      this.update();
+    });
+  }
+
+  /**
+   * @private
+   * @returns {string}
+   */
+  get name() {
+    return `load of "${[...this.joins.keys()]}"`;
+  }
+
+  /**
+   * @private
+   * @returns {api.SkeinChannel[]}
+   */
+  get channels() {
+    return Array.from(this.joins.values(), ({ channel }) => channel);
+  }
+
+  /**
+   * Whether the server has admitted this client's user. A refused connection opens too, but gets no frame.
+   * @private
+   * @returns {boolean}
+   */
+  get isConfirmed() {
+    const { admission, echo, isOpen } = this.connection;
+    return isOpen && !echo.inDoubt && !admission.foreign && (admission.greeted || this.joins.size === 0);
+  }
+
+  /**
+   * Whether the page has lost its user's cookie. The server says so, or else the latest token does.
+   * @private
+   * @returns {boolean}
+   */
+  get hasOtherLogin() {
+    const { credentials, foreign, ownCheck } = this.connection.admission;
+    return foreign || (!this.isConfirmed && credentials !== "" && ownCheck?.allows(credentials) === false);
+  }
+
+  /**
+   * @private
+   * @type {(topics: string[]) => void}
+   */
+  setTopics(topics) {
+    for (const [topic, { channel }] of this.joins) {
+      if (topics.includes(topic)) continue;
+      channel.leave();
+      this.joins.delete(topic);
+    }
+    for (const topic of topics) {
+      if (!this.joins.has(topic)) this.addTopic(topic);
+    }
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  rejoinClosed() {
+    if (this.connection.connector.state === "closed") return;
+    for (const [topic, { channel }] of this.joins) {
+      if (channel.state !== "closed") continue;
+      channel.leave();
+      this.addTopic(topic);
+    }
+  }
+
+  /**
+   * @private
+   * @type {(topic: string) => void}
+   */
+  addTopic(topic) {
+    const { params } = this.options;
+    // The channel calls onLoad after its first join and after each gap.
+    const onLoad = () => this.invalidate();
+    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
+    channel.on(changeEvent, () => {
+      // A change that a reconnect replays can be hours old.
+      if (this.isReplaying(screen)) return this.invalidate();
+      if (this.refetcher.changed()) this.updateSoon();
+    });
+    channel.onChange(() => {
+      // The close of a removed member's channel can overtake the message about the removal.
+      if (channel.state === "closed") this.refetcher.changed();
+      this.updateSoon();
+    });
+    this.joins.set(topic, { screen, channel });
+  }
+
+  /**
+   * @private
+   * @type {(screen: Screen) => boolean}
+   */
+  isReplaying(screen) {
+    return this.connection.echo.replied <= screen.channel.replayMark;
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  invalidate() {
+    this.invalidations++;
+    this.refetcher.changed();
+    this.updateSoon();
+  }
+
+  /**
+   * restart forgets the failures and the speed of another route or login. A refusal stays with the data that it hides.
+   * @private
+   * @returns {void}
+   */
+  restart() {
+    this.invalidations++;
+    this.refetcher.reset();
+    if (this.result === null) this.refusal = null;
+  }
+
+  /**
+   * followUser acts at once, so that no code can read the previous user's data after a login.
+   * @private
+   * @returns {void}
+   */
+  followUser() {
+    const { logins } = this.connection;
+    const { result } = this;
+    if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
+    if (this.login !== logins.current) {
+      this.login = logins.current;
+      this.restart();
+      this.refetcher.request();
+    }
+    this.updateSoon();
+  }
+
+  /**
+   * @private
+   * @returns {"now" | "soon" | "never"}
+   */
+  mayLoad() {
+    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
+    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
+    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    return isSettled ? "now" : "soon";
+  }
+
+  /**
+   * @private
+   * @type {(signal: AbortSignal) => Promise<() => void>}
+   */
+  async load(signal) {
+    const { connection, invalidations, isConfirmed: confirmed, login } = this;
+    this.owesLoad = !confirmed;
+    const data = await runLoad(connection, this.options, signal, anyJSON);
+    if (data === undefined || typeof Object(data).json === "function") {
+      throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
+    }
+    return () => {
+      const text = comparableText(data);
+      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
+      this.repaired = invalidations;
+      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      this.refusal = null;
+    };
+  }
+
+  /**
+   * dataToShow keeps the identity of the data if neither the route nor the page has changed it, and only then.
+   * @private
+   * @type {(data: unknown, text: string | null) => unknown}
+   */
+  dataToShow(data, text) {
+    const { result } = this;
+    if (!result || text === null) return data;
+    if (text === result.text && text === comparableText(result.data)) return result.data;
+    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  update() {
+    if (this.hasLeft) return;
+    const { connection, refetcher } = this;
+    const { connector, echo } = connection;
+    connection.probeIfSlept();
+    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
+    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
+    if (this.hasOtherLogin) {
+      this.owesLoad = true;
+      if (this.result?.confirmed === false) this.result = null;
+    }
+    if (this.isConfirmed && !this.wasConfirmed) {
+      refetcher.reconnected();
+      if (this.owesLoad) this.invalidate();
+      this.owesLoad = false;
+    }
+    this.wasConfirmed = this.isConfirmed;
+    for (const { screen, channel } of this.joins.values()) {
+      if (channel.state === "joined") echo.request(screen.channel.replayMark);
+    }
+    refetcher.update();
+    this.reporter.notify({ statusOnly: false });
+  }
+
+  /**
+   * cause returns why the data may differ from the backend's. It is also null during an undisturbed first load.
+   * @private
+   * @returns {unknown}
+   */
+  cause() {
+    const { channels, connection, refetcher, result } = this;
+    if (this.hasLeft) return "channel closed";
+    const refusal = connection.admission.refusal ?? this.refusal;
+    const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
+    if (problem !== null) return problem;
+    if (!this.isConfirmed) {
+      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
+    }
+    if (!result) return null;
+    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
+      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+    });
+    return isOutdated || isJoining ? catchingUp : refetcher.lag;
+  }
+}
+
+/**
+ * The handle has only closures, like that of a channel.
+ * @type {(query: LiveQuery) => api.SkeinQuery}
+ */
+export function handleOfQuery(query) {
+  const { reporter } = query;
+  return {
+    get data() {
+      return query.data;
+    },
+    get status() {
+      return reporter.status;
+    },
+    get error() {
+      return reporter.error;
+    },
+    onChange: (listener) => reporter.onChange(listener),
+    reload: (changes) => query.reload(changes),
+    leave: () => query.leave(),
+  };
+}

@@ -1,0 +1,303 @@
+import { patience, tooSlow } from "../base/callback.js";
+import { now } from "../base/clock.js";
+import { pageIsHidden, watchDevice } from "../base/device.js";
+import { Patience } from "../base/time-limit.js";
+import { LoadSchedule } from "./schedule.js";
+import { catchingUp } from "./status.js";
+
+/**
+ * RefetchTarget is the query or the list whose data a Refetcher keeps fresh.
+ * @typedef {object} RefetchTarget
+ * @property {() => string} name names the load in an error
+ * @property {() => number} refresh returns the milliseconds between two loads without a change
+ * @property {() => "now" | "soon" | "never"} mayLoad with "soon", a load waits a few seconds for "now"
+ * @property {(signal: AbortSignal) => Promise<() => void>} load returns a function that shows the result, or throws
+ * @property {() => void} onChange follows whatever may have changed the problem or the data
+ * @property {(error: unknown) => void} report receives the error of each failed load
+ *
+ * @typedef {object} RunningLoad
+ * @property {AbortController | undefined} controller
+ * @property {number} began
+ * @property {number} limit how long it may take
+ * @property {number} outdatedAt since when the page has needed it
+ */
+
+// A page is stale if it has needed a load for this long.
+const toleratedLag = 6000;
+// On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
+const promptLoads = 3;
+const promptLag = 4000;
+const connectionWait = 3000;
+// Timers stop while a device sleeps, and no event is certain to report its end.
+const clockCheck = 5000;
+const longestRefetch = 320_000;
+
+/** Refetcher runs one load at a time when its schedule says so, and knows whether the page has fallen behind. */
+export class Refetcher {
+  /** @param {RefetchTarget} target */
+  constructor(target) {
+    /** @private */
+    this.target = target;
+    /** @private */
+    this.schedule = new LoadSchedule();
+    /**
+     * @private
+     * @type {RunningLoad | null}
+     */
+    this.running = null;
+    /**
+     * The error of the latest load, until one succeeds.
+     * @private
+     * @type {unknown}
+     */
+    this.failure = null;
+    /**
+     * How many more loads must be prompt before the page stops being stale.
+     * @private
+     */
+    this.loadsToCatchUp = 0;
+    /**
+     * The time limit of a load, which doubles after each timeout.
+     * @private
+     */
+    this.timeLimit = new Patience(longestRefetch);
+    /**
+     * The duration of the latest successful load. A route that is always slow gets more time from the start.
+     * @private
+     */
+    this.duration = 0;
+    /**
+     * Since when a load that is due has waited for the target, or null.
+     * @private
+     * @type {number | null}
+     */
+    this.waitingSince = null;
+    /**
+     * @private
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
+    /**
+     * Ends the events of the page. It is null while the target may not load.
+     * @private
+     * @type {(() => void) | null}
+     */
+    this.unwatch = null;
+  }
+
+  /**
+   * The error of the latest load, or null.
+   * @returns {unknown}
+   */
+  get error() {
+    return this.failure;
+  }
+
+  /**
+   * The reason "catching up" if the page has needed a load for too long, or null.
+   * @returns {string | null}
+   */
+  get lag() {
+    return (this.loadsToCatchUp > 0 && !this.isCalm) || now() >= this.staleAt() ? catchingUp : null;
+  }
+
+  /**
+   * changed asks for a load that begins later than now, with the pauses that protect the app.
+   * The result says whether an update is needed. A further change can only postpone the load.
+   * @returns {boolean}
+   */
+  changed() {
+    const isFirst = !this.schedule.hasChanges;
+    if (this.isCalm) this.loadsToCatchUp = 0;
+    this.schedule.changed(now());
+    return isFirst;
+  }
+
+  /**
+   * plan asks for a load at a random moment within some milliseconds.
+   * @type {(spread: number) => void}
+   */
+  plan(spread) {
+    this.schedule.plan(now(), spread);
+  }
+
+  /**
+   * request asks for a load without a pause. It follows one that is running.
+   * @returns {void}
+   */
+  request() {
+    this.schedule.request(now());
+  }
+
+  /** @returns {void} */
+  reconnected() {
+    this.schedule.reconnected(now());
+  }
+
+  /**
+   * abort gives up a running load, whose result is not wanted any more. Another one takes its place.
+   * @returns {void}
+   */
+  abort() {
+    const { running } = this;
+    if (!running) return;
+    this.running = null;
+    this.schedule.request(running.outdatedAt);
+    running.controller?.abort();
+  }
+
+  /**
+   * reset follows a load that the target has run itself, or the end of the data to which the failures belong.
+   * @returns {void}
+   */
+  reset() {
+    this.abort();
+    this.schedule = new LoadSchedule();
+    this.schedule.succeeded(now(), null);
+    this.failure = null;
+    this.loadsToCatchUp = 0;
+  }
+
+  /**
+   * update begins a load that is due, and sets the timer. The target calls it after each of its own changes.
+   * @returns {void}
+   */
+  update() {
+    const permission = this.target.mayLoad();
+    const time = now();
+    clearTimeout(this.timer);
+    this.watch(permission !== "never");
+    if (permission !== "soon") this.waitingSince = null;
+    if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
+    if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+
+    const times = this.running ? [this.running.began + this.running.limit] : [];
+    if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
+    if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
+    const delay = Math.ceil(Math.min(...times) - time);
+    clearTimeout(this.timer); // a function of the page may have called update meanwhile
+    if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
+  }
+
+  /**
+   * Whether the page has shown all changes, and no burst of them is going on.
+   * @private
+   * @returns {boolean}
+   */
+  get isCalm() {
+    const { running, schedule } = this;
+    return !schedule.hasChanges && !running && now() >= schedule.calmAt;
+  }
+
+  /**
+   * @private
+   * @type {(permission: "now" | "soon", time: number) => number}
+   */
+  startAt(permission, time) {
+    if (pageIsHidden()) return Infinity;
+    const due = this.schedule.dueAt(this.target.refresh());
+    if (permission === "now" || due > time) return due;
+    this.waitingSince ??= time;
+    return this.waitingSince + connectionWait;
+  }
+
+  /**
+   * @private
+   * @returns {number}
+   */
+  staleAt() {
+    const outdatedAt = this.schedule.outdatedAt(this.target.refresh());
+    return Math.min(outdatedAt, this.running?.outdatedAt ?? Infinity) + toleratedLag;
+  }
+
+  /**
+   * @private
+   * @type {(wanted: boolean) => void}
+   */
+  watch(wanted) {
+    const wake = () => {
+      this.waitingSince = null; // the connection gets a new chance to show who is logged in
+      this.target.onChange();
+    };
+    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {}, suspend() {} });
+    if (wanted) return;
+    this.unwatch?.();
+    this.unwatch = null;
+  }
+
+  /**
+   * @private
+   * @returns {Promise<void>}
+   */
+  async run() {
+    const began = now();
+    if (this.isCalm) this.loadsToCatchUp = 0;
+    const running = {
+      controller: globalThis.AbortController && new AbortController(),
+      began,
+      limit: this.timeLimit.limit(Math.max(patience, 2 * this.duration)),
+      outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
+    };
+    this.running = running;
+    this.schedule.began();
+    try {
+      const show = await this.target.load(running.controller?.signal);
+      if (running !== this.running) return;
+      show();
+      this.succeeded(running);
+    } catch (error) {
+      if (running !== this.running) return;
+      this.failed(running, error ?? new Error(`${this.target.name()} failed`));
+    }
+    this.target.onChange();
+  }
+
+  /**
+   * @private
+   * @type {(running: RunningLoad) => void}
+   */
+  succeeded(running) {
+    const time = now();
+    const duration = durationOf(running, time);
+    this.running = this.failure = null;
+    this.duration = duration ?? 0;
+    this.timeLimit.succeeded();
+    // The result of a load that has spanned a sleep is as old as its beginning.
+    this.schedule.succeeded(duration === null ? running.began : time, duration);
+    const lag = time - running.outdatedAt;
+    if (lag >= toleratedLag || (lag >= promptLag && this.loadsToCatchUp > 0)) this.loadsToCatchUp = promptLoads;
+    else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
+    if (this.isCalm) this.loadsToCatchUp = 0;
+  }
+
+  /**
+   * @private
+   * @type {(running: RunningLoad, error: unknown) => void}
+   */
+  failed(running, error) {
+    const time = now();
+    this.running = null;
+    this.failure = error;
+    this.schedule.failed(time, durationOf(running, time), error);
+    this.target.report(error);
+  }
+
+  /**
+   * @private
+   * @type {(running: RunningLoad) => void}
+   */
+  timeOut(running) {
+    this.timeLimit.timedOut();
+    this.failed(running, tooSlow(this.target.name(), running.limit));
+    running.controller?.abort();
+  }
+}
+
+/**
+ * durationOf returns null for a load that has far outlasted its limit, because its page must have been frozen.
+ * @type {(running: RunningLoad, time: number) => number | null}
+ */
+function durationOf({ began, limit }, time) {
+  return time - began > limit + clockCheck ? null : time - began;
+}

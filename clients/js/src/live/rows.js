@@ -1,0 +1,130 @@
+import { merged, numericOf } from "./order.js";
+import { failure } from "../base/request.js";
+
+/**
+ * @typedef {object} Row what a list knows about one id
+ * @property {string} id
+ * @property {import("./order.js").Numeric} [number] the id, if it is one
+ * @property {import("./order.js").Numeric} [version] the highest one that is known
+ * @property {any} item null if it is deleted, or a later row has replaced this one
+ * @property {number} [putNumber] orders the row among the changes of its list
+ * @property {number} [deletedAt] when the message with its deletion arrived
+ * @property {boolean} undated it is a deletion without a version of its own
+ */
+
+const maxDeletions = 10_000; // that outlast a load which lacks them
+const minGrowth = 10_000; // rows that messages can add to those of a load
+
+/** @type {unknown[]} how database drivers write false */
+const falseTexts = ["0", "f", "false"];
+
+/** @type {(item: any, source: string) => Row} throws for an item that the list cannot place */
+export function rowOf(item, source) {
+  const { id, version = null, deleted } = Object(item);
+  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
+    throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
+  }
+  if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
+    throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
+  }
+  if (version !== null && numericOf(version) === undefined) {
+    throw failure(`${source}: the version of item ${id} is not a number`);
+  }
+  const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
+  const undated = isDeleted && version === null;
+  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
+}
+
+/** Rows are the items of a list, and its deletions, which keep a late message from bringing an item back. */
+export class Rows {
+  constructor() {
+    this.all = /** @type {Map<string, Row>} */ (new Map()); // the latest change is last
+    this.capacity = minGrowth;
+    this.sorted = /** @type {Row[]} */ ([]);
+    this.added = /** @type {Set<Row>} */ (new Set()); // since the latest sort
+    this.changed = false; // since then
+    this.count = 0; // of the rows that are not deleted
+    this.puts = 0; // numbers the changes
+  }
+
+  /** @returns {boolean} whether a load should decide which rows are still needed */
+  get isFull() {
+    return this.all.size > this.capacity;
+  }
+
+  /** @type {(row: Row) => boolean} reports whether only the backend knows if the row is older than a deletion */
+  isAmbiguous(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
+  }
+
+  /** @type {(row: Row) => boolean} reports whether put ignores the row, because its item has a higher version */
+  isOverruled(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.item && isOutdated(row, known));
+  }
+
+  /** @type {(row: Row) => void} */
+  put(row) {
+    const known = this.all.get(row.id);
+    if (known && isOutdated(row, known)) return;
+    this.changed ||= Boolean(row.item || known?.item);
+    this.count += Number(Boolean(row.item)) - Number(Boolean(known?.item));
+    if (known) {
+      row.version ??= known.version;
+      known.item = null;
+      this.added.delete(known);
+      this.all.delete(row.id);
+    }
+    row.putNumber = ++this.puts;
+    this.all.set(row.id, row);
+    if (row.item) this.added.add(row);
+  }
+
+  /**
+   * replace takes the rows of a load. It began after all earlier messages, so it also wins against
+   * higher versions, as after the restore of a backup. An item that it lacks counts as deleted.
+   * @type {(rows: Row[]) => void}
+   */
+  replace(rows) {
+    const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
+    const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
+    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
+    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
+    this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
+    [this.sorted, this.added, this.changed, this.count] = [[], new Set(), true, 0];
+    for (const row of rows) this.put(row);
+    this.capacity = this.all.size + Math.max(minGrowth, rows.length);
+  }
+
+  /**
+   * takeChangesAfter removes and returns the rows that were put after a number of puts, or deleted after a time.
+   * A load may lack these changes, so replace must not see them.
+   * @type {(puts: number, time: number) => Row[]}
+   */
+  takeChangesAfter(puts, time) {
+    const changes = [...this.all.values()].filter(({ putNumber = 0, deletedAt = -Infinity }) => {
+      return putNumber > puts || deletedAt > time;
+    });
+    for (const { id } of changes) this.all.delete(id);
+    return changes;
+  }
+
+  /** @type {(changes: Row[]) => void} puts those rows on top of the load; a deletion without a version still wins */
+  restore(changes) {
+    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
+  }
+
+  /** @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void} compare may throw */
+  sort(compare, { anew }) {
+    const kept = this.sorted.filter(({ item }) => item);
+    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
+    [this.added, this.changed] = [new Set(), false];
+  }
+}
+
+/** @type {(row: Row, known: Row) => boolean} With equal versions, a deletion wins, and otherwise the later row. */
+function isOutdated({ version }, known) {
+  if (version === undefined || known.version === undefined) return false;
+  return known.item ? version < known.version : version <= known.version;
+}

@@ -1,0 +1,352 @@
+import { anotherUser, checkedUser, loggedOut, userEvent } from "../login/identity.js";
+import { TokenPace, backoff, retryTime } from "../base/backoff.js";
+import { callListener, patience, reporter } from "../base/callback.js";
+import { now } from "../base/clock.js";
+import { Connector } from "../connection/connector.js";
+import { OwnCheck, hintsOf } from "../login/hints.js";
+import { warnOfUnknown } from "../base/options.js";
+import { worthReporting } from "../base/time-limit.js";
+import { StreamTopic, entriesOf } from "./stream-topic.js";
+import { readStream, streamHeartbeat } from "./stream.js";
+import { TokenSource } from "../login/token-source.js";
+import { Token } from "../login/token.js";
+
+/** @import * as api from "../../index.js" */
+/** @import { Ending } from "./stream.js" */
+/** @typedef {Parameters<typeof api.follow>} FollowArguments */
+
+/**
+ * follow reads server-sent events. It reconnects, resumes and renews its token until it is closed.
+ * @type {typeof api.follow}
+ */
+export function follow(url, getToken, listeners, options = {}) {
+  const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
+  // The caller has its result before any of its functions is called.
+  void Promise.resolve().then(() => (follower.closed ? undefined : follower.connector.start()));
+  return {
+    get cursor() {
+      return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
+    },
+    get loaded() {
+      return follower.topics.every(({ reader }) => reader.loaded);
+    },
+    get loadError() {
+      return follower.topics.find(({ reader }) => reader.loadError !== null)?.reader.loadError ?? null;
+    },
+    refresh: () => follower.refresh(),
+    close: () => follower.close(),
+  };
+}
+
+/**
+ * Follower is the line of a stream. An edge rejects a whole stream for one topic, so the follower
+ * continues without that topic, and tries it in a separate request from time to time.
+ */
+class Follower {
+  /**
+   * @param {FollowArguments[0]} url
+   * @param {FollowArguments[1]} getToken
+   * @param {FollowArguments[2]} listeners
+   * @param {api.FollowOptions} options
+   */
+  constructor(url, getToken, listeners, options) {
+    this.url = absoluteURL(typeof url === "string" ? url : url.href);
+    const query = this.url.searchParams;
+    if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    warnOfUnknown("follow", options);
+    if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
+    this.listeners = listeners;
+    this.options = options;
+    this.report = reporter(options.onError);
+    this.connector = new Connector(this);
+    this.token = getToken ? this.tokenOf(getToken) : null;
+    this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
+    this.seemsOpen = false; // this client has ended the stream, and has told no listener, because the next one is due
+    this.pace = new TokenPace();
+    this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
+    this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
+    if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
+    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
+    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks, () => this.foreign));
+    this.foreign = false; // another user was refused, and no stream has opened since
+    this.heard = 0; // when the stream last had data
+    this.closed = false;
+    this.connection = new AbortController(); // ends the latest request, and the work beside it
+    this.continueAt(options.since || query.get("last_event_id"));
+    for (const name of ["topic", "last_event_id"]) query.delete(name);
+  }
+
+  /** @type {(since: string | null) => void} */
+  continueAt(since) {
+    if (!since) return;
+    const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
+    const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
+    for (const topic of this.topics) topic.continueAt(entries);
+  }
+
+  /** @type {(getToken: api.GetToken) => Token} */
+  tokenOf(getToken) {
+    const { report, options: { credentials } } = this;
+    const onRequest = () => (this.proven = false);
+    /** @type {(status: number) => void} */
+    const onLoggedOut = (status) => {
+      this.suspend();
+      this.foreign = true;
+      this.tellRejection(null, { reason: loggedOut, status });
+    };
+    return new Token(new TokenSource(getToken, { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => patience }));
+  }
+
+  /** @returns {true | Promise<boolean>} */
+  prepare() {
+    return this.token?.prepare().then((ready) => {
+      const mustTell = this.seemsOpen && !ready && !this.foreign;
+      this.seemsOpen = false;
+      if (mustTell) this.emit({ topic: null, event: "skein:disconnected", payload: { reason: "connection lost" } });
+      return ready;
+    }) ?? true;
+  }
+
+  /** @returns {Promise<void>} */
+  async dial() {
+    const user = this.ownCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
+    if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
+    this.user = user;
+    const connection = new AbortController();
+    this.connection = connection;
+    const pause = await this.read(connection);
+    if (connection === this.connection && this.connector.busy) this.connector.wait(pause);
+  }
+
+  /** @returns {void} */
+  redial() {
+    void this.connector.attempt();
+  }
+
+  /** @type {(failures: number) => number} */
+  pauseAfter(failures) {
+    return backoff.rejoinAfterMs(failures);
+  }
+
+  /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
+  probe(networkChanged) {
+    this.token?.source.patience.hurry();
+    if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+  }
+
+  /** @returns {void} */
+  suspend() {
+    this.token?.forget(); // the user may log out on another page
+    this.connection.abort();
+  }
+
+  /** @type {(connection: AbortController) => Promise<number>} returns the pause after the request has ended */
+  async read(connection) {
+    if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
+    const topics = this.topics.filter(({ rejection }) => !rejection);
+    const { connector, token } = this;
+    const [used, wasValid] = [token?.text, !token?.expired];
+    let [open, renewing, foreign] = [false, false, false];
+    const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
+      const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
+      if (told) this.ownCheck?.confirm(used ?? "");
+      foreign = !open && !told && !this.allows(used ?? "");
+      if (foreign) return connection.abort();
+      // If the token has expired in the handshake, the edge may have admitted the stream without a user.
+      const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
+      if (!open) this.opened(connection);
+      if (expired && !renewing) void this.renew(connection, used);
+      [open, renewing] = [true, renewing || expired];
+      if (!told) this.receive(topics, event, fields);
+    }, () => (this.heard = now()));
+    if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
+    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
+    this.seemsOpen = connection.signal.aborted && connection === this.connection;
+    if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
+    connection.abort();
+    if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
+    if (ending.kind === "rejected") return this.rejected(topics, ending);
+    if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
+    else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
+    connector.hold.refused(ending.payload);
+    const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
+    if (++connector.failures === worthReporting && !hasListener) {
+      this.report(new Error(`follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`, { cause: ending.payload }));
+    }
+    return backoff.reconnectAfterMs(connector.failures);
+  }
+
+  /** @type {(token: string) => boolean} judges the token of a stream whose edge has not named its user */
+  allows(token) {
+    this.ownCheck?.warn(this.report);
+    return this.ownCheck?.allows(token) ?? true;
+  }
+
+  /** @type {(reason: unknown) => void} asks for a new token before the next request */
+  doubt(reason) {
+    this.token?.doubt();
+    if (reason === "token expired") this.token?.expire();
+  }
+
+  /** @type {(topics: StreamTopic[], id: string) => string} */
+  urlOf(topics, id) {
+    const url = new URL(this.url);
+    for (const { name } of topics) url.searchParams.append("topic", name);
+    if (id) url.searchParams.set("last_event_id", id);
+    if (this.token) url.searchParams.set(this.options.param ?? "token", this.token.text);
+    return url.href;
+  }
+
+  /** @type {(connection: AbortController) => void} */
+  opened(connection) {
+    this.foreign = false;
+    this.connector.enter("open");
+    this.connector.failures = 0;
+    this.proven = this.token !== null;
+    if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
+  }
+
+  /** @type {(topics: StreamTopic[], event: api.StreamEvent | null, fields: Record<string, string>) => void} */
+  receive(topics, event, fields) {
+    const entries = fields.id ? entriesOf(fields.id) : null;
+    const topic = topics.find(({ name }) => name === event?.topic);
+    const before = topic?.reader.cursor ?? null;
+    for (const each of topics) each.advance(entries, each === topic ? event?.event : undefined);
+    if (!event || event.event === "skein:gap") return;
+    this.emit(event, fields.event, () => event.event.startsWith("skein:") || topic?.reader.failed(before));
+    if (event.event !== "skein:closed" || !topic) return;
+    topic.reader.finish();
+    this.topics = this.topics.filter(({ reader }) => !reader.finished);
+    if (this.topics.length === 0) this.close();
+    if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
+  }
+
+  /** @type {(topics: StreamTopic[], ending: Ending) => number} returns the pause before the next request */
+  rejected(topics, { topic: name, payload }) {
+    const { reason, status = 0 } = payload;
+    this.foreign ||= reason === anotherUser;
+    if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
+      this.doubt(reason);
+      return 0;
+    }
+    this.tellRejection(name, payload);
+    const topic = topics.find((each) => each.name === name);
+    if (topic && topics.length > 1) {
+      topic.rejection = status;
+      return 0;
+    }
+    if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
+    if (topic && this.topics.length > 1) this.takeTurns(topic, status);
+    return backoff.rejoinAfterMs(++this.connector.failures);
+  }
+
+  /** @type {(topic: string | null, payload: Ending["payload"]) => void} */
+  tellRejection(topic, payload) {
+    if (this.emit({ topic, event: "skein:rejected", payload })) return;
+    this.report(new Error(`follow: ${topic === null ? "the stream" : `topic "${topic}"`} was rejected: ${payload.reason}`, { cause: payload }));
+  }
+
+  /** @type {(last: StreamTopic, status: number) => void} lets the next rejected topic try, after all were rejected */
+  takeTurns(last, status) {
+    last.rejection = status;
+    this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
+  }
+
+  /** @type {(connection: AbortController) => Promise<void>} tries one rejected topic at a time, and reconnects if it is allowed */
+  async tryRejected(connection) {
+    const { signal } = connection;
+    for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
+      const waiting = this.topics.filter(({ rejection }) => rejection);
+      const topic = waiting[tries % waiting.length];
+      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.doubt();
+      if (!(await this.prepare())) continue;
+      const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
+        this.includeAll(); // they may have had the same cause
+        connection.abort();
+      });
+      wait = retryTime(payload);
+    }
+  }
+
+  /** @type {(connection: AbortController, used?: string) => Promise<void>} reconnects with a new token; the stream continues until there is one */
+  async renew(connection, used) {
+    const { token } = this;
+    if (!token) return;
+    if (token.text === used) token.expire();
+    for (let tries = 1; !connection.signal.aborted; tries++) {
+      if ((await token.prepare()) && token.text !== used) return connection.abort();
+      if (token.text === used) token.expire(); // the backend has returned the same token
+      await sleep(backoff.rejoinAfterMs(tries), connection.signal);
+    }
+  }
+
+  /** @returns {Promise<boolean>} */
+  async refresh() {
+    const { token } = this;
+    await token?.renewal; // it may have begun before the change that the caller knows of
+    if (this.closed || (token && !(await token.renew()))) return false;
+    this.includeAll();
+    this.connection.abort();
+    return true;
+  }
+
+  /** @returns {void} */
+  includeAll() {
+    for (const topic of this.topics) topic.rejection = 0;
+  }
+
+  /** @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean} reports whether the event has a listener */
+  emit(event, field = "message", onFailure) {
+    const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
+    const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
+    if (!listener) return false;
+    /** @type {(error: unknown) => void} */
+    const fail = (error) => {
+      onFailure?.();
+      this.report(error);
+    };
+    if (!this.closed) callListener(fail, () => listener(event));
+    return true;
+  }
+
+  /** @returns {void} */
+  close() {
+    this.closed = true;
+    this.connector.stop();
+    this.token?.source.abort();
+    this.connection.abort();
+    for (const topic of this.topics) topic.reader.finish();
+  }
+}
+
+/** @type {(url: string) => URL} */
+function absoluteURL(url) {
+  try {
+    return new URL(url, globalThis.document?.baseURI ?? globalThis.location?.href);
+  } catch {
+    // The platform's error quotes the URL, which can have a token.
+    throw new TypeError("follow: the URL is invalid; outside a page, it must begin with http:// or https://");
+  }
+}
+
+/** @type {(status: number) => boolean} */
+const isAboutRights = (status) => status === 401 || status === 403;
+
+/** @type {(topics: StreamTopic[]) => string} returns the id of the next request; with any id, the edge reports the topics that it cannot continue */
+function idOf(topics) {
+  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
+}
+
+/** @type {(milliseconds: number, signal: AbortSignal) => Promise<boolean>} returns false if the signal has ended the pause */
+function sleep(milliseconds, signal) {
+  return new Promise((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve(!signal.aborted);
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : milliseconds);
+    signal.addEventListener("abort", end);
+  });
+}

@@ -1,0 +1,125 @@
+import { isPromise, reportIfSlow } from "../base/callback.js";
+import { currentVisit, lockWritesOf } from "./locks.js";
+
+/** @import { Store } from "../../index.js" */
+
+/** @type {WeakMap<Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
+const latestTasks = new WeakMap();
+/** @type {WeakMap<(error: unknown) => void, Promise<unknown>[]>} the writes that have just begun */
+const bursts = new WeakMap();
+
+/** @type {(caller: string, store: Store) => void} */
+export function checkStore(caller, store) {
+  if (typeof store?.getItem !== "function") throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+}
+
+/** @type {(store: Store, start?: string) => Promise<unknown>} waits for the planned writes of keys that begin so */
+export function writesOf(store, start = "") {
+  return Promise.all(Array.from(latestTasks.get(store) ?? [], ([key, task]) => key.startsWith(start) && task));
+}
+
+/** @type {(report: (error: unknown) => void, write: Promise<unknown>) => void} reports a slow burst only once */
+function watchWrite(report, write) {
+  const burst = bursts.get(report) ?? [];
+  if (burst.push(write) > 1) return;
+  bursts.set(report, burst);
+  void Promise.resolve().then(() => {
+    bursts.delete(report);
+    return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {}))));
+  });
+}
+
+/** @type {(key: string) => Error} */
+export const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
+
+/** @type {(key: string, text: string) => any} The error of JSON.parse would quote the text, which can have a token. */
+export function parseStored(key, text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw damaged(key);
+  }
+}
+
+/** Item is one JSON value of a store. */
+export class Item {
+  /**
+   * @param {Store} store
+   * @param {string} key
+   * @param {(error: unknown) => void} report
+   */
+  constructor(store, key, report) {
+    this.store = store;
+    this.key = key;
+    this.report = report;
+    this.next = /** @type {(() => unknown) | null} */ (null);
+  }
+
+  /** @returns {boolean} whether a task for this key has yet to end */
+  get isBusy() {
+    return latestTasks.get(this.store)?.has(this.key) ?? false;
+  }
+
+  /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
+  async read() {
+    const result = this.store.getItem(this.key);
+    if (isPromise(result)) lockWritesOf(this.store);
+    const visit = currentVisit();
+    const text = await result;
+    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
+    try {
+      return parseStored(this.key, text ?? "null");
+    } catch (error) {
+      this.report(error);
+      return null;
+    }
+  }
+
+  /** @type {(value: unknown) => Promise<void>} a value of null removes the item */
+  async write(value) {
+    const { key, report, store } = this;
+    const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
+    if (!isPromise(result)) return;
+    const written = Promise.resolve(result);
+    watchWrite(report, written);
+    await written;
+  }
+
+  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */
+  load() {
+    return this.inTurn(() => this.read());
+  }
+
+  /** @type {(value: unknown) => void} */
+  save(value) {
+    this.plan(() => this.write(value));
+  }
+
+  /** @type {(task: () => unknown) => void} runs a task in turn, unless a later one replaces it while it waits */
+  plan(task) {
+    if (!this.next) {
+      void this.inTurn(async () => {
+        const { next } = this;
+        this.next = null;
+        await next?.();
+      });
+    }
+    this.next = task;
+  }
+
+  /** @type {<T>(task: () => Promise<T>) => Promise<T | void>} is like run, but never begins at once, and reports errors */
+  inTurn(task) {
+    return this.run(() => Promise.resolve().then(task)).catch(this.report);
+  }
+
+  /** @type {<T>(task: () => Promise<T>) => Promise<T>} runs a task after the earlier ones of all channels for this key */
+  run(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const result = tasks.get(key)?.then(task) ?? task();
+    const end = () => tasks.get(key) === turn && tasks.delete(key);
+    const turn = result.then(end, end);
+    latestTasks.set(store, tasks.set(key, turn));
+    return result;
+  }
+}

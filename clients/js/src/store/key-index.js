@@ -1,0 +1,178 @@
+import { Item, writesOf } from "./item.js";
+import { listerOf } from "./key-scan.js";
+import { withLock } from "./locks.js";
+
+/** @import { Store } from "../../index.js" */
+/** @typedef {[run: string, length: number][]} Runs A run is the common beginning of keys that a writer numbers. */
+
+export const runLength = 36 ** 2;
+const step = 8; // the index lists a few keys in advance, so that most messages do not change it
+const checks = 3; // of the index, after the latest message
+const checkInterval = 500; // milliseconds, on average
+
+/** @type {WeakMap<Store, Map<string, number>>} the runs of all channels that are on their way to an index */
+const unindexedRuns = new WeakMap();
+
+/** @type {(run: string, number: number) => string} */
+export const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
+
+/** @type {(start: string, key: string) => string | undefined} A topic can contain any character. */
+export const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
+
+/** @type {(run: Runs[0]) => string[]} */
+const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
+
+/**
+ * KeyList keeps an index of the keys of stored messages, which is the only value that several tabs change. They can
+ * erase each other's entries, and a page can end before its entry is written, so a Listing looks for further keys.
+ */
+export class KeyList {
+  /**
+   * @param {Store} store
+   * @param {string} prefix
+   * @param {(error: unknown) => void} report
+   * @param {import("./key-scan.js").Listing} [listing]
+   */
+  constructor(store, prefix, report, listing) {
+    this.listing = listing;
+    this.store = store;
+    this.report = report;
+    this.start = `${prefix}:m:`;
+    this.index = new Item(store, `${prefix}:runs`, report);
+    this.latest = new Item(store, `${prefix}:run`, report); // for a page that ends before it gets to the index
+    this.unindexed = unindexedRuns.get(store) ?? new Map();
+    unindexedRuns.set(store, this.unindexed);
+    this.added = /** @type {Runs} */ ([]); // for the next change of the index
+    this.nextChange = /** @type {Promise<void> | null} */ (null);
+    this.indexed = false; // the index may have a run to remove
+    this.recent = /** @type {Map<string, Runs[0]>} */ (new Map()); // the entries that new messages need, by their keys
+    this.entry = ""; // of the latest stored message
+    this.checksLeft = 0;
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the next check
+  }
+
+  /** @type {(start: string, after?: unknown) => Promise<string[]>} returns keys that begin so; some have no value */
+  async read(start, after) {
+    const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
+    const indexed = await this.runsIn(this.index);
+    const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
+    if (missing.length > 0) this.record(missing).catch(this.report);
+    const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
+    this.indexed ||= runs.length > 0;
+    return runs.flatMap(keysOfRun);
+  }
+
+  /** @type {(item: Item) => Promise<Runs>} */
+  async runsIn(item) {
+    const runs = await item.read();
+    return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
+  }
+
+  /**
+   * add writes a key, and ends when other pages find it. Short-lived messages need not reach the index.
+   * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
+   */
+  async add(run, number, write) {
+    const { listing, store, unindexed } = this;
+    const [key, length] = [keyOf(run, number), number - (number % step) + step];
+    const isNew = number % step === 0 && !listerOf(store);
+    const entry = `${run} ${length}`;
+    // Another tab can remove an entry at any time. Where a listing finds the message, the index only saves time.
+    const needsIndex = !listerOf(store) || (!listing?.listsKeys && entry !== this.entry);
+    this.recent.set(key, [run, length]);
+    this.checksLeft = checks;
+    this.planCheck();
+    listing?.expect(key);
+    // This comes first, so that the page can end after either write. The index must not depend on its success.
+    const announced = isNew ? this.writeLatest(run, length) : null;
+    announced?.catch(() => {}); // reported below, unless the message fails too
+    try {
+      await write();
+      if (needsIndex) await this.record([[run, length]]);
+      this.entry = entry;
+      if (announced) await announced.catch(this.report);
+    } catch (error) {
+      this.recent.delete(key);
+      throw error;
+    } finally {
+      if (isNew && unindexed.get(run) === length) unindexed.delete(run);
+    }
+  }
+
+  /** @returns {void} The time is random, because tabs that write at the same moment erase each other's entries. */
+  planCheck() {
+    this.timer ??= setTimeout(() => {
+      this.timer = undefined;
+      this.check(--this.checksLeft === 0);
+    }, checkInterval * (0.5 + Math.random()));
+  }
+
+  /** @type {(isLast: boolean) => void} gives the index the recent messages that it lacks */
+  check(isLast) {
+    if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
+    if (!isLast) return this.planCheck();
+    this.recent.clear();
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  /** @type {(run: string, length: number) => Promise<void>} keeps the runs of other topics that the index lacks */
+  writeLatest(run, length) {
+    const runs = [...this.unindexed.set(run, length)];
+    this.indexed = true;
+    return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
+  }
+
+  /** @type {(runs: Runs) => Promise<void>} */
+  record(runs) {
+    this.added.push(...runs);
+    this.indexed = true;
+    return (this.nextChange ??= this.change(async (lengths) => {
+      this.nextChange = null;
+      for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
+    }));
+  }
+
+  /** @type {(start: string) => void} removes the empty runs with this beginning. A later message adds its run again. */
+  tidy(start) {
+    const { latest, store } = this;
+    /** @type {(keys: string[]) => Promise<boolean>} */
+    const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
+    /** @type {(run: Runs[0]) => Promise<boolean>} */
+    const isEmpty = async (run) => {
+      if (!run[0].startsWith(start)) return false;
+      const keys = keysOfRun(run);
+      // Messages leave in their order, so the last keys of a run usually decide.
+      return !(await hasAny(keys.slice(-step))) && !(await hasAny(keys.slice(0, -step)));
+    };
+    const removeEmpty = () => this.change(async (lengths) => {
+      for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
+      const runs = await this.runsIn(latest);
+      const empty = await Promise.all(runs.map(isEmpty));
+      const rest = runs.filter((_, i) => !empty[i]);
+      if (rest.length < runs.length) await latest.write(rest.length > 0 ? rest : null);
+      this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
+    });
+    this.check(true);
+    const removals = writesOf(store, start);
+    latest.plan(async () => {
+      await removals;
+      if (this.indexed) await removeEmpty();
+    });
+  }
+
+  /** @type {(edit: (lengths: Map<string, number>) => Promise<void>) => Promise<void>} */
+  change(edit) {
+    const { index } = this;
+    return index.run(() => withLock(index, async () => {
+      const before = await this.runsIn(index).catch((error) => {
+        this.nextChange = null;
+        throw error;
+      });
+      const lengths = new Map(before);
+      await edit(lengths);
+      const after = [...lengths];
+      if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
+    }));
+  }
+}

@@ -1,0 +1,43 @@
+// Messages need no lock. Two things that tabs read, change and write do: the index, and the pages of older clients.
+
+import { patience, tooSlow } from "../base/callback.js";
+
+/** @import { Store } from "../../index.js" */
+/** @import { Item } from "./item.js" */
+
+/** @type {WeakSet<Store>} */
+const locked = new WeakSet();
+/** @type {AbortController | null} aborts when the page is left */
+let visit = null;
+
+/** @returns {unknown} a value that changes when the page returns from the browser's cache, without its locks */
+export const currentVisit = () => visit;
+
+/** @type {(store: Store) => void} A store needs locks if it is asynchronous. */
+export function lockWritesOf(store) {
+  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
+  locked.add(store);
+  if (visit) return;
+  visit = new AbortController();
+  addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
+  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
+}
+
+/** @type {<T>(item: Item, task: () => Promise<T>) => Promise<T>} runs a task in one tab at a time */
+export async function withLock({ store, key, report }, task) {
+  if (!locked.has(store) || visit?.signal.aborted) return task();
+  const name = `skein ${key}`;
+  const timer = setTimeout(() => {
+    report(tooSlow("another tab's write to the store", patience));
+    // The lock passes on to the tabs that wait for it.
+    navigator.locks.request(name, { steal: true }, () => {}).catch(report);
+  }, patience);
+  /** @type {ReturnType<typeof task> | undefined} */
+  let result;
+  const run = () => {
+    clearTimeout(timer);
+    return (result ??= task());
+  };
+  // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
+  return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
+}

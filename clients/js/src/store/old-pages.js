@@ -1,0 +1,112 @@
+import { Item } from "./item.js";
+import { withLock } from "./locks.js";
+
+/** @import { Author, Slot, StoredMessage } from "./store.js" */
+
+const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
+const maxPages = 100_000; // a longer range is damaged
+
+/** @type {(item: Item) => Promise<Map<string, import("../../phoenix.js").Params>>} reads the topics that 0.6.0 lists */
+export async function oldTopics(item) {
+  const list = await item.read();
+  const entries = Array.isArray(list) ? list.filter((entry) => Array.isArray(entry) && entry[0]) : [];
+  return new Map(entries.map(([topic, params]) => [String(topic), Object(params)]));
+}
+
+/**
+ * OldPages reads the lists in which 0.4.0 to 0.6.0 have stored the messages of a topic. Each message stays there until
+ * it has its reply: a copy would need room, and a tab with an old client could no longer cancel it.
+ */
+export class OldPages {
+  /**
+   * @param {import("../../index.js").Store} store
+   * @param {string} prefix
+   * @param {string} topic
+   * @param {{ report(error: unknown): void, mayTake(stored: Author): boolean }} owner
+   */
+  constructor(store, prefix, topic, owner) {
+    this.topic = topic;
+    this.owner = owner;
+    /** @type {(name: string) => Item} */
+    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, owner.report);
+    this.head = this.item("unsent"); // page 0; its lock, which 0.6.0 takes too, covers all pages
+    this.topics = new Item(store, `${prefix}:topics`, owner.report);
+    this.pages = /** @type {Map<string, Set<string>>} */ (new Map()); // the push keys that each page had at the load
+    this.edits = /** @type {Set<{ page: string, key: string, next: Author | null, replied?: boolean }>} */ (new Set());
+    this.exists = false; // the store may have keys to remove
+  }
+
+  /** @type {(page: string) => Promise<StoredMessage[]>} */
+  async readPage(page) {
+    const list = await this.item(page).read();
+    return Array.isArray(list) ? list.filter(Boolean) : [];
+  }
+
+  /** @returns {Promise<[string, StoredMessage[]][]>} */
+  async readPages() {
+    const { first, end } = Object(await this.item("pages").read());
+    const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
+    const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
+    return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
+  }
+
+  /** @returns {Promise<Slot[]>} the messages in their order, which is before that of all newer ones */
+  async load() {
+    const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
+    this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
+    this.exists = topics.has(this.topic) || pages.length > 1 || pages[0][1].length > 0;
+    return pages.flatMap(([page, list]) => this.slotsOf(page, list));
+  }
+
+  /** @type {(page: string, list: StoredMessage[]) => Slot[]} */
+  slotsOf(page, list) {
+    let left = list.length;
+    return list.map((stored) => ({
+      id: `${this.head.key} ${page} ${stored.key}`,
+      stored: { ...stored, time: -1 },
+      change: (next, replied) => {
+        this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
+        // A long page is rewritten only when a part of it has replies. A duplicate of these does no harm.
+        if (!replied || --left < this.edits.size * pageLength) this.save();
+      },
+    }));
+  }
+
+  /** @returns {void} */
+  save() {
+    if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
+  }
+
+  /** @returns {Promise<void>} After an error, the next save repeats the work. */
+  async applyEdits() {
+    for (const page of new Set([...this.edits].map(({ page }) => page))) {
+      const list = await this.readPage(page);
+      const edits = [...this.edits].filter((edit) => edit.page === page);
+      // A tab with an old client is adding to this page, and a write could erase its next message.
+      const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
+      if (isInUse && edits.every(({ replied }) => replied)) continue;
+      for (const { key, next } of edits) {
+        const i = list.findIndex((stored) => stored.key === key && this.owner.mayTake(stored));
+        if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
+      }
+      await this.item(page).write(list.length > 0 ? list : null);
+      for (const edit of edits) this.edits.delete(edit);
+    }
+  }
+
+  /** @returns {void} removes the remaining keys if no message is left */
+  tidy() {
+    const { head, topics } = this;
+    if (!this.exists) return;
+    void head.inTurn(() => withLock(head, async () => {
+      await this.applyEdits();
+      if ((await this.readPages()).some(([, list]) => list.length > 0)) return;
+      await this.item("pages").write(null);
+      await topics.run(() => withLock(topics, async () => {
+        const others = await oldTopics(topics);
+        if (others.delete(this.topic)) await topics.write(others.size > 0 ? [...others] : null);
+      }));
+      this.exists = false;
+    }));
+  }
+}

@@ -1,0 +1,219 @@
+import { guarded } from "../base/callback.js";
+import { Item, damaged, parseStored, writesOf } from "./item.js";
+import { KeyList, keyOf, runLength, topicOf } from "./key-index.js";
+import { randomKey } from "../channel/message.js";
+
+/** @import { Params } from "../../phoenix.js" */
+/** @import { Slot, StoredMessage } from "./store.js" */
+/** @typedef {string | null | undefined} Text the value of a key, if it has one */
+
+/**
+ * Archive keeps each unsent message of a topic under a key of its own, so tabs cannot erase each other's messages.
+ * docs/reference/stored-formats.md describes the keys and their values.
+ */
+export class Archive {
+  /**
+   * @param {import("../../index.js").Store} store
+   * @param {string} prefix
+   * @param {string} topic
+   * @param {(error: unknown) => void} report
+   * @param {string | null} user of all messages, if the prefix names one
+   * @param {import("./key-scan.js").Listing} [listing]
+   */
+  constructor(store, prefix, topic, report, user, listing) {
+    this.store = store;
+    this.user = user;
+    this.topic = topic;
+    this.report = report;
+    this.keyList = new KeyList(store, prefix, report, listing);
+    this.start = `${this.keyList.start}${topic}:`;
+    this.writer = this.start + randomKey().slice(-9); // the beginning of the keys that this archive creates
+    this.run = 0;
+    this.length = 0; // of that run
+    this.found = /** @type {string[]} */ ([]); // the keys of the latest load
+    this.reads = 0;
+    this.failed = /** @type {Map<string, () => Promise<void>>} */ (new Map()); // the writes to retry, by their key
+  }
+
+  /** @returns {boolean} whether the next message begins another run */
+  get isFull() {
+    return this.length === runLength;
+  }
+
+  /** @type {(key: string) => boolean} reports whether another writer has a message of the topic under this key */
+  isOfOthers(key) {
+    const { keyList, start, topic, writer } = this;
+    return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyList.start, key) === topic;
+  }
+
+  /** @type {(listed?: string[]) => Promise<Slot[]>} returns the messages of other writers, each writer's in order */
+  async load(listed = []) {
+    const { keyList, start, store } = this;
+    const indexed = await keyList.read(start, writesOf(store, start)); // an earlier channel may still be writing
+    const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
+    // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
+    keys.sort().reverse();
+    const texts = await this.readTogether(keys);
+    const all = await Promise.all(keys.map((key) => this.bulkSlot(key, texts?.get(key)) ?? this.readSlot(key)));
+    const slots = all.filter((slot) => slot !== null).reverse();
+    this.found = slots.map(({ id }) => id);
+    return slots;
+  }
+
+  /** @type {(keys: string[]) => Promise<Map<string, Text> | undefined>} returns nothing unless multiGet works */
+  async readTogether(keys) {
+    const { multiGet } = Object(this.store);
+    if (typeof multiGet !== "function" || keys.length < 2) return undefined;
+    try {
+      const texts = new Map(await multiGet.call(this.store, keys));
+      // A wrapper can change keys or values, and still inherit this method from the store below it.
+      const sample = keys.find((key) => texts.get(key));
+      if (sample && texts.get(sample) === (await this.read(sample))) return texts;
+    } catch (error) {
+      this.report(error);
+    }
+    return undefined;
+  }
+
+  /** @type {(key: string) => Promise<Text>} */
+  async read(key) {
+    const text = await this.store.getItem(key);
+    this.reads++;
+    // Such a message would be removed as damaged.
+    if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
+    return text;
+  }
+
+  /** @type {(key: string, text: Text) => Slot | undefined} Only getItem can show that a message is damaged. */
+  bulkSlot(key, text) {
+    /** @type {(text: Text) => StoredMessage | undefined} */
+    const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
+    const stored = decode(text);
+    if (!stored) return undefined;
+    const verify = async () => {
+      const current = await this.read(key);
+      if (!current || contentOf(decode(current)) === contentOf(stored)) return;
+      throw new Error(`the store's multiGet and getItem disagree about "${key}", so it stays; remove multiGet`);
+    };
+    return { id: key, stored, change: (next) => this.change(key, next, verify) };
+  }
+
+  /** @type {(key: string) => Promise<Slot | null>} removes a damaged message */
+  async readSlot(key) {
+    const text = await this.read(key);
+    if (text === null || text === undefined) return null;
+    const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
+    if (!stored) this.change(key, null);
+    return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
+  }
+
+  /**
+   * add begins the write of a message before it returns, because the page may be about to end.
+   * @param {StoredMessage} stored
+   * @param {Promise<unknown>} ready the result also covers the changes of the slot until then
+   * @returns {{ slot: Slot, written: Promise<void> }}
+   */
+  add(stored, ready) {
+    if (this.isFull) this.tidy();
+    const [run, number] = [this.writer + this.run.toString(36), this.length++];
+    const item = new Item(this.store, keyOf(run, number), this.report);
+    let latest = /** @type {StoredMessage | null} */ (stored);
+    const written = this.attempt(item, async () => {
+      // Until the store's last user is read, a message may have no author, and another tab would remove it.
+      if (latest?.user === false) await ready;
+      const first = latest;
+      if (!first) return;
+      await this.keyList.add(run, number, () => item.write(encodeMessage(first)));
+      await ready;
+      if (latest && latest !== first) await item.write(encodeMessage(latest));
+    });
+    /** @type {Slot["change"]} */
+    const change = (next, replied) => {
+      latest = next;
+      if (!next) this.keyList.recent.delete(item.key);
+      // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
+      if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
+      this.change(item.key, next);
+    };
+    return { slot: { id: item.key, stored, change }, written };
+  }
+
+  /**
+   * change replaces a message, or removes it with null, unless verify rejects.
+   * @type {(key: string, stored: StoredMessage | null, verify?: () => Promise<void>) => void}
+   */
+  change(key, stored, verify) {
+    const item = new Item(this.store, key, this.report);
+    void this.attempt(item, async () => {
+      if (verify) await verify();
+      const isGone = stored && !(await item.read()); // another tab has sent or cancelled it
+      if (!isGone) await item.write(stored && encodeMessage(stored));
+    });
+  }
+
+  /** @type {(item: Item, write: () => Promise<void>) => Promise<void>} */
+  attempt(item, write) {
+    const result = item.run(write);
+    result.then(() => this.retry(item.key), (error) => {
+      this.failed.set(item.key, write);
+      this.report(error);
+    });
+    return result;
+  }
+
+  /** @type {(written: string) => void} follows a write that has succeeded. Each failed one gets one more attempt. */
+  retry(written) {
+    this.failed.delete(written);
+    const [oldest] = this.failed;
+    if (!oldest) return;
+    const [key, write] = oldest;
+    this.failed.delete(key);
+    new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
+  }
+
+  /** @returns {void} ends the current run, and lets the index forget the runs without messages */
+  tidy() {
+    if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
+    this.keyList.tidy(this.start);
+  }
+}
+
+/** @type {(stored: StoredMessage) => unknown[]} A list needs less of the store's quota than an object. */
+function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
+  const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
+  while ((fields[fields.length - 1] ?? null) === null) fields.pop();
+  return fields;
+}
+
+/** @type {(stored?: StoredMessage) => string} leaves out the time and the author, which other tabs can correct */
+const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
+
+/** @type {(name: string, text: string, owner: string | null) => StoredMessage} */
+function decodeMessage(name, text, owner) {
+  if (!/^\["[0-9a-z]{1,10}",/.test(text)) throw damaged(name);
+  const [time, key, event, payload = null, user = null, known, params, bytes] = parseStored(name, text);
+  return { time: parseInt(time, 36), key, event, payload, user, known: owner ?? known ?? undefined, params, bytes };
+}
+
+/**
+ * storedTopics returns the topics of a user's messages, each with the parameters of its latest one.
+ * @param {import("../../index.js").Store} store
+ * @param {string} prefix of the user
+ * @param {(error: unknown) => void} report
+ * @param {string[]} listed keys that the index may lack
+ * @returns {Promise<Map<string, Params>>}
+ */
+export async function storedTopics(store, prefix, report, listed) {
+  const keyList = new KeyList(store, prefix, report);
+  const latest = /** @type {Map<string, { topic: string, time: number, params?: object }>} */ (new Map()); // by run
+  const keys = [...(await keyList.read(keyList.start)), ...listed.filter((key) => key.startsWith(keyList.start))];
+  for (const key of [...new Set(keys)].sort().reverse()) {
+    const [run, topic] = [key.slice(0, -2), topicOf(keyList.start, key)];
+    if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
+    const text = (await store.getItem(key)) ?? "";
+    // The channel of the topic reports a damaged message, and removes what is left of an empty run.
+    latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
+  }
+  const runs = [...latest.values()].sort((a, b) => a.time - b.time);
+  return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
+}

@@ -1,0 +1,115 @@
+import { guarded } from "../base/callback.js";
+import { ChannelState, isMessage } from "../channel/channel.js";
+
+/** @import { Channel, Listener, Params } from "../../phoenix.js" */
+
+/** PhoenixChannel makes a wire of a Channel of phoenix.js. No other code hooks into a Channel. */
+export class PhoenixChannel {
+  /**
+   * @param {import("../connection/connection.js").Connection} connection
+   * @param {Channel} channel
+   */
+  constructor(connection, channel) {
+    this.channel = channel;
+    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
+    this.exceptions = 0; // of its listeners
+    this.reader = /** @type {import("../channel/reader.js").Reader | null} */ (null); // with resume, it stands for the listeners
+    /** @type {ChannelState} */
+    this.state = new ChannelState(connection, this);
+    this.state.wanted = channel.joinedOnce;
+    this.hookJoins();
+    this.hookFrames();
+  }
+
+  /** @returns {string} */
+  get topic() {
+    return this.channel.topic;
+  }
+
+  /** @returns {string | null} */
+  get joinRef() {
+    return this.channel.joinRef();
+  }
+
+  /** @returns {import("../../index.js").ChannelStatus} */
+  get status() {
+    const { state, joinedOnce } = this.channel;
+    if (this.wasClosed || (joinedOnce && (state === "closed" || state === "leaving"))) return "closed";
+    return state === "joined" || state === "joining" ? state : "waiting";
+  }
+
+  /** @returns {void} */
+  hookJoins() {
+    const { channel, state } = this;
+    const { joinPush, rejoin } = channel;
+    const { payload } = joinPush;
+    joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
+    for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
+    joinPush.receive("ok", (reply) => state.joined(reply));
+    joinPush.receive("timeout", () => state.joinTimedOut());
+    channel.rejoinTimer.scheduleTimeout = () => state.pause();
+    channel.rejoin = (timeout = channel.timeout) => {
+      channel.rejoinTimer.reset(); // it can run from before the takeover
+      if (state.beginJoin()) rejoin.call(channel, state.patience.limit(timeout));
+      else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
+    };
+    channel.onClose((payload) => {
+      this.wasClosed = true;
+      state.closed(payload);
+    });
+  }
+
+  /** @returns {void} */
+  hookFrames() {
+    const { channel, state } = this;
+    const { on, push } = channel;
+    const trigger = this.guard(channel.trigger.bind(channel)); // it calls onMessage of the application
+    for (const binding of channel.bindings) binding.callback = this.guard(binding.callback);
+    channel.on = (event, listener) => on.call(channel, event, this.guard(listener));
+    channel.push = (...args) => {
+      state.cursor?.expectJump();
+      return push.apply(channel, args);
+    };
+    // Not onMessage, so that the application can replace it.
+    channel.trigger = (event, payload, ref = null, joinRef = null) => {
+      const { reader, exceptions } = this;
+      const before = reader?.cursor ?? null;
+      const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
+      if (!state.receive(frame)) return;
+      trigger(event, payload, ref, joinRef);
+      if (this.exceptions > exceptions && isMessage(frame)) reader?.failed(before);
+      state.onChange();
+    };
+  }
+
+  /** @type {(listener: Listener) => Listener} After a listener that throws, phoenix.js would skip the others, and its own work. */
+  guard(listener) {
+    /** @type {(error: unknown) => void} */
+    const report = (error) => {
+      this.exceptions++;
+      (this.reader ?? this.state.connection).report(error);
+    };
+    return (...args) => guarded(report, () => listener(...args));
+  }
+
+  /** @returns {Params} */
+  params() {
+    return this.channel.params();
+  }
+
+  /** @returns {void} */
+  join() {
+    if (this.channel.joinedOnce) this.channel.rejoin();
+    else this.channel.join();
+  }
+
+  /** @type {(reason: string) => void} */
+  abandon(reason) {
+    this.channel.trigger("phx_error", { reason });
+  }
+
+  /** @returns {void} */
+  leave() {
+    this.channel.leave();
+  }
+}
