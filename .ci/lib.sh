@@ -89,5 +89,5 @@ npm_ci() {
   if [ -f "$stamp" ] && cmp -s "$lock" "$stamp"; then return; fi
   step "npm ci in $1"
   npm ci --prefix "$1" --no-audit --no-fund --loglevel=error
-  cp "$lock" "$stamp"
+  if [ -d "$1/node_modules" ]; then cp "$lock" "$stamp"; fi # clients/js has nothing to install
 }

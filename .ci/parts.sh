@@ -90,6 +90,7 @@ part_test() {
     if $planning || ! grep -qsxF "$inputs" $passed; then
       SKEIN_BIN=$root/bin tests -short -count 1 ./tests/conformance
       suite -run "$basics" -parallel 3 ./tests/e2e
+      quietly env -C clients/js node --test
       $planning || has_failed || echo "$inputs" >$passed
     fi
     tests -count 1 ./tests/arch

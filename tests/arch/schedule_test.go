@@ -208,7 +208,9 @@ func scripts(t *testing.T) (all []script) {
 		if named && path.Dir(name) == "tests/phoenixjs" && path.Ext(name) == ".mjs" {
 			continue
 		}
-		if named || strings.Contains(fileText(t, name), `"node:test"`) {
+		if strings.HasPrefix(name, "clients/js/src/") && strings.HasSuffix(name, ".test.mjs") {
+			add(name, `-C clients/js node --test\n`) // Node finds these files by their names
+		} else if named || strings.Contains(fileText(t, name), `"node:test"`) {
 			add(name, `["/]`+regexp.QuoteMeta(path.Base(name))+`"`)
 		}
 	}
@@ -258,7 +260,7 @@ func mayCall(line string) bool {
 	line = strings.TrimSpace(line)
 	has := func(text string) bool { return strings.Contains(line, text) }
 	isComment := strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//")
-	return !isComment && slices.ContainsFunc([]string{".ci/", `"$0"`, "make", `s"`}, has)
+	return !isComment && slices.ContainsFunc([]string{".ci/", `"$0"`, "make", `s"`, "--test"}, has)
 }
 
 func TestEveryPartHasAWorkflow(t *testing.T) {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { SkeinClient, authenticate, resume, send } from "../../clients/js/index.js";
+import { SkeinClient, authenticate, resume, send } from "../../clients/js/src/index.js";
 import { versions } from "./client.mjs";
 import { Edge } from "../../clients/js/src/testing/scripted-edge.mjs";
 

@@ -164,7 +164,7 @@ test("a crash loses nothing, although no edge is available at first", async () =
 test("a lost edge is noticed", async () => {
   forwarder.target = fleet.edges[3].host;
   process.kill(fleet.edges[0].pid, "SIGSTOP");
-  const watches = ({ kind }) => real && ["follow", "event-source-polyfill"].includes(kind); // follow.test.mjs has virtual time
+  const watches = ({ kind }) => real && ["follow", "event-source-polyfill"].includes(kind); // clients/js tests follow in virtual time
   await everybodyReceives(clients.filter((client) => client.way !== "directly" || watches(client)));
   await fleet.edges[0].stop("SIGKILL");
   await everybodyReceives();

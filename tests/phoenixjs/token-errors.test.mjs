@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { inspect } from "node:util";
 import WebSocket from "ws";
-import { SkeinClient, follow } from "../../clients/js/index.js";
+import { SkeinClient, follow } from "../../clients/js/src/index.js";
 import { versions } from "./client.mjs";
 import { App } from "../../clients/js/src/testing/scripted-app.mjs";
 import { settle } from "../../clients/js/src/testing/scripted-edge.mjs";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { authenticate, identify, persist, resume, send } from "../../clients/js/index.js";
+import { authenticate, identify, persist, resume, send } from "../../clients/js/src/index.js";
 import { versions } from "./client.mjs";
 import { Edge, settle } from "../../clients/js/src/testing/scripted-edge.mjs";
 import { sign } from "./signed.mjs";

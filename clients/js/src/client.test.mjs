@@ -1,13 +1,12 @@
 // SkeinClient with a scripted edge and a mocked clock. tests/clients has the cases that all
-// clients share, and frameworks.test.mjs those that need a browser.
+// clients share, and tests/phoenixjs those that need a browser or phoenix.js.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { SkeinClient, authenticate, follow, resume } from "../index.js";
-import { versions } from "../../../tests/phoenixjs/client.mjs";
+import { SkeinClient, follow } from "./index.js";
 import { App, Storage, numbersIn, restoredFrom } from "./testing/scripted-app.mjs";
-import { Edge, settle } from "./testing/scripted-edge.mjs";
+import { settle } from "./testing/scripted-edge.mjs";
 
 const range = (length) => Array.from({ length }, (_, n) => n);
 const never = () => new Promise(() => {});
@@ -268,30 +267,6 @@ test("wrong arguments fail at once", (t) => {
   assert.throws(() => client.join(), /topic must be a string/);
   assert.throws(() => client.join("room:1").on("m"), /listener must be a function/);
 });
-
-for (const [version, phoenix] of Object.entries(versions)) {
-  test(`${version}: a token from the time between two logins does not connect`, async (t) => {
-    let [user, refresh] = ["ada", null];
-    const edge = await new Edge(t, phoenix, {}, (socket) => ({ refresh } = authenticate(socket, () => user, { param: "token" }))).join();
-    edge.socket.disconnect();
-    await refresh();
-    user = "bob";
-    await edge.socket.connect();
-    assert.match(edge.conn.url, /token=bob/);
-  });
-
-  test(`${version}: after a listener throws, the others run, and the cursor waits for a load`, async (t) => {
-    const [edge, calls] = [new Edge(t, phoenix), []];
-    edge.channel.on("m", () => assert.fail("bug"));
-    const position = resume(edge.channel, { since: "s:1:1", onLoad: () => calls.push("load"), onError: ({ message }) => calls.push(message) });
-    edge.channel.on("m", () => calls.push("next"));
-    await edge.join({ _skein: { cursor: "s:1:1", recovered: true } });
-    edge.conn.onmessage({ data: JSON.stringify([null, "s:1:2", "room:1", "m", {}]) });
-    assert.equal(position.cursor, "s:1:1");
-    await edge.pass(1000);
-    assert.deepEqual([calls, position.cursor], [["bug", "next", "load"], "s:1:2"]);
-  });
-}
 
 test("follow forgets its token after a disconnect by the backend, and its position for another user", async (t) => {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });

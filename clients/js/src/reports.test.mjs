@@ -1,15 +1,12 @@
 // What clients/js reports about loads, messages that keep failing, and unknown options. The clock is mocked.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { SkeinClient, authenticate, follow, persist, resume, send } from "../index.js";
-import { blocks, evaluate } from "../../../tests/phoenixjs/blocks.mjs";
-import { versions } from "../../../tests/phoenixjs/client.mjs";
+import { SkeinClient, follow } from "./index.js";
 import { App, Storage } from "./testing/scripted-app.mjs";
-import { Edge, settle } from "./testing/scripted-edge.mjs";
+import { settle } from "./testing/scripted-edge.mjs";
 import { ListApp } from "./testing/scripted-list.mjs";
-
-const phoenix = versions["1.8.17"];
 
 /** fail gives the next attempts of a message a temporary error. */
 async function fail(app, times, response = { reason: "timeout" }) {
@@ -46,17 +43,6 @@ test("reload aborts a running load, and also counts before the join", async (t) 
   assert.deepEqual([room.loaded, app.loads.map(({ signal }) => signal.aborted)], [false, [true, false]]);
 });
 
-test("resume tells whether its state is loaded", async (t) => {
-  const error = new Error("404");
-  const results = [() => Promise.reject(error), () => {}];
-  let resumption;
-  const options = { onLoad: () => results.shift()(), onError() {} };
-  const edge = await new Edge(t, phoenix, {}, (_, channel) => (resumption = resume(channel, options))).join();
-  assert.deepEqual([resumption.loaded, resumption.loadError], [false, error]);
-  await edge.pass(1000);
-  assert.deepEqual([resumption.loaded, resumption.loadError], [true, null]);
-});
-
 test("the third failure of a message is reported once, and cancel lets the next one pass", async (t) => {
   const app = new App(t);
   const errors = [];
@@ -80,8 +66,8 @@ test("the third failure of a message is reported once, and cancel lets the next 
 
 test("the README's onError offers to give a message up", async (t) => {
   const showWarning = t.mock.fn();
-  const code = blocks("clients/js/README.md", "js").find((block) => block.includes("RetryError"));
-  const app = new App(t, evaluate(code, { showWarning }, "onError"));
+  const [code] = readFileSync(new URL("../README.md", import.meta.url), "utf8").match(/^function onError.*?^}/ms);
+  const app = new App(t, { onError: Function("showWarning", `return ${code}`)(showWarning) });
   const sent = app.client.join("room:1").send("m", {});
   await app.accept();
   await fail(app, 3);
@@ -141,18 +127,6 @@ test("messages without a screen do not wait in silence for a join that keeps fai
   }
 });
 
-test("send on a channel of phoenix.js reports to onError of resume", async (t) => {
-  const onError = (error) => error.cancel();
-  const edge = await new Edge(t, phoenix, {}, (_, channel) => resume(channel, { onError })).join();
-  edge.send(["a"]);
-  for (let i = 0; i < 3; i++) {
-    await edge.settled();
-    await edge.pass(5000);
-    await edge.reply(edge.expect("key=a")[0], "error", { reason: "unavailable" });
-  }
-  await edge.settled("a AbortError");
-});
-
 test("a valid token waits only 10 s for a request that has more time, whose result still counts", async (t) => {
   const requests = [];
   const app = new App(t, { param: "token", getToken: () => new Promise((resolve) => requests.push(resolve)) });
@@ -182,12 +156,6 @@ test("each unknown option causes one warning, with the likely name", async (t) =
   room.leave({ dicard: 1 });
   room.leave(new Event("click"));
   app.client.list("room:1", { event: "item", load: "/items", order_by: 1 });
-  const socket = new phoenix.Socket("ws://edge/socket", { transport: class {} });
-  const channel = socket.channel("room:1");
-  authenticate(socket, () => "", { params: 1 });
-  resume(channel, { on_gap: 1 });
-  persist(channel, new Storage(), { storeCursor: 1 });
-  void send(channel, "m", {}, { idempotencyKey: 1 });
   follow("http://edge/sse?topic=a", null, {}, { user: 1 }).close();
   const filler = /the unknown option | is ignored;|did you mean |"/g;
   assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.replace(filler, "")), [
@@ -195,8 +163,7 @@ test("each unknown option causes one warning, with the likely name", async (t) =
     "SkeinClient: userId expectedUser?",
     "SkeinClient: token getToken?", "SkeinClient: storage store?", "join: onload onLoad?", "join: cursor storeCursor?",
     "send: timeout the options are key, signal", "leave: dicard discard?", "list: order_by sort?",
-    "authenticate: params param?",
-    "resume: on_gap onGap?", "persist: storeCursor cursor?", "send: idempotencyKey key?", "follow: user expectedUser?",
+    "follow: user expectedUser?",
   ]);
   assert.deepEqual(app.errors, []);
 });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { SkeinClient, follow } from "../../index.js";
+import { SkeinClient, follow } from "../index.js";
 import { App } from "../testing/scripted-app.mjs";
 import { mockClock, settle } from "../testing/scripted-edge.mjs";
 import { ListApp } from "../testing/scripted-list.mjs";

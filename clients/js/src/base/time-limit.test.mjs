@@ -2,23 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { resume } from "../../index.js";
-import { versions } from "../../../../tests/phoenixjs/client.mjs";
 import { App } from "../testing/scripted-app.mjs";
-import { Edge } from "../testing/scripted-edge.mjs";
-
-/** @type {(clock: App | Edge, condition: () => boolean) => Promise<number>} */
-async function secondsUntil(clock, condition) {
-  let seconds = 0;
-  for (await clock.pass(0); !condition(); await clock.pass(1000)) assert.ok(++seconds < 1000, `never: ${condition}`);
-  return seconds;
-}
-
-/** @type {(clock: App | Edge, condition: () => boolean) => Promise<number>} measures the next period of a condition */
-async function secondsOf(clock, condition) {
-  await secondsUntil(clock, condition);
-  return secondsUntil(clock, () => !condition());
-}
+import { secondsOf, secondsUntil } from "../testing/scripted-edge.mjs";
 
 /** @type {(app: App) => Promise<void>} opens the next connection, and replies only to its join */
 async function reconnect(app) {
@@ -36,20 +21,6 @@ test("joins get more time, are no rejection, and are reported once", async (t) =
     assert.deepEqual([room.error, app.errors.length], [null, errors]);
   }
 });
-
-for (const [version, phoenix] of Object.entries(versions)) {
-  test(`${version}: the timeout of join doubles until a success`, async (t) => {
-    const edge = new Edge(t, phoenix, {}, (_, channel) => resume(channel));
-    const joining = () => edge.channel.isJoining();
-    edge.open();
-    edge.channel.join(3000);
-    for (const limit of [3, 6]) assert.equal(await secondsOf(edge, joining), limit);
-    await secondsUntil(edge, joining);
-    await edge.reply({ ref: edge.joinRef });
-    edge.channel.trigger("phx_error", {});
-    assert.equal(await secondsOf(edge, joining), 3);
-  });
-}
 
 test("silence gets more time, until the moment when a connection has caught up", async (t) => {
   const app = new App(t, { heartbeatIntervalMs: 30_000 });

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { blocks, evaluate } from "../../../../tests/phoenixjs/blocks.mjs";
 import { Site, browser, stateOf, watch } from "../testing/scripted-query.mjs";
 
 const rows = (count) => Array.from({ length: count }, (_, i) => ({ id: i + 1, version: 1 }));
@@ -183,12 +182,4 @@ test("a list is stale while a message waits behind a slow listener, but not behi
   assert.deepEqual(seen, [
     'current [{"id":100}]', 'stale: catching up [{"id":100}]', 'current [{"id":100},{"id":3000}]',
   ]);
-});
-
-test("the list of the manual sends its header", async (t) => {
-  const site = new Site(t);
-  const fetch = t.mock.method(globalThis, "fetch", async () => Response.json([]));
-  evaluate(blocks("docs/live-lists.md", "js")[2], { client: site.client, getAccessToken: async () => "a" });
-  await site.pass(100);
-  assert.equal(fetch.mock.calls[0].arguments[1].headers.authorization, "Bearer a");
 });

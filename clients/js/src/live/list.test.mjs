@@ -2,8 +2,6 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Window } from "happy-dom";
-import { blocks, evaluate } from "../../../../tests/phoenixjs/blocks.mjs";
 import { Storage } from "../testing/scripted-app.mjs";
 import { settle } from "../testing/scripted-edge.mjs";
 import { ListApp } from "../testing/scripted-list.mjs";
@@ -375,39 +373,6 @@ test("invalid options throw, and join nothing", async (t) => {
   app.conns[0].onopen();
   await settle();
   assert.deepEqual(app.frames, []);
-});
-
-/** recipe runs a block of docs/live-lists.md in a page whose backend responds with a function of the URL. */
-async function recipe(t, index, name, respond) {
-  const { document } = new Window();
-  document.body.innerHTML = "<ul></ul><em></em><button></button>";
-  const app = new ListApp(t, null);
-  t.mock.method(globalThis, "fetch", async (url) => new Response(respond(url)));
-  app.list = evaluate(blocks("docs/live-lists.md", "js")[index], { client: app.client, document }, name)[name];
-  await app.accept();
-  return { app, document };
-}
-
-test("the first list of the manual shows the manual's data", async (t) => {
-  const [, load, ...messages] = blocks("docs/live-lists.md", "text")[0].match(/(\[.*\]).*?(\{.*?\}).*?(\{.*?\})/s);
-  const { app, document } = await recipe(t, 0, "tickets", () => load);
-  const texts = [document.body.textContent];
-  for (const payload of messages) {
-    app.write(null, null, "tickets:red", "ticket", JSON.parse(payload));
-    await app.pass(1000);
-    texts.push(document.body.textContent);
-  }
-  await app.drop();
-  assert.deepEqual([...texts, document.body.textContent], ["Printer", "Printer jams", "", "not connected"]);
-});
-
-test("the long list of the manual shows older items", async (t) => {
-  const respond = (url) => JSON.stringify(numbers(Number(url.split("=")[1])).map((id) => live(id)));
-  const { app, document } = await recipe(t, 1, "messages", respond);
-  assert.equal(app.list.items.length, 100);
-  document.querySelector("button").click();
-  await settle();
-  assert.equal(app.list.items.length, 200);
 });
 
 test("a mistyped event or sort gets one warning, and other events none", async (t) => {

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
-import { follow } from "../../index.js";
+import { follow } from "../index.js";
 
 const at = (topic, offset) => `${crc32(topic).toString(36)}:e:${offset}`;
 const block = (event, topic, payload = {}, id = "") => `event: ${event}\ndata: ${JSON.stringify({ topic, event, payload })}\n${id && `id: ${id}\n`}\n`;

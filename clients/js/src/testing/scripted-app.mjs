@@ -1,7 +1,7 @@
 // A SkeinClient whose edge and store a test plays by hand, with a mocked clock.
 
 import assert from "node:assert/strict";
-import { SkeinClient } from "../../index.js";
+import { SkeinClient } from "../index.js";
 import { mockClock, settle } from "./scripted-edge.mjs";
 
 /** Storage keeps a copy of itself after each write, as an app that ends there leaves it. */

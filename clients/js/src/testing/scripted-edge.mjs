@@ -1,7 +1,7 @@
 // An edge that a test plays by hand, with a mocked clock.
 
 import assert from "node:assert/strict";
-import { send } from "../../index.js";
+import { send } from "../index.js";
 
 export const settle = () => new Promise(setImmediate);
 
@@ -12,6 +12,19 @@ export function mockClock(t) {
   if (!mocked.has(t)) t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   mocked.add(t);
   return (milliseconds) => (t.mock.timers.tick(milliseconds), settle());
+}
+
+/** secondsUntil lets the time of an App or an Edge pass until a condition holds. */
+export async function secondsUntil(clock, condition) {
+  let seconds = 0;
+  for (await clock.pass(0); !condition(); await clock.pass(1000)) assert.ok(++seconds < 1000, `never: ${condition}`);
+  return seconds;
+}
+
+/** secondsOf measures the next period in which a condition holds. */
+export async function secondsOf(clock, condition) {
+  await secondsUntil(clock, condition);
+  return secondsUntil(clock, () => !condition());
 }
 
 /** Edge is the other end of a socket with one channel. */

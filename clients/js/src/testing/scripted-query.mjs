@@ -1,6 +1,6 @@
 // A client whose edge responds by itself, with a mocked clock. A test changes the topics and breaks the connection.
 
-import { SkeinClient } from "../../index.js";
+import { SkeinClient } from "../index.js";
 import { mockClock, settle } from "./scripted-edge.mjs";
 
 /** Site is an edge with histories, an app with one route, and the client of one page. */
