@@ -10,12 +10,16 @@ const target = new URL("index.js", import.meta.url);
 /** @type {Map<string, string>} */
 const modules = new Map();
 
-/** @type {(name: string) => void} adds a module behind those that it imports */
+/**
+ * add adds a module behind those that it imports.
+ * @type {(name: string) => void}
+ */
 function add(name) {
   if (modules.has(name)) return;
   const source = readFileSync(new URL(`src/${name}`, import.meta.url), "utf8");
   for (const [, imported] of source.matchAll(imports)) add(posix.join(posix.dirname(name), imported));
-  modules.set(name, source.replace(imports, "").replace(/^ *\/\*\*[^]*?\*\/\n/gm, "").replace(/\/\*\* @type .*? \*\/ /g, "").replace(/\n{3,}/g, "\n\n").trim());
+  const code = source.replace(imports, "").replace(/^ *\/\*\*[^]*?\*\/\n/gm, "");
+  modules.set(name, code.replace(/\/\*\* @type .*? \*\/ /g, "").replace(/\n{3,}/g, "\n\n").trim());
 }
 add("index.js");
 

@@ -24,7 +24,8 @@ const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
 
 export const backoff = {
   reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
-  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2), // the socket is open, and the edge rejected the join
+  // The socket is open, and the edge rejected the join.
+  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2),
 };
 
 const repeatAfterMs = (failures) => Math.min(100 * 2 ** failures, 5000) * (0.5 + Math.random() / 2);
@@ -34,7 +35,7 @@ function retryTime(refusal) {
   return typeof time === "number" && time > 0 ? Math.min(time, maxRetryTime) * (1 + Math.random() / 4) : 0;
 }
 
-class Hold {
+class RetryAfter {
   constructor() {
     this.until = 0;
   }
@@ -72,7 +73,7 @@ class TokenPace {
 
 // Functions of the application can throw, and can take forever.
 
-const patience = 10_000; // milliseconds
+const usualTimeLimit = 10_000; // milliseconds
 
 const isPromise = (value) => typeof Object(value).then === "function";
 
@@ -80,7 +81,9 @@ const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${mill
 
 function checkFunctions(caller, options) {
   for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined && value !== null && typeof value !== "function") throw new TypeError(`${caller}: ${name} must be a function`);
+    if (value !== undefined && value !== null && typeof value !== "function") {
+      throw new TypeError(`${caller}: ${name} must be a function`);
+    }
   }
 }
 
@@ -105,7 +108,7 @@ function reporter(onError) {
 }
 
 function reportIfSlow(report, name, result) {
-  const timer = setTimeout(() => report(tooSlow(name, patience)), patience);
+  const timer = setTimeout(() => report(tooSlow(name, usualTimeLimit)), usualTimeLimit);
   return result.finally(() => clearTimeout(timer));
 }
 
@@ -121,21 +124,304 @@ async function within(milliseconds, name, result) {
   }
 }
 
+// src/base/options.js
+
+// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
+
+const ofLoads = ["onLoad", "onGap", "since", "onError"];
+const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+const ofList = ["event", "sort", ...ofQuery, "onRestore"];
+
+const optionNames = {
+  SkeinClient: [
+    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
+  ],
+  join: [...ofLoads, "params", "onRestore", "storeCursor"],
+  list: ofList,
+  query: ofQuery,
+  "list.reload": ["load"],
+  "query.reload": ["load", "topics"],
+  leave: ["discard"],
+  send: ["key", "signal"],
+  resume: ofLoads,
+  persist: ["cursor", "prefix", "onRestore", "onError"],
+  authenticate: ["param", "onError"],
+  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
+  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
+  useList: ofList,
+  useQuery: ofQuery,
+  usePresence: ["params"],
+};
+
+const synonyms = [
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
+  [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
+];
+
+const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
+
+const warnings = new Set();
+
+function warnOfUnknown(caller, options) {
+  if (typeof options !== "object" || options === null) return;
+  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
+  const known = optionNames[caller];
+  for (const name of Object.keys(options)) {
+    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
+    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
+    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
+    warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
+  }
+}
+
+function warnOfSimilarEvent(caller, event, expected) {
+  const limit = Math.min(2, expected.length / 4);
+  if (Math.abs(event.length - expected.length) > limit) return;
+  if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
+  const problem = `it listens to "${expected}", and ignores the event "${event}"`;
+  warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
+}
+
+function warnOfUnknownField(topic, sort, items) {
+  const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
+  if (items.length === 0 || items.some((item) => field in item)) return;
+  const known = Object.keys(items[0]);
+  const meant = likeliest(field.toLowerCase(), known);
+  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
+  warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
+}
+
+function warnOfNoHistory(topic) {
+  const effect = "so the list cannot notice a message that a failing router has lost";
+  const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
+  warnOnce(`history ${topic.split(":")[0]}`, text);
+}
+
+function warnOnce(subject, text) {
+  if (!warnings.has(subject)) console.warn(text);
+  warnings.add(subject);
+}
+
+function likeliest(name, known) {
+  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
+  candidates.sort((a, b) => a.edits - b.edits);
+  const isPart = (part, whole) => part.length > 2 && whole.includes(part);
+  const similar = candidates.find(({ option, edits }) => {
+    const lower = option.toLowerCase();
+    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
+  });
+  return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
+}
+
+function editsBetween(a, b) {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) next.push(Math.min(next[j] + 1, row[j + 1] + 1, row[j] + Number(a[i] !== b[j])));
+    row = next;
+  }
+  return row[b.length];
+}
+
+// src/base/random.js
+
+const randomWords = [];
+
+function randomKey() {
+  if (randomWords.length === 0) {
+    const words = new Uint32Array(256);
+    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+  }
+  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+}
+
+// src/channel/cursor.js
+
+const cursorEvent = "skein:cursor";
+const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
+const maxConnections = 8; // earlier connections whose own messages the edge leaves out
+const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
+
+const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
+
+class Cursor {
+  constructor(owner, since) {
+    this.owner = owner;
+    this.position = since;
+    this.connections = ([]);
+    this.everyOffset = false;
+    this.mayJump = false;
+  }
+
+  params() {
+    return { _skein: { since: this.position, connections: this.connections } };
+  }
+
+  joined({ cursor, recovered, connection }) {
+    const continued = recovered ? this.position : null;
+    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
+    if (connection) this.remember(connection);
+    return continued;
+  }
+
+  remember(connection) {
+    this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
+    while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
+  }
+
+  forget({ position }) {
+    this.connections = [];
+    if (position) this.position = null;
+  }
+
+  expectJump() {
+    this.mayJump = true;
+  }
+
+  accepts(frame) {
+    const { event, payload } = frame;
+    const position = positionOf(frame);
+    // Over long-poll, binary data is in the field _skein_b64.
+    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
+    if (binary) this.expectJump();
+    // The next join repeats the messages of one that was given up.
+    if ((position || binary) && !this.owner.isJoined) return false;
+    return !position || this.advance(event, position);
+  }
+
+  advance(event, position) {
+    const steps = distance(this.position, position);
+    if (steps <= 0) return false;
+    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
+      this.position = position;
+      return true;
+    }
+    if (Number.isNaN(steps)) this.position = nowhere;
+    this.owner.abandon("messages missing");
+    return false;
+  }
+
+  earliest(positions) {
+    const ofOtherEpoch = positions.find((position) => Number.isNaN(distance(position, this.position)));
+    if (ofOtherEpoch !== undefined) return ofOtherEpoch;
+    return positions.reduce((a, b) => (distance(a, b) < 0 ? b : a));
+  }
+}
+
+function distance(from, to) {
+  const [a, b] = [String(from).split(":"), String(to).split(":")];
+  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+}
+
+// src/base/utf8.js
+
+function utf8(text) {
+  return encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+}
+
+const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
+
+function textOf(bytes) {
+  return decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
+}
+
+// src/channel/message.js
+
+// What send accepts, and what it keeps of a message.
+
+const maxKey = 128; // bytes
+const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
+const maxDepth = 512; // levels of a JSON payload
+
+export class SendError extends Error {
+  constructor(event, reason, reply) {
+    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
+    this.name = "SendError";
+    this.reason = reason;
+    this.status = reply?.status;
+    this.response = reply?.response;
+  }
+}
+
+function retryError(topic, { event, key, payload }, reason, cancel) {
+  const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
+  const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
+  const name = ("RetryError");
+  return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
+}
+
+function checkedMessage(event, key, payload) {
+  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) {
+    throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+  }
+  const copy = snapshot(payload);
+  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) {
+    checkJSON(value, `send "${event}": the ${name}`);
+  }
+  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) {
+    throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
+  }
+  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) {
+    throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
+  }
+  return { event, key, ...copy };
+}
+
+function outgoing(content, login) {
+  const [reply, stored] = [outcome(), outcome()];
+  // A message with a final reply needs no store, and that of a closed client is still written.
+  reply.promise.then(
+    () => stored.resolve(undefined),
+    (error) => error?.reason === "client closed" || stored.reject(error),
+  );
+  return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
+}
+
+function outcome() {
+  const settlers = { resolve() {}, reject() {} };
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  promise.catch(() => {}); // the application need not wait for it
+  return { promise, ...settlers };
+}
+
+function snapshot(payload) {
+  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
+  if (ArrayBuffer.isView(payload)) {
+    const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
+    return { payload: bytes.slice().buffer, size: payload.byteLength };
+  }
+  const text = JSON.stringify(payload);
+  return { payload: JSON.parse(text), size: text.length };
+}
+
+function checkJSON(value, name, level = 1) {
+  // With the flag u, a whole pair is one character, and does not match.
+  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) {
+    throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  }
+  if (typeof value !== "object" || value === null) return;
+  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
+  for (const [field, item] of Object.entries(value)) {
+    checkJSON(field, name);
+    checkJSON(item, name, level + 1);
+  }
+}
+
 // src/base/time-limit.js
 
 const longestRequest = 80_000;
 const longestTransfer = 3_600_000;
 const worthReporting = 3; // failures in a row; one lost connection can cause two
 
-class Patience {
+class TimeLimit {
   constructor(longest = longestTransfer) {
     this.longest = longest;
     this.factor = 1;
     this.failures = 0;
-    this.hurry = () => {}; // leaves the latest call of within no more than the usual time
+    this.shorten = () => {};
   }
 
-  limit(usual = patience) {
+  limit(usual = usualTimeLimit) {
     return Math.max(usual, Math.min(usual * this.factor, this.longest));
   }
 
@@ -160,7 +446,7 @@ class Patience {
         reject(tooSlow(name, limit));
       };
       timers.push(setTimeout(expire, this.limit(usual), this.limit(usual)));
-      this.hurry = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
+      this.shorten = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
     });
     try {
       const value = await Promise.race([result, late]);
@@ -177,120 +463,629 @@ function stalledError(problem) {
   return Object.assign(new Error(text), { name: "TimeoutError" });
 }
 
-// src/transport/frame.js
+// src/channel/loader.js
 
-// The frames of version 2 of the Phoenix protocol.
+const longestLoad = 320_000;
+const quickRepeats = 3; // requested calls in a row that follow the shortest pause
+const calmTime = 20_000; // without a request, which ends the row
 
-// The first byte of a binary frame from the edge selects its fields: a push, a reply or a broadcast.
-const binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
-
-const utf8 = (text) => encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-
-const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
-
-const textOf = (bytes) => decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
-
-function encodeFrame({ join_ref, ref, topic, event, payload }) {
-  if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
-  const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
-  if (fields.some(({ length }) => length > 255)) throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
-  const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
-  const bytes = new Uint8Array(header.length + payload.byteLength);
-  bytes.set(header);
-  bytes.set(new Uint8Array(payload), header.length);
-  return bytes.buffer;
-}
-
-function decodeFrame(data) {
-  if (typeof data === "string") {
-    const [join_ref, ref, topic, event, payload] = JSON.parse(data);
-    return { join_ref, ref, topic, event, payload };
+class Loader {
+  constructor(reader, name) {
+    this.reader = reader;
+    this.name = name;
+    this.unfinished = false;
+    this.call = null;
+    this.again = false;
+    this.failures = 0;
+    this.repeats = 0;
+    this.repeated = -Infinity;
+    this.error = null;
+    this.timeLimit = new TimeLimit(longestLoad);
+    this.timer = undefined;
   }
-  const bytes = new Uint8Array(data);
-  const names = binaryFields[bytes[0]];
-  const fields = {};
-  let start = 1 + names.length;
-  for (const [i, name] of names.entries()) {
-    const end = start + bytes[1 + i];
-    fields[name] = textOf(bytes.subarray(start, end));
-    start = end;
+
+  get exists() {
+    return Boolean(this.reader.app[this.name]);
   }
-  const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
-  const body = data.slice(start);
-  return { join_ref, ref, topic, event, payload: status === undefined ? body : { status, response: body } };
-}
 
-// src/channel/message.js
+  start() {
+    this.failures = 0;
+    void this.attempt();
+  }
 
-// What send accepts, and what it keeps of a message.
+  request() {
+    if (this.call) this.again = true;
+    else if (!this.unfinished) this.repeat();
+  }
 
-const maxKey = 128; // bytes
-const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
-const maxDepth = 512; // levels of a JSON payload
+  repeat() {
+    this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
+    this.repeated = now();
+    this.failures = Math.max(this.repeats - quickRepeats, 0);
+    this.pause();
+  }
 
-export class SendError extends Error {
-  constructor(event, reason, reply) {
-    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
-    this.name = "SendError";
-    this.reason = reason;
-    this.status = reply?.status;
-    this.response = reply?.response;
+  cancel() {
+    const { call } = this;
+    clearTimeout(this.timer);
+    [this.call, this.again] = [null, false];
+    call?.abort();
+  }
+
+  pause(shortest = 0) {
+    this.cancel();
+    this.unfinished = true;
+    if (this.reader.finished) return;
+    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
+  }
+
+  async attempt() {
+    const { reader } = this;
+    this.cancel();
+    if (reader.finished) return;
+    if (reader.hasLostLogin()) return this.pause();
+    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    const call = { abort: () => controller?.abort() };
+    this.call = call;
+    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    this.timer = setTimeout(() => this.overdue(), this.timeLimit.limit());
+    try {
+      const result = reader.app[this.name]?.(controller?.signal);
+      this.unfinished = true;
+      if (isPromise(result)) await result;
+      if (call === this.call) this.succeeded();
+      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
+    } catch (error) {
+      if (call !== this.call) return;
+      this.pause(retryTime(Object(error)));
+      this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
+      reader.report(error);
+    }
+    reader.proceed();
+  }
+
+  succeeded() {
+    clearTimeout(this.timer);
+    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
+    this.timeLimit.succeeded();
+    if (this.again) this.repeat();
+  }
+
+  overdue() {
+    const { reader } = this;
+    const limit = this.timeLimit.limit();
+    if (reader.ordered) {
+      this.timeLimit.timedOut();
+      this.pause();
+    }
+    this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);
+    reader.report(this.error);
+    reader.proceed();
   }
 }
 
-function retryError(topic, { event, key, payload }, reason, cancel) {
-  const error = new Error(`send "${event}" in "${topic}" keeps failing: ${reason}; the client keeps trying, and later messages wait`);
-  return Object.assign(error, { name: ("RetryError"), reason, topic, event, payload, key, cancel });
-}
+// src/channel/reader.js
 
-const randomWords = [];
+const maxWaiting = 10_000; // messages of one reader; more are a gap
 
-function randomKey() {
-  if (randomWords.length === 0) {
-    const words = new Uint32Array(256);
-    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+class Reader {
+  constructor(topic, app, {
+    report,
+    listenersOf = () => [],
+    listens = () => true,
+    isUserUndecided = () => false,
+    hasLostLogin = () => false,
+    ordered = false,
+    stored = false,
+    onProgress = () => {},
+  }) {
+    this.topic = topic;
+    this.app = app;
+    this.report = report;
+    this.listenersOf = listenersOf;
+    this.listens = listens;
+    this.isUserUndecided = isUserUndecided;
+    this.hasLostLogin = hasLostLogin;
+    this.ordered = ordered;
+    this.stored = stored;
+    this.onProgress = onProgress;
+    this.onLoad = new Loader(this, "onLoad");
+    this.loaders = [new Loader(this, "onGap"), this.onLoad];
+
+    this.received = app.since ?? null;
+    this.handled = this.received;
+    this.complete = this.received;
+    this.waiting = ([]);
+    this.current = null;
+    this.started = this.received !== null;
+    this.placed = false;
+    this.needsLoadAtJoin = false;
+    this.hasFailedMessage = false;
+    this.finished = false;
   }
-  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+
+  get incomplete() {
+    return this.hasFailedMessage || this.loaders.some(({ unfinished }) => unfinished);
+  }
+
+  get loaded() {
+    return this.placed && !this.needsLoadAtJoin && !this.loaders.some(({ call, unfinished }) => call || unfinished);
+  }
+
+  get loadError() {
+    return this.loaders.find(({ error }) => error !== null)?.error ?? null;
+  }
+
+  get cursor() {
+    return this.incomplete ? this.complete : this.handled;
+  }
+
+  continueAt(position) {
+    this.received = this.handled = this.complete = position;
+    this.started ||= position !== null;
+  }
+
+  place(continued, position) {
+    if (this.finished) return;
+    const { needsLoadAtJoin } = this;
+    [this.placed, this.needsLoadAtJoin] = [true, false];
+    const hasHistory = position !== null || this.received !== null;
+    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
+    if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
+    this.receive({ position });
+  }
+
+  skipTo(position, { routine } = { routine: false }) {
+    const gap = this.started;
+    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
+    this.started = true;
+    if (loaders.length === 0) {
+      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
+      return this.receive({ position });
+    }
+    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+    this.received = this.handled = position;
+    this.waiting = []; // the load is newer
+    if (this.current) this.current.position = undefined;
+    for (const loader of loaders) loader.start();
+    this.onProgress();
+  }
+
+  receive(message) {
+    if (!this.placed) return;
+    if (this.waiting.length >= maxWaiting) {
+      this.waiting = [];
+      this.skipTo(this.received);
+    }
+    if (message.position !== undefined) this.received = message.position;
+    this.waiting.push(message);
+    this.proceed();
+  }
+
+  proceed() {
+    const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
+    while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
+      const message = this.waiting.shift();
+      if (!message) break;
+      this.handle(message);
+    }
+    if (this.placed) this.onProgress();
+  }
+
+  handle(message) {
+    const done = () => {
+      this.current = null;
+      if (message.position !== undefined) this.handled = message.position;
+    };
+    this.current = message;
+    const promises = this.callListeners(message);
+    if (!this.ordered || promises.length === 0) return done();
+    const name = `the listener of "${message.event}" in "${this.topic}"`;
+    void reportIfSlow(this.report, name, Promise.all(promises)).then(() => {
+      done();
+      this.proceed();
+    });
+  }
+
+  callListeners(message) {
+    const { event, payload, position = this.handled } = message;
+    const before = this.cursor;
+    const fail = (error) => {
+      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
+      this.report(error);
+    };
+    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
+      try {
+        const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
+        return isPromise(result) ? [result.then(null, fail)] : [];
+      } catch (error) {
+        fail(error);
+        return [];
+      }
+    });
+  }
+
+  failed(before) {
+    if (!this.incomplete) this.complete = before;
+    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
+    else this.hasFailedMessage = true;
+    this.onProgress();
+  }
+
+  reload(loader) {
+    this.complete = null; // no cursor describes the state
+    loader.start();
+  }
+
+  refresh() {
+    if (this.finished || !this.onLoad.exists) return;
+    if (!this.placed) return this.loadAtNextJoin();
+    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+    this.onLoad.start();
+    this.onProgress();
+  }
+
+  loadAtNextJoin() {
+    this.needsLoadAtJoin = true;
+  }
+
+  forget() {
+    this.interrupt();
+    this.continueAt(null);
+    this.hasFailedMessage = false;
+    // Its listener still runs, and no later message may overtake it.
+    if (this.current) this.current.position = undefined;
+  }
+
+  interrupt() {
+    [this.placed, this.waiting] = [false, []];
+    for (const loader of this.loaders) loader.cancel();
+  }
+
+  finish() {
+    this.finished = true;
+    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
+  }
+
+  close() {
+    this.finished = true;
+    this.interrupt();
+  }
 }
 
-function checkedMessage(event, key, payload) {
-  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
-  const copy = snapshot(payload);
-  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
-  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
-  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
-  return { event, key, ...copy };
+function gapError(topic) {
+  const text = `messages of "${topic}" may be missing; pass onLoad to load them from your backend`;
+  return Object.assign(new Error(text), { name: "GapError", topic });
 }
 
-function outgoing(content, login) {
-  const [reply, stored] = [outcome(), outcome()];
-  // A message with a final reply needs no store, and that of a closed client is still written.
-  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
-  return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
+// src/channel/screen.js
+
+class Screen {
+  constructor(topic, options, report, hook) {
+    const { channel } = topic;
+    this.topic = topic;
+    this.channel = channel;
+    this.report = report;
+    this.hook = hook;
+    this.options = options;
+    this.params = () => currentParams(options.params);
+    this.left = false;
+    this.listeners = (new Set());
+    this.onUnheard = null;
+    this.onProgress = null;
+    this.observers = (new Set());
+    this.shown = {};
+    this.reader = new Reader(channel.wire.topic, options, {
+      report,
+      listenersOf: (event) => {
+        const listeners = this.listenersOf(event);
+        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        return listeners;
+      },
+      listens: hook?.listens ?? (() => this.listeners.size > 0),
+      isUserUndecided: () => !channel.ended && channel.connection.identity.compare(channel.login) === "undecided",
+      hasLostLogin: () => channel.connection.identity.hasLostLogin,
+      ordered: !hook?.stock,
+      stored: options.storeCursor ?? true,
+      onProgress: () => this.progressed(),
+    });
+    const earlier = hook?.component.login;
+    if (earlier) this.reader.started = true;
+    if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
+    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+  }
+
+  listenersOf(event) {
+    const ofHook = this.hook?.listenersOf?.(event);
+    return ofHook ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
+  }
+
+  get status() {
+    return this.left ? "closed" : this.channel.wire.status;
+  }
+
+  expectParams(ofChannel) {
+    guarded(this.report, () => {
+      const used = ofChannel();
+      const own = Object.entries(this.params());
+      const [name] = own.find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
+      if (name === undefined) return;
+      const problem = `the channel is open with other params, so "${name}" is ignored`;
+      throw new Error(`join "${this.reader.topic}": ${problem}; leave its other screens first`);
+    });
+  }
+
+  get loadHasChanged() {
+    return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
+  }
+
+  progressed() {
+    this.channel.store?.saveCursor();
+    this.onProgress?.();
+    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+  }
+
+  notify() {
+    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+    const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
+    if (this.left || (channelIsSame && !this.loadHasChanged)) return;
+    this.shown = { status, error, entries, loaded, loadError };
+    const isRejected = status === "waiting" && error && error.retry_after_ms === undefined;
+    if (isRejected && error.reason !== shown.error?.reason && !this.hook) {
+      this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    }
+    for (const observer of [...this.observers]) callListener(this.report, observer);
+  }
+
+  enqueue(event, payload, options = {}) {
+    const { key = randomKey(), signal } = options;
+    warnOfUnknown("send", options);
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.identity.author());
+    message.sender = this;
+    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
+    else this.channel.outbox.add(message, signal);
+    return message;
+  }
+
+  push(event, payload) {
+    const { channel } = this;
+    const content = checkedMessage(event, "unused", payload ?? {});
+    channel.connection.identity.author(); // ends the connection of an earlier user
+    if (this.left || !channel.isJoined) return false;
+    channel.cursor?.expectJump();
+    channel.write(event, content.payload);
+    return true;
+  }
+
+  leave(options = {}) {
+    const { discard = false } = options;
+    warnOfUnknown("leave", options);
+    if (this.left) return;
+    this.left = true;
+    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.reader.close();
+    this.unwatch?.();
+    this.topic.remove(this);
+    if (!discard) return;
+    this.channel.store?.discard();
+    this.channel.outbox.clear("channel closed");
+  }
 }
 
-function outcome() {
-  const settlers = { resolve() {}, reject() {} };
-  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
-  promise.catch(() => {}); // the application need not wait for it
-  return { promise, ...settlers };
+function subscribe(set, element) {
+  set.add(element);
+  return () => void set.delete(element);
 }
 
-function snapshot(payload) {
-  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
-  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
-  const text = JSON.stringify(payload);
-  return { payload: JSON.parse(text), size: text.length };
+function handleOf(screen) {
+  const { channel, reader, topic } = screen;
+  return {
+    topic: reader.topic,
+    get state() {
+      return screen.status;
+    },
+    get error() {
+      return screen.left ? null : channel.error;
+    },
+    get response() {
+      return channel.response;
+    },
+    get presence() {
+      return topic.presence.entries;
+    },
+    get cursor() {
+      return reader.cursor;
+    },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
+    },
+    reload: () => reader.refresh(),
+    on(event, listener) {
+      checkFunctions(`on "${event}"`, { listener: listener ?? false });
+      return subscribe(screen.listeners, { event, listener: (listener) });
+    },
+    onChange: (listener) => subscribe(screen.observers, () => listener()),
+    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
+    enqueue(event, payload, options) {
+      const message = screen.enqueue(event, payload, options);
+      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
+      const cancel = () => channel.outbox.cancel(message);
+      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel };
+    },
+    push: (event, payload) => screen.push(event, payload),
+    leave: (options) => screen.leave(options),
+  };
 }
 
-function checkJSON(value, name, level = 1) {
-  // With the flag u, a whole pair is one character, and does not match.
-  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
-  if (typeof value !== "object" || value === null) return;
-  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
-  for (const [field, item] of Object.entries(value)) {
-    checkJSON(field, name);
-    checkJSON(item, name, level + 1);
+// src/channel/presence.js
+
+const maxEarlyDiffs = 256; // a topic without a list never gets a state
+
+class PresenceList {
+  constructor() {
+    this.users = (new Map());
+    this.entries = [];
+    this.early = [];
+  }
+
+  expectState() {
+    this.early = [];
+  }
+
+  clear() {
+    if (this.users.size > 0 || this.entries.count !== undefined) this.entries = [];
+    this.users.clear();
+    this.expectState();
+  }
+
+  receive(event, payload) {
+    if (event === "presence_state") {
+      this.users.clear();
+      this.apply([{ joins: payload }, ...(this.early ?? [])]);
+      this.early = null;
+    } else if (event === "presence_diff" && this.early) {
+      this.early = [...this.early, payload].slice(-maxEarlyDiffs);
+    } else if (event === "presence_diff") {
+      this.apply([payload]);
+    } else if (event === "presence_count") {
+      this.counted(Object(payload).count);
+    }
+  }
+
+  counted(count) {
+    this.clear();
+    // It is not enumerable, so the array still equals an empty one.
+    if (Number.isSafeInteger(count)) this.entries = Object.defineProperty([], "count", { value: count });
+  }
+
+  apply(diffs) {
+    for (const { joins, leaves } of diffs.map(Object)) {
+      for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
+      for (const { key, metas } of presenceEntries(leaves)) this.replace(key, metas, []);
+    }
+    this.entries = [...this.users.values()];
+  }
+
+  replace(key, removed, added) {
+    const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
+    const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
+    if (metas.length > 0) this.users.set(key, { key, metas });
+    else this.users.delete(key);
+  }
+}
+
+function presenceEntries(users) {
+  return Object.entries(Object(users)).map(([key, user]) => {
+    return { key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] };
+  });
+}
+
+// src/channel/topic.js
+
+class SharedTopic {
+  constructor(wire, name, onClosed) {
+    this.onClosed = onClosed;
+    this.screens = (new Set());
+    this.sources = [];
+    this.fresh = true;
+    this.rejection = undefined;
+    this.planned = false;
+    this.channel = wire.channel(name, () => this.params());
+    this.cursor = this.channel.cursor = new Cursor(this.channel, null);
+    this.presence = this.channel.presence = new PresenceList();
+    this.channel.onChange = () => this.changed();
+    this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
+  }
+
+  reporterOf(sender) {
+    const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
+    return screen?.report ?? this.channel.connection.report;
+  }
+
+  hears(event) {
+    return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
+  }
+
+  params() {
+    return Object.assign({}, ...this.sources.map((screen) => screen.params()));
+  }
+
+  add(screen) {
+    if (screen.hook) {
+      this.sources.push(screen);
+    } else if (this.screens.size === 0) {
+      [this.sources, this.fresh] = [[screen], true];
+      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
+    } else {
+      screen.expectParams(() => this.params());
+    }
+    this.screens.add(screen);
+    this.channel.readers.add(screen.reader);
+    this.reconcileSoon();
+  }
+
+  remove(screen) {
+    this.screens.delete(screen);
+    this.channel.readers.delete(screen.reader);
+    this.reconcileSoon();
+  }
+
+  changed() {
+    if (this.channel.ended) this.onClosed();
+    if (this.screens.size === 0) this.reconcileSoon();
+    if (this.screens.size === 0) this.reportRejection();
+    for (const screen of [...this.screens]) screen.notify();
+  }
+
+  reportRejection() {
+    const { connection, error, failures, outbox, wire } = this.channel;
+    if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
+    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
+    this.rejection = error.reason;
+    if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
+  }
+
+  reconcileSoon() {
+    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
+    this.planned = true;
+  }
+
+  reconcile() {
+    const { channel, cursor, screens } = this;
+    this.planned = false;
+    if (channel.ended) return;
+    if (channel.outbox.queue.size === 0 && screens.size === 0) {
+      return channel.store?.mayAdd ? undefined : channel.wire.leave();
+    }
+    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
+      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
+    }
+    if (this.fresh) this.join();
+    for (const screen of [...screens]) {
+      screen.notify();
+      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
+    }
+    channel.outbox.announce();
+  }
+
+  join() {
+    const { channel } = this;
+    this.fresh = false;
+    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
+    channel.store?.rewind();
+    channel.abandon("another screen");
+    channel.join();
+  }
+
+  close() {
+    const { channel } = this;
+    channel.store?.close();
+    channel.outbox.clear("client closed");
+    for (const screen of this.screens) screen.reader.close();
+    channel.wire.leave();
   }
 }
 
@@ -390,1022 +1185,49 @@ function jsonIn(text) {
   }
 }
 
-// src/login/token-source.js
+// src/login/admission.js
 
-class TokenSource {
-  constructor(getToken, options) {
-    this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    // A token in place of the URL would reach the logs of the backend, and the text of an error.
-    if (typeof getToken !== "function" && !this.url?.includes("/")) {
-      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
-    }
-    this.getToken = getToken;
-    this.options = options;
-    this.usual = options.usual;
-    this.patience = new Patience(longestRequest);
-    this.controller = (null); // of the latest request for the URL
-  }
-
-  async request() {
-    const { caller, onLoggedOut, onRequest, report } = this.options;
-    const controller = this.url ? new AbortController() : null;
-    this.controller = controller;
-    onRequest?.();
-    try {
-      const text = await this.patience.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
-      const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
-      if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-      return token;
-    } catch (error) {
-      if (controller?.signal.aborted) return ""; // it may have been that of an earlier login
-      controller?.abort();
-      const { status } = Object(error);
-      if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
-      else report(error);
-      return "";
-    }
-  }
-
-  ask(signal) {
-    const { getToken, options: { credentials } } = this;
-    if (typeof getToken === "function") return getToken();
-    return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
-  }
-
-  abort() {
-    this.controller?.abort();
-  }
-}
-
-function tokenIn(body) {
-  const value = jsonIn(body);
-  const token = value === undefined ? body : typeof value === "string" ? value : Object(value).token;
-  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : undefined;
-}
-
-// src/base/base64.js
-
-// Older versions of React Native have neither atob nor btoa.
-
-const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
-function toBase64(bytes) {
-  let text = "";
-  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
-    const pair = (bytes[bit >> 3] << 8) | bytes[(bit >> 3) + 1];
-    text += base64Digits[(pair >> (10 - (bit & 7))) & 63];
-  }
-  return text;
-}
-
-function fromBase64(text) {
-  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
-  return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {
-    const first = Math.floor((8 * i) / 6);
-    return ((digits[first] << 6) | digits[first + 1]) >> (4 - ((8 * i) % 6));
-  });
-}
-
-// src/login/token.js
-
-function claimsOf(token) {
-  try {
-    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
-    return typeof claims === "object" ? claims : null;
-  } catch {
-    return null;
-  }
-}
-
-class Token {
-  constructor(source, onNew) {
-    this.source = source;
-    this.onNew = onNew;
-    this.text = "";
-    this.expires = 0; // a time of now
-    this.doubted = false; // the next connection asks for a new token, and uses this one only if that fails
-    this.renewal = (null);
-  }
-
-  get expired() {
-    return this.expires <= now();
-  }
-
-  expire() {
-    this.expires = 0;
-  }
-
-  doubt() {
-    this.doubted = true;
-  }
-
-  trust() {
-    this.doubted = false;
-  }
-
-  async prepare() {
-    if (!this.doubted && !this.expired) return true;
-    const renewal = this.renew();
-    // A valid token waits only for the usual time. The request continues, because it may have more.
-    const renewed = this.expired ? renewal : within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
-    return (await renewed) || !this.expired;
-  }
-
-  forget() {
-    [this.text, this.expires, this.renewal] = ["", 0, null];
-    this.source.abort();
-  }
-
-  renew() {
-    const renewal = (this.renewal ??= this.source.request().then((text) => {
-      if (this.renewal !== renewal) return false;
-      this.renewal = null;
-      if (text === "") return false;
-      [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
-      this.onNew?.(text);
-      return this.text === text;
-    }));
-    return renewal;
-  }
-}
-
-function expiryOf(token) {
-  const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
-  return now() + Math.min(1000 * Number(exp) - Date.now(), 1000 * (Number(exp) - Number(iat)));
-}
-
-// src/login/authenticator.js
-
-const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
-
-class Authenticator {
-  constructor(owner, getToken, { caller, param, report }) {
-    this.owner = owner;
-    const onLoggedOut = () => {
-      this.forget();
-      owner.admission.loginEnded(report);
-    };
-    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
-    this.unconfirmed = false; // the login may have ended since the latest token
-    this.inherited = ""; // the token of the connection, which a join without a token uses
-    this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
-    this.obtained = -Infinity; // when a channel last caused a new token
-    this.obtaining = (null);
-    this.wake = () => {}; // ends the pause between two requests
-    owner.wire.useToken(() => this.token.text, param);
-  }
-
-  forget() {
-    this.token.forget();
-    this.wake();
-  }
-
-  renewed(text) {
-    const { owner, unconfirmed } = this;
-    this.unconfirmed = false;
-    owner.admission.obtained(text);
-    if (unconfirmed && owner.isOpen) owner.admission.doubtToken(); // another login may have replaced that of the connection
-  }
-
-  doubtLogin() {
-    if (!this.source.url) return;
-    this.unconfirmed = true;
-    this.token.doubt();
-  }
-
-  confirmLogin() {
-    if (this.source.url) void this.obtain(false);
-  }
-
-  opened() {
-    this.token.trust();
-    if (this.unconfirmed) this.confirmLogin();
-  }
-
-  dialed() {
-    const { token } = this;
-    [this.inherited, this.validAtDial] = [token.text, !token.expired];
-    this.owner.admission.credentials = token.text;
-    token.doubt(); // until the socket opens, because browsers do not reveal why a handshake has failed
-  }
-
-  expiredInHandshake() {
-    return this.validAtDial && this.token.expired;
-  }
-
-  joinToken() {
-    const { text } = this.token;
-    return text === this.inherited && this.validAtDial ? "" : text;
-  }
-
-  async obtain(expired) {
-    const { token } = this;
-    if (now() - this.obtained < sharedFor && !token.renewal && !token.expired) return true;
-    if (expired) token.expire();
-    this.obtaining ??= this.persevere().finally(() => (this.obtaining = null));
-    return this.obtaining;
-  }
-
-  async persevere() {
-    const { token, owner } = this;
-    const old = token.text;
-    for (let tries = 1; owner.isOpen; tries++) {
-      if ((token.text !== old && !token.expired) || (await token.renew())) {
-        this.obtained = now();
-        return true;
-      }
-      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
-    }
-    return false;
-  }
-
-  pause(milliseconds) {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, milliseconds);
-      this.wake = () => resolve(clearTimeout(timer));
-    });
-  }
-
-  async refresh() {
-    const { logins } = this.owner;
-    const wasActive = logins.active;
-    await this.token.renewal; // it may have begun before the change that the caller knows of
-    if (wasActive && !logins.active) return false;
-    if (!(await this.token.renew())) return false;
-    await Promise.all(Array.from(this.owner.channels, ({ renewal }) => renewal.refresh()));
-    return true;
-  }
-}
-
-// src/login/hints.js
-
-// What credentials suggest about their user. That counts only where no edge names the user: before the
-// first connection, on an edge older than 0.6.0, and for a guest.
-
-const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
-
-function hintsOf(credentials) {
-  const claims = claimsOf(credentials);
-  const mark = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
-  return claims?.sub === undefined ? { mark } : { mark, subject: String(claims.sub) };
-}
-
-const labelOf = (login) => login.name ?? login.subject;
-
-function seemSame(a, b) {
-  if (a.subject !== undefined && b.subject !== undefined) return a.subject === b.subject;
-  return labelOf(a) === labelOf(b) && (labelOf(a) !== undefined || a.mark === b.mark);
-}
-
-class OwnCheck {
-  constructor(expected) {
-    this.expected = expected;
-    this.reported = false;
-    this.named = false; // a token has had the name in a claim, so each token of the user has
-    this.namedInSub = false; // other claims then have the name only by chance
-    this.first = (null);
-    this.refuted = false; // the latest edge that checks has found another user, or none
-  }
-
-  confirm(credentials) {
-    [this.refuted, this.first] = [false, null];
-    this.allows(credentials);
-  }
-
-  refused(reason) {
-    this.refuted ||= reason === "another user" || reason === "login required";
-  }
-
-  warn(report) {
-    if (this.reported) return;
-    this.reported = true;
-    const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
-    report(Object.assign(new Error(text), { name: "UncheckedError" }));
-  }
-
-  allows(credentials) {
-    const claims = claimsOf(credentials);
-    if (!claims) return !this.refuted;
-    if (this.expected === "") return !this.refuted && !claims.sub;
-    this.namedInSub ||= hintsOf(credentials).subject === this.expected;
-    const candidates = this.namedInSub ? [claims.sub] : Object.values(claims);
-    const hasName = candidates.some((value) => String(value) === this.expected);
-    this.named ||= hasName;
-    this.first ??= hintsOf(credentials);
-    return this.named ? hasName : !this.refuted && hintsOf(credentials).subject === this.first.subject;
-  }
-}
-
-// src/login/identity.js
-
-const userEvent = "skein:user";
 const anotherUser = "another user";
 const loggedOut = "logged out";
 
-function checkedUser(caller, user) {
-  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
-  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
-}
-
 class Admission {
-  constructor(owner) {
-    this.owner = owner;
-    this.logins = owner.logins;
-    this.ownCheck = (null); // with an expected user
-    this.credentials = ""; // of the latest connection, except for cookies
-    this.greeted = false; // the first frame of this connection has arrived
-    this.checked = (null); // whether the latest edge knows the event for users
-    this.admitted = ""; // the credentials of that connection, until they are refused
-    this.refusal = (null); // the reason for which the latest attempt has failed
-    this.reported = (null); // the latest reason since a connection has worked
-    this.foreign = false; // since a refusal of another user or a logout, no connection has worked; cookies remain
-    owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
-  }
-
-  expect(user) {
-    const { logins, owner } = this;
-    if (logins.active || logins.over || logins.expected !== null || [...owner.channels].some(({ store }) => store)) {
-      throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
-    }
-    logins.expected = user;
-    logins.learn({ name: user, known: user });
-    this.ownCheck = new OwnCheck(user);
-  }
-
-  params() {
-    const { expected } = this.logins;
-    return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
-  }
-
-  askApp() {
-    const { logins, owner } = this;
-    const facts = logins.newName();
-    if (!facts) return;
-    if (logins.learn(facts)) {
-      owner.authenticator?.forget();
-      this.reconnect();
-    }
-    owner.identified();
-  }
-
-  obtained(credentials) {
-    const { logins, ownCheck } = this;
-    const before = logins.current;
-    this.askApp();
-    if (logins.current !== before) return; // the token may be older than the name
-    if (ownCheck) {
-      // Each token counts, but the next edge may know better, so only an open connection ends.
-      if (!ownCheck.allows(credentials) && this.owner.isOpen && this.greeted && !this.checked) this.refuse();
-      return;
-    }
-    // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
-    if (logins.over || (this.checked && logins.current.known)) return;
-    if (logins.learn(hintsOf(credentials))) this.reconnect();
-    this.owner.identified();
-  }
-
-  mayJoin() {
-    const { owner, ownCheck } = this;
-    if (this.greeted || !ownCheck || ownCheck.allows(this.credentials)) return true;
-    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
-    return false;
-  }
-
-  receive({ topic, event, payload }) {
-    const { owner, ownCheck, credentials } = this;
-    const told = topic === "phoenix" && event === userEvent;
-    if (this.greeted && !told) return;
-    [this.greeted, this.checked] = [true, told];
-    if (ownCheck && !told) {
-      const tokens = [credentials, owner.authenticator?.token.text ?? ""];
-      ownCheck.warn(owner.report);
-      if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
-    }
-    if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
-    [this.admitted, this.refusal, this.reported, this.foreign] = [credentials, null, null, false];
-    if (told) ownCheck?.confirm(credentials);
-    if (ownCheck) return owner.identified();
-    const { user } = Object(payload);
-    const named = told && (user || !owner.authenticator); // an open mount takes an expired token for none
-    const facts = { ...(named && { known: String(user) }), ...(told && { guest: !user }) };
-    this.logins.learn({ ...hintsOf(credentials), ...facts, heard: true });
-    owner.identified();
-  }
-
-  channelNamed(channel, user) {
-    const { logins } = this;
-    const earlier = channel.user ?? user;
-    channel.user = user;
-    if (earlier === user || logins.current.known) return this.doubtToken();
-    logins.replace();
-    this.reconnect();
-    this.owner.identified();
-  }
-
-  doubtToken() {
-    const token = this.owner.authenticator?.token.text;
-    if (this.checked && token && hintsOf(token).mark !== hintsOf(this.credentials).mark) this.reconnect();
-  }
-
-  reconnect() {
-    this.owner.drop({ reason: "user changed" });
-  }
-
-  refuse() {
-    this.reconnect();
+  constructor() {
+    this.refusal = null;
+    this.hasLostLogin = false;
     this.admitted = "";
-    this.rejected(anotherUser);
+    this.reported = null;
   }
 
-  refused(reason) {
-    this.ownCheck?.refused(reason);
-    this.rejected(reason);
+  admit(credentials) {
+    this.reset();
+    this.admitted = credentials;
+    this.hasLostLogin = false;
   }
 
-  loginEnded(report) {
-    const { owner, refusal } = this;
-    if (owner.connector.state === "closed") return;
-    if (owner.connector.busy) owner.drop({ reason: loggedOut });
-    else if (refusal !== loggedOut) owner.connector.announce();
-    [this.admitted, this.foreign] = ["", true];
-    this.tell(loggedOut, report);
+  hasAdmitted(credentials) {
+    return this.admitted === credentials;
   }
 
-  waiting() {
-    const { current } = this.logins;
-    if (this.refusal !== null || current.wasOffline) return;
-    current.wasOffline = true;
-    for (const { outbox } of this.owner.channels) outbox.announce();
-  }
-
-  rejected(reason) {
-    const { authenticator } = this.owner;
-    const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
+  revoke({ losesLogin }) {
     this.admitted = "";
-    this.foreign ||= reason === anotherUser;
-    if (reason === anotherUser) authenticator?.forget();
-    else authenticator?.token.doubt();
-    if (!outdated) this.tell(reason);
+    this.hasLostLogin ||= losesLogin;
   }
 
-  tell(reason, report = this.owner.report) {
+  refuse(reason, report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
   }
-}
 
-// src/store/locks.js
-
-// Messages need no lock. Two things that tabs read, change and write do: the index, and the pages of older clients.
-
-const locked = new WeakSet();
-let visit = null;
-
-const currentVisit = () => visit;
-
-function lockWritesOf(store) {
-  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
-  locked.add(store);
-  if (visit) return;
-  visit = new AbortController();
-  addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
-  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
-}
-
-async function withLock({ store, key, report }, task) {
-  if (!locked.has(store) || visit?.signal.aborted) return task();
-  const name = `skein ${key}`;
-  const timer = setTimeout(() => {
-    report(tooSlow("another tab's write to the store", patience));
-    // The lock passes on to the tabs that wait for it.
-    navigator.locks.request(name, { steal: true }, () => {}).catch(report);
-  }, patience);
-  let result;
-  const run = () => {
-    clearTimeout(timer);
-    return (result ??= task());
-  };
-  // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
-  return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
-}
-
-// src/store/item.js
-
-const latestTasks = new WeakMap();
-const bursts = new WeakMap();
-
-function checkStore(caller, store) {
-  if (typeof store?.getItem !== "function") throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
-}
-
-function writesOf(store, start = "") {
-  return Promise.all(Array.from(latestTasks.get(store) ?? [], ([key, task]) => key.startsWith(start) && task));
-}
-
-function watchWrite(report, write) {
-  const burst = bursts.get(report) ?? [];
-  if (burst.push(write) > 1) return;
-  bursts.set(report, burst);
-  void Promise.resolve().then(() => {
-    bursts.delete(report);
-    return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {}))));
-  });
-}
-
-const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
-
-function parseStored(key, text) {
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw damaged(key);
-  }
-}
-
-class Item {
-  constructor(store, key, report) {
-    this.store = store;
-    this.key = key;
-    this.report = report;
-    this.next = (null);
+  clearRefusal() {
+    this.refusal = null;
   }
 
-  get isBusy() {
-    return latestTasks.get(this.store)?.has(this.key) ?? false;
+  reset() {
+    this.refusal = null;
+    this.reported = null;
   }
-
-  async read() {
-    const result = this.store.getItem(this.key);
-    if (isPromise(result)) lockWritesOf(this.store);
-    const visit = currentVisit();
-    const text = await result;
-    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
-    try {
-      return parseStored(this.key, text ?? "null");
-    } catch (error) {
-      this.report(error);
-      return null;
-    }
-  }
-
-  async write(value) {
-    const { key, report, store } = this;
-    const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
-    if (!isPromise(result)) return;
-    const written = Promise.resolve(result);
-    watchWrite(report, written);
-    await written;
-  }
-
-  load() {
-    return this.inTurn(() => this.read());
-  }
-
-  save(value) {
-    this.plan(() => this.write(value));
-  }
-
-  plan(task) {
-    if (!this.next) {
-      void this.inTurn(async () => {
-        const { next } = this;
-        this.next = null;
-        await next?.();
-      });
-    }
-    this.next = task;
-  }
-
-  inTurn(task) {
-    return this.run(() => Promise.resolve().then(task)).catch(this.report);
-  }
-
-  run(task) {
-    const { store, key } = this;
-    const tasks = latestTasks.get(store) ?? new Map();
-    const result = tasks.get(key)?.then(task) ?? task();
-    const end = () => tasks.get(key) === turn && tasks.delete(key);
-    const turn = result.then(end, end);
-    latestTasks.set(store, tasks.set(key, turn));
-    return result;
-  }
-}
-
-// src/store/key-scan.js
-
-const slowListing = 100; // milliseconds from which a connection has only one listing
-const rest = 100; // the pause after a slow listing, as a multiple of its time
-const lullLength = 1000; // milliseconds without a join before a listing that may be slow
-const longestLull = 5; // such periods
-const longestHold = 500; // milliseconds for which messages wait for a listing, to follow those that it finds
-
-function listerOf(store) {
-  const { getAllKeys, keys, key } = Object(store);
-  const byPosition = () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
-  const method = [getAllKeys, keys].find((method) => typeof method === "function");
-  return method?.bind(store) ?? (typeof key === "function" ? byPosition : undefined);
-}
-
-class Listing {
-  constructor(connection, store, report) {
-    this.connection = connection;
-    this.store = store;
-    this.report = report;
-    this.keys = ([]); // of the latest listing, until a channel takes them
-    this.reads = (new Set()); // of channels
-    this.joins = 0; // the reads so far
-    this.readTime = 0; // of these; a store in memory needs none
-    this.isFast = typeof Object(store).length === "number"; // as in localStorage; otherwise a listing shows it
-    this.slow = { opens: -1, until: 0 }; // the next listing needs another connection, and this time
-    this.began = (null); // while the store is listing
-    this.ended = (null); // of the listing that is planned or running
-    this.overdue = Promise.resolve(); // resolves when that one has ended, or messages have waited enough
-    this.hurry = (null); // ends the wait for a lull
-    this.sample = ""; // the key of the latest message
-    this.listsKeys = (undefined); // whether a listing has had such a key
-  }
-
-  follow(read) {
-    const began = now();
-    this.joins++;
-    this.reads.add(read);
-    void read.finally(() => {
-      this.reads.delete(read);
-      this.readTime += now() - began;
-    });
-  }
-
-  expect(key) {
-    this.sample = key;
-    if (this.listsKeys === undefined) void this.update();
-    this.hurry?.();
-  }
-
-  async update() {
-    const { connection, slow } = this;
-    const isDue = this.ended ? this.began !== null && now() - this.began >= patience : now() >= slow.until;
-    if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
-      [slow.opens, this.began] = [connection.opens, null];
-      const wanted = this.lull();
-      const ended = wanted.then((yes) => (yes ? this.list() : undefined)).catch(this.report).then(() => {
-        if (this.ended !== ended) return;
-        const time = now() - (this.began ?? now());
-        if (this.began !== null) this.isFast = time < slowListing;
-        [slow.opens, slow.until] = time < slowListing ? [-1, 0] : [connection.opens, now() + rest * time];
-        [this.began, this.ended] = [null, null];
-      });
-      this.ended = ended;
-      this.overdue = wanted.then(() => within(longestHold, "", ended)).catch(() => {});
-    }
-    await this.ended;
-  }
-
-  async lull() {
-    const { connection } = this;
-    if (this.isFast || this.readTime === 0) return true;
-    for (let round = 0, joins = -1; round < longestLull && joins !== this.joins; round++) {
-      joins = this.joins;
-      const hurried = new Promise((resolve) => (this.hurry = () => resolve(true)));
-      const isUrgent = await within(lullLength, "", hurried).catch(() => false);
-      this.hurry = null;
-      if (isUrgent) break;
-      if (connection.channels.size === 0 && !connection.isOpen) return false;
-    }
-    return true;
-  }
-
-  async list() {
-    while (this.reads.size > 0) await Promise.all(this.reads);
-    const { report, sample, store } = this;
-    this.began = now();
-    if (sample) this.listsKeys ??= false;
-    const all = await reportIfSlow(report, "listing the store's keys", Promise.resolve(listerOf(store)?.()));
-    this.keys = Array.from(all ?? [], String).filter((key) => key.includes(":m:"));
-    if (this.keys.includes(sample)) this.listsKeys = true;
-  }
-
-  take(isWanted) {
-    const taken = this.keys.filter(isWanted);
-    this.keys = this.keys.filter((key) => !isWanted(key));
-    return taken;
-  }
-}
-
-// src/store/key-index.js
-
-const runLength = 36 ** 2;
-const step = 8; // the index lists a few keys in advance, so that most messages do not change it
-const checks = 3; // of the index, after the latest message
-const checkInterval = 500; // milliseconds, on average
-
-const unindexedRuns = new WeakMap();
-
-const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
-
-const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
-
-const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
-
-class KeyList {
-  constructor(store, prefix, report, listing) {
-    this.listing = listing;
-    this.store = store;
-    this.report = report;
-    this.start = `${prefix}:m:`;
-    this.index = new Item(store, `${prefix}:runs`, report);
-    this.latest = new Item(store, `${prefix}:run`, report); // for a page that ends before it gets to the index
-    this.unindexed = unindexedRuns.get(store) ?? new Map();
-    unindexedRuns.set(store, this.unindexed);
-    this.added = ([]); // for the next change of the index
-    this.nextChange = (null);
-    this.indexed = false; // the index may have a run to remove
-    this.recent = (new Map()); // the entries that new messages need, by their keys
-    this.entry = ""; // of the latest stored message
-    this.checksLeft = 0;
-    this.timer = (undefined); // of the next check
-  }
-
-  async read(start, after) {
-    const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
-    const indexed = await this.runsIn(this.index);
-    const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
-    if (missing.length > 0) this.record(missing).catch(this.report);
-    const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
-    this.indexed ||= runs.length > 0;
-    return runs.flatMap(keysOfRun);
-  }
-
-  async runsIn(item) {
-    const runs = await item.read();
-    return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
-  }
-
-  async add(run, number, write) {
-    const { listing, store, unindexed } = this;
-    const [key, length] = [keyOf(run, number), number - (number % step) + step];
-    const isNew = number % step === 0 && !listerOf(store);
-    const entry = `${run} ${length}`;
-    // Another tab can remove an entry at any time. Where a listing finds the message, the index only saves time.
-    const needsIndex = !listerOf(store) || (!listing?.listsKeys && entry !== this.entry);
-    this.recent.set(key, [run, length]);
-    this.checksLeft = checks;
-    this.planCheck();
-    listing?.expect(key);
-    // This comes first, so that the page can end after either write. The index must not depend on its success.
-    const announced = isNew ? this.writeLatest(run, length) : null;
-    announced?.catch(() => {}); // reported below, unless the message fails too
-    try {
-      await write();
-      if (needsIndex) await this.record([[run, length]]);
-      this.entry = entry;
-      if (announced) await announced.catch(this.report);
-    } catch (error) {
-      this.recent.delete(key);
-      throw error;
-    } finally {
-      if (isNew && unindexed.get(run) === length) unindexed.delete(run);
-    }
-  }
-
-  planCheck() {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      this.check(--this.checksLeft === 0);
-    }, checkInterval * (0.5 + Math.random()));
-  }
-
-  check(isLast) {
-    if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
-    if (!isLast) return this.planCheck();
-    this.recent.clear();
-    clearTimeout(this.timer);
-    this.timer = undefined;
-  }
-
-  writeLatest(run, length) {
-    const runs = [...this.unindexed.set(run, length)];
-    this.indexed = true;
-    return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
-  }
-
-  record(runs) {
-    this.added.push(...runs);
-    this.indexed = true;
-    return (this.nextChange ??= this.change(async (lengths) => {
-      this.nextChange = null;
-      for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
-    }));
-  }
-
-  tidy(start) {
-    const { latest, store } = this;
-    const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
-    const isEmpty = async (run) => {
-      if (!run[0].startsWith(start)) return false;
-      const keys = keysOfRun(run);
-      // Messages leave in their order, so the last keys of a run usually decide.
-      return !(await hasAny(keys.slice(-step))) && !(await hasAny(keys.slice(0, -step)));
-    };
-    const removeEmpty = () => this.change(async (lengths) => {
-      for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
-      const runs = await this.runsIn(latest);
-      const empty = await Promise.all(runs.map(isEmpty));
-      const rest = runs.filter((_, i) => !empty[i]);
-      if (rest.length < runs.length) await latest.write(rest.length > 0 ? rest : null);
-      this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
-    });
-    this.check(true);
-    const removals = writesOf(store, start);
-    latest.plan(async () => {
-      await removals;
-      if (this.indexed) await removeEmpty();
-    });
-  }
-
-  change(edit) {
-    const { index } = this;
-    return index.run(() => withLock(index, async () => {
-      const before = await this.runsIn(index).catch((error) => {
-        this.nextChange = null;
-        throw error;
-      });
-      const lengths = new Map(before);
-      await edit(lengths);
-      const after = [...lengths];
-      if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
-    }));
-  }
-}
-
-// src/store/stored-messages.js
-
-class Archive {
-  constructor(store, prefix, topic, report, user, listing) {
-    this.store = store;
-    this.user = user;
-    this.topic = topic;
-    this.report = report;
-    this.keyList = new KeyList(store, prefix, report, listing);
-    this.start = `${this.keyList.start}${topic}:`;
-    this.writer = this.start + randomKey().slice(-9); // the beginning of the keys that this archive creates
-    this.run = 0;
-    this.length = 0; // of that run
-    this.found = ([]); // the keys of the latest load
-    this.reads = 0;
-    this.failed = (new Map()); // the writes to retry, by their key
-  }
-
-  get isFull() {
-    return this.length === runLength;
-  }
-
-  isOfOthers(key) {
-    const { keyList, start, topic, writer } = this;
-    return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyList.start, key) === topic;
-  }
-
-  async load(listed = []) {
-    const { keyList, start, store } = this;
-    const indexed = await keyList.read(start, writesOf(store, start)); // an earlier channel may still be writing
-    const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
-    // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
-    keys.sort().reverse();
-    const texts = await this.readTogether(keys);
-    const all = await Promise.all(keys.map((key) => this.bulkSlot(key, texts?.get(key)) ?? this.readSlot(key)));
-    const slots = all.filter((slot) => slot !== null).reverse();
-    this.found = slots.map(({ id }) => id);
-    return slots;
-  }
-
-  async readTogether(keys) {
-    const { multiGet } = Object(this.store);
-    if (typeof multiGet !== "function" || keys.length < 2) return undefined;
-    try {
-      const texts = new Map(await multiGet.call(this.store, keys));
-      // A wrapper can change keys or values, and still inherit this method from the store below it.
-      const sample = keys.find((key) => texts.get(key));
-      if (sample && texts.get(sample) === (await this.read(sample))) return texts;
-    } catch (error) {
-      this.report(error);
-    }
-    return undefined;
-  }
-
-  async read(key) {
-    const text = await this.store.getItem(key);
-    this.reads++;
-    // Such a message would be removed as damaged.
-    if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
-    return text;
-  }
-
-  bulkSlot(key, text) {
-    const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
-    const stored = decode(text);
-    if (!stored) return undefined;
-    const verify = async () => {
-      const current = await this.read(key);
-      if (!current || contentOf(decode(current)) === contentOf(stored)) return;
-      throw new Error(`the store's multiGet and getItem disagree about "${key}", so it stays; remove multiGet`);
-    };
-    return { id: key, stored, change: (next) => this.change(key, next, verify) };
-  }
-
-  async readSlot(key) {
-    const text = await this.read(key);
-    if (text === null || text === undefined) return null;
-    const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
-    if (!stored) this.change(key, null);
-    return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
-  }
-
-  add(stored, ready) {
-    if (this.isFull) this.tidy();
-    const [run, number] = [this.writer + this.run.toString(36), this.length++];
-    const item = new Item(this.store, keyOf(run, number), this.report);
-    let latest = (stored);
-    const written = this.attempt(item, async () => {
-      // Until the store's last user is read, a message may have no author, and another tab would remove it.
-      if (latest?.user === false) await ready;
-      const first = latest;
-      if (!first) return;
-      await this.keyList.add(run, number, () => item.write(encodeMessage(first)));
-      await ready;
-      if (latest && latest !== first) await item.write(encodeMessage(latest));
-    });
-    const change = (next, replied) => {
-      latest = next;
-      if (!next) this.keyList.recent.delete(item.key);
-      // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
-      if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
-      this.change(item.key, next);
-    };
-    return { slot: { id: item.key, stored, change }, written };
-  }
-
-  change(key, stored, verify) {
-    const item = new Item(this.store, key, this.report);
-    void this.attempt(item, async () => {
-      if (verify) await verify();
-      const isGone = stored && !(await item.read()); // another tab has sent or cancelled it
-      if (!isGone) await item.write(stored && encodeMessage(stored));
-    });
-  }
-
-  attempt(item, write) {
-    const result = item.run(write);
-    result.then(() => this.retry(item.key), (error) => {
-      this.failed.set(item.key, write);
-      this.report(error);
-    });
-    return result;
-  }
-
-  retry(written) {
-    this.failed.delete(written);
-    const [oldest] = this.failed;
-    if (!oldest) return;
-    const [key, write] = oldest;
-    this.failed.delete(key);
-    new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
-  }
-
-  tidy() {
-    if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
-    this.keyList.tidy(this.start);
-  }
-}
-
-function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
-  const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
-  while ((fields[fields.length - 1] ?? null) === null) fields.pop();
-  return fields;
-}
-
-const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
-
-function decodeMessage(name, text, owner) {
-  if (!/^\["[0-9a-z]{1,10}",/.test(text)) throw damaged(name);
-  const [time, key, event, payload = null, user = null, known, params, bytes] = parseStored(name, text);
-  return { time: parseInt(time, 36), key, event, payload, user, known: owner ?? known ?? undefined, params, bytes };
-}
-
-async function storedTopics(store, prefix, report, listed) {
-  const keyList = new KeyList(store, prefix, report);
-  const latest = (new Map()); // by run
-  const keys = [...(await keyList.read(keyList.start)), ...listed.filter((key) => key.startsWith(keyList.start))];
-  for (const key of [...new Set(keys)].sort().reverse()) {
-    const [run, topic] = [key.slice(0, -2), topicOf(keyList.start, key)];
-    if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
-    const text = (await store.getItem(key)) ?? "";
-    // The channel of the topic reports a damaged message, and removes what is left of an empty run.
-    latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
-  }
-  const runs = [...latest.values()].sort((a, b) => a.time - b.time);
-  return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }
 
 // src/live/list-refetch.js
@@ -1441,103 +1263,6 @@ class ListRefetchRules {
     this.refetcher.plan(versionCheckSpread);
     return true;
   }
-}
-
-// src/base/options.js
-
-// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
-
-const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
-const ofList = ["event", "sort", ...ofQuery, "onRestore"];
-
-const optionNames = {
-  SkeinClient: [
-    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
-  ],
-  join: [...ofLoads, "params", "onRestore", "storeCursor"],
-  list: ofList,
-  query: ofQuery,
-  "list.reload": ["load"],
-  "query.reload": ["load", "topics"],
-  leave: ["discard"],
-  send: ["key", "signal"],
-  resume: ofLoads,
-  persist: ["cursor", "prefix", "onRestore", "onError"],
-  authenticate: ["param", "onError"],
-  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
-  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
-  useList: ofList,
-  useQuery: ofQuery,
-  usePresence: ["params"],
-};
-
-const synonyms = [
-  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
-  [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
-];
-
-const warnings = new Set();
-
-function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null) return;
-  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
-  const known = optionNames[caller];
-  for (const name of Object.keys(options)) {
-    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
-    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
-    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
-    warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
-  }
-}
-
-function warnOfSimilarEvent(caller, event, expected) {
-  const limit = Math.min(2, expected.length / 4);
-  if (Math.abs(event.length - expected.length) > limit) return;
-  if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
-  const problem = `it listens to "${expected}", and ignores the event "${event}"`;
-  warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
-}
-
-function warnOfUnknownField(topic, sort, items) {
-  const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
-  if (items.length === 0 || items.some((item) => field in item)) return;
-  const known = Object.keys(items[0]);
-  const meant = likeliest(field.toLowerCase(), known);
-  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
-  warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
-}
-
-function warnOfNoHistory(topic) {
-  const effect = "so the list cannot notice a message that a failing router has lost";
-  const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
-  warnOnce(`history ${topic.split(":")[0]}`, text);
-}
-
-function warnOnce(subject, text) {
-  if (!warnings.has(subject)) console.warn(text);
-  warnings.add(subject);
-}
-
-function likeliest(name, known) {
-  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
-  candidates.sort((a, b) => a.edits - b.edits);
-  const isPart = (part, whole) => part.length > 2 && whole.includes(part);
-  const similar = candidates.find(({ option, edits }) => {
-    const lower = option.toLowerCase();
-    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
-  });
-  return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
-}
-
-function editsBetween(a, b) {
-  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 0; i < a.length; i++) {
-    const next = [i + 1];
-    for (let j = 0; j < b.length; j++) next.push(Math.min(next[j] + 1, row[j + 1] + 1, row[j] + Number(a[i] !== b[j])));
-    row = next;
-  }
-  return row[b.length];
 }
 
 // src/live/load.js
@@ -1577,7 +1302,7 @@ async function runLoad(connection, { load, headers, credentials }, signal, { exp
     const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
     return await requestFresh(String(urlIn(load)), options, expected, read);
   } catch (error) {
-    if (Object(error).status === 401) connection.authenticator?.confirmLogin();
+    if (Object(error).status === 401) connection.identity.tokens?.confirmLogin();
     throw error;
   }
 }
@@ -1851,1724 +1576,6 @@ class LoadSchedule {
   }
 }
 
-// src/channel/loader.js
-
-const longestLoad = 320_000;
-const quickRepeats = 3; // requested calls in a row that follow the shortest pause
-const calmTime = 20_000; // without a request, which ends the row
-
-class Loader {
-  constructor(reader, name) {
-    this.reader = reader;
-    this.name = name;
-    this.unfinished = false; // the state of the application is incomplete until a call succeeds
-    this.call = (null); // the one that counts, while it runs
-    this.again = false; // that call began too early to complete the state
-    this.failures = 0; // in a row
-    this.repeats = 0; // requested calls in a row
-    this.repeated = -Infinity; // when the latest one was planned
-    this.error = (null); // of the latest call, until one succeeds
-    this.patience = new Patience(longestLoad);
-    this.timer = (undefined); // of the call, or before the next
-  }
-
-  get exists() {
-    return Boolean(this.reader.app[this.name]);
-  }
-
-  start() {
-    this.failures = 0;
-    void this.attempt();
-  }
-
-  request() {
-    if (this.call) this.again = true;
-    else if (!this.unfinished) this.repeat();
-  }
-
-  repeat() {
-    this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
-    this.repeated = now();
-    this.failures = Math.max(this.repeats - quickRepeats, 0);
-    this.pause();
-  }
-
-  cancel() {
-    const { call } = this;
-    clearTimeout(this.timer);
-    [this.call, this.again] = [null, false];
-    call?.abort();
-  }
-
-  pause(shortest = 0) {
-    this.cancel();
-    this.unfinished = true;
-    if (this.reader.finished) return;
-    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
-  }
-
-  async attempt() {
-    const { reader } = this;
-    this.cancel();
-    if (reader.finished) return;
-    if (reader.foreign()) return this.pause();
-    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
-    const call = { abort: () => controller?.abort() };
-    this.call = call;
-    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
-    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
-    try {
-      const result = reader.app[this.name]?.(controller?.signal);
-      this.unfinished = true;
-      if (isPromise(result)) await result;
-      if (call === this.call) this.succeeded();
-      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
-    } catch (error) {
-      if (call !== this.call) return;
-      this.pause(retryTime(Object(error)));
-      this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
-      reader.report(error);
-    }
-    reader.proceed();
-  }
-
-  succeeded() {
-    clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
-    this.patience.succeeded();
-    if (this.again) this.repeat();
-  }
-
-  overdue() {
-    const { reader } = this;
-    const limit = this.patience.limit();
-    if (reader.ordered) {
-      this.patience.timedOut();
-      this.pause();
-    }
-    this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);
-    reader.report(this.error);
-    reader.proceed();
-  }
-}
-
-// src/channel/reader.js
-
-const maxWaiting = 10_000; // messages of one reader; more are a gap
-
-class Reader {
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
-    this.topic = topic;
-    this.app = app;
-    this.report = report;
-    this.listenersOf = listenersOf;
-    this.listens = listens;
-    this.held = held;
-    this.foreign = foreign;
-    this.ordered = ordered;
-    this.stored = stored;
-    this.onProgress = onProgress;
-    this.onLoad = new Loader(this, "onLoad");
-    this.loaders = [new Loader(this, "onGap"), this.onLoad];
-
-    this.received = app.since ?? null; // the position of the latest message
-    this.handled = this.received; // that of the latest one that no longer waits
-    this.complete = this.received; // the cursor, while the state is incomplete
-    this.waiting = ([]);
-    this.current = (null); // the message for whose listeners the others wait
-    this.started = this.received !== null; // false until there are messages that can be missed
-    this.placed = false; // it knows where the messages of the channel begin
-    this.doubted = false; // its state may be that of another user, so the next join calls onLoad
-    this.stuck = false; // a listener has failed, and no load has begun since
-    this.finished = false; // no further load begins
-  }
-
-  get incomplete() {
-    return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
-  }
-
-  get loaded() {
-    return this.placed && !this.doubted && !this.loaders.some(({ call, unfinished }) => call || unfinished);
-  }
-
-  get loadError() {
-    return this.loaders.find(({ error }) => error !== null)?.error ?? null;
-  }
-
-  get cursor() {
-    return this.incomplete ? this.complete : this.handled;
-  }
-
-  continueAt(position) {
-    this.received = this.handled = this.complete = position;
-    this.started ||= position !== null;
-  }
-
-  place(continued, position) {
-    if (this.finished) return;
-    const { doubted } = this;
-    [this.placed, this.doubted] = [true, false];
-    const hasHistory = position !== null || this.received !== null;
-    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
-    if (doubted && this.onLoad.exists) this.reload(this.onLoad);
-    this.receive({ position });
-  }
-
-  skipTo(position, { routine } = { routine: false }) {
-    const gap = this.started;
-    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
-    this.started = true;
-    if (loaders.length === 0) {
-      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
-      return this.receive({ position });
-    }
-    [this.complete, this.stuck] = [this.cursor, false];
-    this.received = this.handled = position;
-    this.waiting = []; // the load is newer
-    if (this.current) this.current.position = undefined;
-    for (const loader of loaders) loader.start();
-    this.onProgress();
-  }
-
-  receive(message) {
-    if (!this.placed) return;
-    if (this.waiting.length >= maxWaiting) {
-      this.waiting = [];
-      this.skipTo(this.received);
-    }
-    if (message.position !== undefined) this.received = message.position;
-    this.waiting.push(message);
-    this.proceed();
-  }
-
-  proceed() {
-    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
-      const message = this.waiting.shift();
-      if (!message) break;
-      this.handle(message);
-    }
-    if (this.placed) this.onProgress();
-  }
-
-  handle(message) {
-    const done = () => {
-      this.current = null;
-      if (message.position !== undefined) this.handled = message.position;
-    };
-    this.current = message;
-    const promises = this.callListeners(message);
-    if (!this.ordered || promises.length === 0) return done();
-    void reportIfSlow(this.report, `the listener of "${message.event}" in "${this.topic}"`, Promise.all(promises)).then(() => {
-      done();
-      this.proceed();
-    });
-  }
-
-  callListeners(message) {
-    const { event, payload, position = this.handled } = message;
-    const before = this.cursor;
-    const fail = (error) => {
-      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
-      this.report(error);
-    };
-    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
-      try {
-        const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
-        return isPromise(result) ? [result.then(null, fail)] : [];
-      } catch (error) {
-        fail(error);
-        return [];
-      }
-    });
-  }
-
-  failed(before) {
-    if (!this.incomplete) this.complete = before;
-    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
-    else this.stuck = true;
-    this.onProgress();
-  }
-
-  reload(loader) {
-    this.complete = null; // no cursor describes the state
-    loader.start();
-  }
-
-  refresh() {
-    if (this.finished || !this.onLoad.exists) return;
-    if (!this.placed) return void (this.doubted = true);
-    [this.complete, this.stuck] = [this.cursor, false];
-    this.onLoad.start();
-    this.onProgress();
-  }
-
-  forget() {
-    this.interrupt();
-    this.continueAt(null);
-    this.stuck = false;
-    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
-  }
-
-  interrupt() {
-    [this.placed, this.waiting] = [false, []];
-    for (const loader of this.loaders) loader.cancel();
-  }
-
-  finish() {
-    this.finished = true;
-    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
-  }
-
-  close() {
-    this.finished = true;
-    this.interrupt();
-  }
-}
-
-function gapError(topic) {
-  return Object.assign(new Error(`messages of "${topic}" may be missing; pass onLoad to load them from your backend`), { name: "GapError", topic });
-}
-
-// src/channel/cursor.js
-
-const cursorEvent = "skein:cursor";
-const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
-const maxConnections = 8; // earlier connections whose own messages the edge leaves out
-const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
-
-const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
-
-class Cursor {
-  constructor(owner, since) {
-    this.owner = owner;
-    this.position = since; // of the latest message
-    this.connections = ([]);
-    this.everyOffset = false; // older edges skip the offsets of binary and own messages
-    this.mayJump = false; // there may be such messages
-  }
-
-  params() {
-    return { _skein: { since: this.position, connections: this.connections } };
-  }
-
-  joined({ cursor, recovered, connection }) {
-    const continued = recovered ? this.position : null;
-    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
-    if (connection) this.remember(connection);
-    return continued;
-  }
-
-  remember(connection) {
-    this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
-    while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
-  }
-
-  forget({ position }) {
-    this.connections = [];
-    if (position) this.position = null;
-  }
-
-  expectJump() {
-    this.mayJump = true;
-  }
-
-  accepts(frame) {
-    const { event, payload } = frame;
-    const position = positionOf(frame);
-    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
-    if (binary) this.expectJump();
-    if ((position || binary) && !this.owner.isJoined) return false; // of a join that was given up; the next one repeats it
-    return !position || this.advance(event, position);
-  }
-
-  advance(event, position) {
-    const steps = distance(this.position, position);
-    if (steps <= 0) return false;
-    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
-      this.position = position;
-      return true;
-    }
-    if (Number.isNaN(steps)) this.position = nowhere;
-    this.owner.abandon("messages missing");
-    return false;
-  }
-
-  earliest(positions) {
-    const foreign = positions.find((position) => Number.isNaN(distance(position, this.position)));
-    return foreign === undefined ? positions.reduce((a, b) => (distance(a, b) < 0 ? b : a)) : foreign;
-  }
-}
-
-function distance(from, to) {
-  const [a, b] = [String(from).split(":"), String(to).split(":")];
-  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
-}
-
-// src/login/logins.js
-
-const isBlank = (login) => (labelOf(login) ?? login.mark ?? login.known) === undefined;
-
-const storedGuest = { known: "", guest: true };
-
-class Logins {
-  constructor() {
-    this.expected = (null);
-    this.current = ({});
-    this.active = false; // between connect and disconnect
-    this.over = false; // the next connect begins a new login
-    this.first = this.current; // only its user can be the last one of a store
-    this.getUser = (null); // with identify
-    this.name = (null); // the argument of connect
-  }
-
-  begin() {
-    if (this.over) this.current = {};
-    [this.active, this.over] = [true, false];
-  }
-
-  end() {
-    this.over ||= this.active && this.expected === null;
-    this.active = false;
-  }
-
-  newName() {
-    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
-    return name === null || name === this.current.offered || this.expected !== null ? null : { name, offered: name };
-  }
-
-  learn(facts) {
-    const { current } = this;
-    const differ = (mine, theirs) => mine !== undefined && theirs !== undefined && mine !== theirs;
-    const guessed = !(current.known && facts.known) && differ(current.subject, facts.subject);
-    const changed = guessed || differ(current.known, facts.known) || differ(labelOf(current), facts.name);
-    if (changed) this.replace();
-    Object.assign(this.current, facts);
-    return changed;
-  }
-
-  replace() {
-    this.current.replaced = true;
-    this.current = { offered: this.current.offered };
-  }
-
-  compare(login) {
-    const { current } = this;
-    if (login === current) return "same";
-    if (login === storedGuest && !current.heard) return "undecided";
-    if (login === storedGuest) return current.guest && !current.known && !labelOf(current) ? "same" : "other";
-    if (login.replaced || (login.name ?? current.name) !== (current.name ?? login.name)) return "other";
-    if (login.known !== undefined && current.known !== undefined && (login.known || current.known)) {
-      return login.known === current.known ? "same" : "other";
-    }
-    if (isBlank(current)) return "undecided";
-    if (seemSame(login, current)) return "same";
-    return login.known && !current.heard ? "undecided" : "other";
-  }
-
-  mayShow(login) {
-    const { current } = this;
-    const verdict = this.compare(login);
-    const isNameless = (Boolean(login.known) || login === storedGuest) && (labelOf(login) ?? login.mark ?? labelOf(current)) === undefined;
-    return verdict === "same" || (verdict === "undecided" && isNameless && Boolean(current.wasOffline));
-  }
-}
-
-// src/channel/outbox.js
-
-const maxQueued = 5000; // messages of one channel
-const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
-const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
-const maxInFlightSize = 64 * 2 ** 10;
-const temporaryReasons = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
-
-const isTemporary = (reason) => temporaryReasons.includes(String(reason));
-
-const numberOf = (ref) => String(ref).split(";")[0];
-
-const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
-
-class Outbox {
-  constructor(owner) {
-    this.owner = owner;
-    this.queue = (new Set());
-    this.size = 0;
-    this.attempts = (new Map()); // of all rounds, by the number in the ref
-    this.round = (new Set()); // the messages in transit
-    this.backlog = (new Set()); // the messages that have waited for the latest join
-    this.failures = 0; // since the last final reply
-    this.pause = (undefined); // before the next round
-    this.postponed = (null); // the message whose failure has begun that pause
-    this.watchers = (new Set());
-  }
-
-  get next() {
-    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.holds;
-    return ready ? this.queue.values().next().value : undefined;
-  }
-
-  find(ref) {
-    return this.attempts.get(numberOf(ref));
-  }
-
-  add(message, signal) {
-    const { event, reply } = message;
-    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
-    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) return reply.reject(new SendError(event, "queue full"));
-    const abort = () => this.cancel(message, signal?.reason);
-    signal?.addEventListener("abort", abort);
-    message.unlisten = () => signal?.removeEventListener("abort", abort);
-    this.queue.add(message);
-    this.size += message.size;
-    this.owner.store?.add(message);
-    this.flush();
-  }
-
-  merge(messages, timeOf) {
-    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    for (const { size } of messages) this.size += size;
-    for (const watcher of this.watchers) {
-      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    }
-  }
-
-  watch(onRestore, report, { queued }) {
-    const show = (message) => callListener(report, () => onRestore(message));
-    const watcher = { due: new Set(queued ? this.queue : []), show };
-    this.watchers.add(watcher);
-    return () => {
-      watcher.due.clear();
-      this.watchers.delete(watcher);
-    };
-  }
-
-  announce() {
-    const { logins } = this.owner.connection;
-    for (const { due, show } of this.watchers) {
-      for (const message of due) {
-        const { login, event, payload, key, reply } = message;
-        if (logins.over || !logins.mayShow(login)) continue; // a disconnect may have been a logout
-        due.delete(message);
-        message.announced = true;
-        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
-      }
-    }
-  }
-
-  remove(message, { replied }) {
-    message.unlisten?.();
-    for (const { due } of this.watchers) due.delete(message);
-    for (const ref of message.refs) this.attempts.delete(ref);
-    this.round.delete(message);
-    this.backlog.delete(message);
-    this.queue.delete(message);
-    this.size -= message.size;
-    if (this.queue.size === 0 || message === this.postponed) this.endPause();
-    this.owner.connection.sizes.passed(message);
-    this.owner.store?.remove(message, replied);
-  }
-
-  fail(message, error) {
-    this.remove(message, { replied: false });
-    message.reply.reject(error);
-    this.flushSoon(); // the same signal may abort further messages
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-
-  cancel(message, reason) {
-    if (!this.queue.has(message)) return;
-    this.owner.store?.tellCancelled(message);
-    this.fail(message, reason ?? abortError(message.event));
-  }
-
-  giveUp(message, reason) {
-    this.fail(message, new SendError(message.event, reason));
-  }
-
-  endedElsewhere(message, { sent, response }) {
-    message.announced = true; // that tab has told the app
-    this.remove(message, { replied: sent });
-    if (sent) message.reply.resolve(response);
-    else message.reply.reject(abortError(message.event));
-    this.flushSoon();
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-
-  identified() {
-    const { logins } = this.owner.connection;
-    for (const message of this.queue) {
-      const verdict = logins.compare(message.login);
-      if (verdict === "other") this.giveUp(message, "user changed");
-      if (verdict === "same" && logins.current.heard) message.login = logins.current; // which may know the user better
-    }
-    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
-    this.flushSoon();
-  }
-
-  clear(reason) {
-    for (const message of [...this.queue]) this.giveUp(message, reason);
-  }
-
-  joined() {
-    this.backlog = new Set(this.queue);
-    this.flush();
-  }
-
-  interrupt(reason) {
-    const [oldest] = this.round;
-    if (oldest && reason) this.countFailure(oldest, reason);
-    this.round.clear();
-    this.owner.connection.sizes.passed();
-  }
-
-  endPause() {
-    clearTimeout(this.pause);
-    [this.pause, this.postponed] = [undefined, null];
-  }
-
-  flushSoon() {
-    void Promise.resolve().then(() => this.flush());
-  }
-
-  flush() {
-    if (!this.next) return;
-    const { round } = this;
-    const { logins, sizes } = this.owner.connection;
-    let size = 0;
-    for (const message of this.queue) {
-      size += message.size;
-      if (round.has(message)) continue;
-      // After a failure, one message finds out whether the next attempt succeeds.
-      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
-      if (logins.compare(message.login) !== "same" || !sizes.admits(message)) return;
-      this.transmit(message);
-    }
-  }
-
-  transmit(message) {
-    const { connection, cursor } = this.owner;
-    const { event, key, payload } = message;
-    const number = connection.wire.makeRef();
-    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
-    this.round.add(message);
-    message.refs.push(number);
-    this.attempts.set(number, message);
-    cursor?.expectJump();
-    try {
-      this.owner.write(event, payload, ref);
-    } catch (error) {
-      this.fail(message, error); // it cannot be encoded
-    }
-  }
-
-  replied(reply, ref) {
-    const message = this.find(ref);
-    if (!message) return;
-    const reason = reply.response?.reason;
-    if (reply.status === "error" && isTemporary(reason)) {
-      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
-      if (isOfThisRound) this.postpone(message, reply);
-      return;
-    }
-    this.failures = 0;
-    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
-    this.remove(message, { replied: true });
-    if (reply.status === "ok") message.reply.resolve(reply.response);
-    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
-    this.flush();
-  }
-
-  postpone(message, reply) {
-    this.round.clear();
-    this.owner.connection.sizes.passed(message);
-    this.postponed = message;
-    this.pause = setTimeout(() => {
-      this.endPause();
-      this.flush();
-    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
-    const reason = String(reply.response?.reason);
-    if (reason !== "earlier push failed") this.countFailure(message, reason);
-  }
-
-  countFailure(message, reason) {
-    if (++message.failures !== worthReporting) return;
-    const { owner } = this;
-    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
-    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
-  }
-}
-
-// src/channel/token-renewal.js
-
-const tokenExpired = "token expired";
-const unauthorized = "unauthorized"; // the default reason of handlers
-// Another token can help after these errors of a join.
-const tokenReasons = [
-  tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized,
-  "login required", anotherUser,
-];
-
-class Renewal {
-  constructor(owner) {
-    this.owner = owner;
-    this.inherits = false; // joins carry no token, because perhaps only the connect handler can verify it
-    this.buffered = false; // the latest join has waited in a buffer of phoenix.js
-    this.pace = new TokenPace();
-    this.pushes = (new Map()); // ends the wait for a reply, by the ref
-    this.waiting = false; // for the authenticator
-    this.timer = (undefined);
-  }
-
-  get authenticator() {
-    const { connection, wire } = this.owner;
-    const params = connection.authenticator && guarded(connection.report, () => wire.params());
-    return params?.token || params?.access_token ? null : connection.authenticator;
-  }
-
-  params() {
-    const { authenticator } = this;
-    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
-    if (!authenticator || this.inherits || this.buffered) return {};
-    const text = authenticator.joinToken();
-    return text === "" ? {} : { token: text };
-  }
-
-  joinLacksToken() {
-    return this.buffered && "token" in this.params();
-  }
-
-  joined() {
-    if (!this.inherits) this.pace = new TokenPace();
-  }
-
-  expired() {
-    void this.renew(true);
-  }
-
-  joinRejected(reason) {
-    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
-    this.inherits = reason === "token invalid";
-    this.renewIfDue(reason);
-  }
-
-  channelFailed(reason) {
-    this.cancel();
-    if (reason === tokenExpired) this.renewIfDue(reason);
-  }
-
-  replied({ status, response }, ref) {
-    const reason = status === "error" && response?.reason;
-    const own = this.pushes.get(ref);
-    own?.();
-    if (own && status === "ok") clearTimeout(this.timer);
-    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
-  }
-
-  renewIfDue(reason) {
-    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
-  }
-
-  renewWhenDue(reason) {
-    if (!this.authenticator || this.waiting || !this.owner.isJoined) return;
-    const wait = this.pace.notBefore - now();
-    clearTimeout(this.timer);
-    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
-    else this.renewIfDue(reason);
-  }
-
-  cancel() {
-    clearTimeout(this.timer);
-    for (const end of this.pushes.values()) end();
-  }
-
-  async renew(expired) {
-    const { authenticator } = this;
-    if (!authenticator || this.waiting) return;
-    this.waiting = true;
-    const obtained = await authenticator.obtain(expired).finally(() => (this.waiting = false));
-    if (obtained) await this.push();
-  }
-
-  async refresh() {
-    if (this.authenticator) this.owner.joinNow();
-    await this.push();
-  }
-
-  async push() {
-    const { owner, pushes } = this;
-    const { wire } = owner.connection;
-    const token = this.authenticator?.token.text;
-    if (!token || !owner.isJoined) return;
-    const ref = wire.makeRef();
-    await new Promise((resolve) => {
-      const timer = setTimeout(resolve, wire.timing.timeout);
-      pushes.set(ref, () => resolve(clearTimeout(timer)));
-      owner.write("skein:token", { token }, ref);
-    });
-    pushes.delete(ref);
-  }
-}
-
-// src/channel/channel.js
-
-const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
-
-const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
-
-class ChannelState {
-  constructor(connection, wire) {
-    const { logins } = connection;
-    this.connection = connection;
-    this.wire = wire;
-    this.login = logins.over ? {} : logins.current; // whose messages the readers have
-    this.user = (null); // if the edge has named another one than the socket's
-    this.outbox = new Outbox(this);
-    this.renewal = new Renewal(this);
-    this.readers = (new Set());
-    this.cursor = (null); // if the channel resumes
-    this.store = (null);
-    this.presence = (null);
-    this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
-    this.reporterOf = () => connection.report;
-
-    this.wanted = false; // the application has asked for the join
-    this.deferred = false; // the join waits for the store, or for the first frame
-    this.failures = 0; // of joins, in a row
-    this.patience = new Patience(); // with joins
-    this.hold = new Hold();
-    this.timer = (undefined); // of the current join, or before the next
-    this.response = (null); // to the latest join that succeeded
-    this.replayMark = -1; // the reply to a later heartbeat follows the missed messages of that join; see Echo
-    this.error = (null); // the response to a rejected join, or the payload of phx_close
-
-    if (!this.ended) connection.channels.add(this);
-  }
-
-  get ended() {
-    return this.wire.status === "closed";
-  }
-
-  get isJoined() {
-    return this.wire.status === "joined" && this.connection.isOpen;
-  }
-
-  get isBehind() {
-    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
-  }
-
-  write(event, payload, ref = this.connection.wire.makeRef()) {
-    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
-  }
-
-  after(milliseconds, action) {
-    clearTimeout(this.timer);
-    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
-  }
-
-  join() {
-    guarded(this.connection.report, () => this.wire.join());
-    this.onChange();
-  }
-
-  joinNow() {
-    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
-  }
-
-  beginJoin() {
-    clearTimeout(this.timer);
-    this.wanted = true;
-    this.outbox.interrupt();
-    this.deferred = !this.connection.admission.mayJoin() || (this.store !== null && !this.store.restoreCursor());
-    return !this.deferred;
-  }
-
-  joinParams() {
-    return { ...this.renewal.params(), ...this.cursor?.params() };
-  }
-
-  joined(reply) {
-    const { cursor } = this;
-    clearTimeout(this.timer);
-    this.login = this.connection.logins.current;
-    [this.failures, this.response, this.error] = [0, reply, null];
-    this.hold.release();
-    this.patience.succeeded();
-    this.renewal.joined();
-    this.presence?.expectState();
-    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
-    this.replayMark = continued === null ? -1 : this.connection.echo.sent;
-    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
-    this.outbox.joined();
-  }
-
-  joinTimedOut() {
-    const { connection, patience, wire } = this;
-    if (connection.isOpen && patience.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
-  }
-
-  pause() {
-    this.after(this.hold.extend(this.connection.wire.timing.rejoinAfterMs(++this.failures)), () => this.joinNow());
-  }
-
-  abandon(reason) {
-    const { status } = this.wire;
-    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
-    if (status === "joined" || status === "joining") this.wire.abandon(reason);
-  }
-
-  receive(frame) {
-    const { event, payload, ref } = frame;
-    if (namesUser(frame)) this.connection.admission.channelNamed(this, String(Object(payload).user));
-    if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
-    if (event === "phx_reply") this.replied(Object(payload), ref);
-    if (event === "phx_error") this.failed(Object(payload).reason);
-    if (event === "skein:token_expired") this.renewal.expired();
-    if (!isMessage(frame)) return true;
-    this.presence?.receive(event, payload);
-    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
-    return true;
-  }
-
-  replied(reply, ref) {
-    if (ref !== this.wire.joinRef) {
-      this.renewal.replied(reply, ref);
-      this.outbox.replied(reply, ref);
-    } else if (reply.status !== "ok") {
-      this.error = reply.response ?? {};
-      this.hold.refused(reply.response);
-      this.renewal.joinRejected(reply.response?.reason);
-    }
-    const reason = reply.status === "error" && reply.response?.reason;
-    if (reason === anotherUser || reason === "token of another user") this.connection.admission.doubtToken();
-  }
-
-  failed(reason) {
-    const { connector, isOpen } = this.connection;
-    this.error = null;
-    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
-    else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
-    this.renewal.channelFailed(reason);
-  }
-
-  opened() {
-    this.failures = 0;
-    if (this.renewal.joinLacksToken()) this.abandon("token missing");
-    this.joinNow();
-  }
-
-  restored() {
-    this.identified();
-    this.onChange();
-  }
-
-  identified() {
-    const { logins } = this.connection;
-    if (!isBlank(this.login) && logins.compare(this.login) === "other") this.forgetUser();
-    this.outbox.identified();
-    this.store?.identified();
-    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
-    if (this.deferred) this.joinNow();
-  }
-
-  forgetUser() {
-    const { current } = this.connection.logins;
-    // Credentials without a name also differ for the same user, who must not lose the missed messages.
-    const certain = this.login.replaced || [this.login, current].some((login) => login.known || labelOf(login) !== undefined);
-    this.cursor?.forget({ position: certain });
-    [this.login, this.user, this.response] = [current, null, null];
-    this.presence?.clear();
-    for (const reader of this.readers) {
-      if (certain) reader.forget();
-      else reader.doubted = true;
-    }
-    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
-    this.onChange();
-  }
-
-  closed(payload) {
-    if (!this.connection.channels.delete(this)) return;
-    clearTimeout(this.timer);
-    this.error = { ...(typeof payload === "object" ? payload : null) };
-    this.renewal.cancel();
-    this.presence?.clear();
-    for (const reader of this.readers) reader.finish();
-    this.outbox.clear("channel closed");
-    this.store?.tabs.close();
-  }
-}
-
-// src/connection/connector.js
-
-class Connector {
-  constructor(line) {
-    this.line = line;
-    this.state = ("closed");
-    this.listeners = (new Set());
-    this.transitions = 0; // a token that arrives after a further one begins no connection
-    this.failures = 0; // in a row
-    this.hold = new Hold();
-    this.timer = (undefined); // ends with its state
-    this.unwatch = () => {};
-  }
-
-  get busy() {
-    return this.state === "connecting" || this.state === "open";
-  }
-
-  enter(state) {
-    clearTimeout(this.timer);
-    this.transitions++;
-    if (state === this.state) return;
-    if (this.state === "closed") this.unwatch = watchDevice(this);
-    if (state === "closed") this.unwatch();
-    this.state = state;
-    this.announce();
-  }
-
-  announce() {
-    const { state } = this;
-    for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
-  }
-
-  after(milliseconds, action) {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(action, milliseconds);
-  }
-
-  async start() {
-    if (this.state === "closed") await this.attempt();
-  }
-
-  stop() {
-    this.failures = 0;
-    this.enter("closed");
-  }
-
-  async attempt() {
-    this.enter("connecting");
-    const { line, transitions } = this;
-    try {
-      const preparing = line.prepare();
-      const ready = preparing === true || (await preparing);
-      if (transitions !== this.transitions) return;
-      if (ready) line.dial();
-      else this.fail();
-    } catch (error) {
-      this.fail();
-      line.report(withoutSecrets(error));
-    }
-  }
-
-  fail() {
-    if (this.busy) this.wait(this.line.pauseAfter(++this.failures));
-  }
-
-  wait(pause) {
-    this.enter("waiting");
-    this.after(this.hold.extend(pause), () => {
-      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
-      this.line.redial();
-    });
-  }
-
-  wake(networkChanged) {
-    if (networkChanged) this.failures = 0;
-    if (this.state === "waiting") this.wait(0);
-    if (this.busy) this.line.probe(networkChanged);
-  }
-
-  offline() {
-    this.line.offline?.();
-  }
-
-  suspend() {
-    if (this.state === "closed") return;
-    this.wait(longestPause);
-    this.line.suspend();
-  }
-}
-
-// src/connection/heartbeats.js
-
-// An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
-const longReplay = 64 * 2 ** 10; // bytes or characters
-const replayPause = 250;
-const maxRounds = 8; // a busy connection always looks like a long replay
-
-class Echo {
-  constructor(owner) {
-    this.owner = owner;
-    this.sent = 0;
-    this.replied = 0;
-    this.doubted = -1; // the latest heartbeat before the device lost its network or slept
-    this.size = 0; // of the frames since the latest reply
-    this.rounds = 0; // how many further heartbeats may wait for the end of a long replay
-    this.timer = (undefined); // before the next one
-    this.listeners = (new Set());
-  }
-
-  get inDoubt() {
-    return this.replied <= this.doubted;
-  }
-
-  opened() {
-    clearTimeout(this.timer);
-    [this.replied, this.doubted, this.size, this.rounds] = [this.sent, -1, 0, 0];
-  }
-
-  doubt() {
-    this.doubted = this.sent;
-    this.announce();
-  }
-
-  heard({ topic, event, ref }, size) {
-    this.size += size;
-    const isAwaited = Number(ref) > this.replied && Number(ref) <= this.sent; // ping of phoenix.js sends heartbeats too
-    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
-    const mayContinue = this.rounds > 0 && this.size >= longReplay;
-    [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
-    if (mayContinue) {
-      this.timer = setTimeout(() => this.owner.isOpen && this.owner.beat(), replayPause);
-    } else {
-      this.replied = Number(ref);
-      this.announce();
-    }
-  }
-
-  request(mark) {
-    if (!this.owner.isOpen || this.replied > mark) return;
-    if (this.replied < this.sent) return; // the listeners ask again after that reply
-    this.rounds = maxRounds;
-    this.owner.beat();
-  }
-
-  announce() {
-    for (const listener of [...this.listeners]) listener();
-  }
-}
-
-// src/connection/read-timeout.js
-
-class Silence {
-  constructor(owner) {
-    this.owner = owner;
-    this.patience = new Patience();
-    this.openedAt = 0;
-    this.check = (null); // the ref of that heartbeat, until the next one is due
-  }
-
-  opened() {
-    [this.openedAt, this.check] = [now(), null];
-  }
-
-  timedOut() {
-    if (this.patience.timedOut()) this.report();
-  }
-
-  broken() {
-    if (now() - this.openedAt >= patience && this.patience.failed()) this.report();
-  }
-
-  report() {
-    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
-  }
-
-  heard({ ref }) {
-    if (this.patience.failures > 0) void Promise.resolve().then(() => this.handled(ref));
-  }
-
-  handled(ref) {
-    const { owner } = this;
-    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
-      this.check = null;
-    } else if (this.check === null) {
-      this.check = owner.beat();
-    } else if (this.check === ref) {
-      this.patience.succeeded();
-      if (owner.wire.polls) owner.beat(); // its reply ends the poll that still has the longer limit
-    }
-  }
-}
-
-// src/connection/size-guard.js
-
-// A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
-const guilty = 4;
-const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
-
-class SizeGuard {
-  constructor(channels) {
-    this.channels = channels;
-    this.suspects = (new Set());
-    this.largest = { ref: "", size: 0 }; // on this connection, including plain pushes and joins
-  }
-
-  reset() {
-    this.largest = { ref: "", size: 0 };
-  }
-
-  written(ref, data) {
-    const size = typeof data === "string" ? data.length : data.byteLength;
-    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
-  }
-
-  refused() {
-    this.blame(2);
-  }
-
-  perhapsRefused() {
-    if (this.largest.size > minProxyLimit) this.blame(1);
-  }
-
-  blame(weight) {
-    const { ref } = this.largest;
-    this.reset();
-    for (const { outbox } of this.channels) {
-      const message = outbox.find(ref);
-      if (!message) continue;
-      this.suspects.add(message);
-      message.suspicion += weight;
-      if (message.suspicion >= guilty) outbox.giveUp(message, "message too large");
-    }
-  }
-
-  admits(message) {
-    if (this.suspects.size === 0) return true;
-    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
-    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
-    return !outboxes.some(({ next }) => next && this.suspects.has(next));
-  }
-
-  passed(message) {
-    if (this.suspects.size === 0) return;
-    if (message && this.suspects.delete(message)) message.suspicion = 0;
-    for (const { outbox } of this.channels) outbox.flushSoon();
-  }
-}
-
-// src/connection/connection.js
-
-const closeNormal = 1000;
-const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
-const closeKicked = 1001;
-const closePolicy = 1008;
-const closeTooLarge = 1009;
-const closeRestart = 1012; // the edge moves the client
-const closeForbidden = 4403; // the reason is JSON that says why
-const closeRefused = 4429; // the reason is JSON with the time to wait
-const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
-
-class Connection {
-  constructor(wire) {
-    this.wire = wire;
-    this.connector = new Connector(this);
-    this.channels = (new Set());
-    this.logins = new Logins();
-    this.admission = new Admission(this);
-    this.sizes = new SizeGuard(this.channels);
-    this.authenticator = (null); // with getToken
-    this.listings = (new WeakMap());
-    this.userListeners = (new Set()); // follow news about the user, at once
-    this.opens = 0;
-    this.report = reporter(undefined);
-    this.onOpen = () => {}; // precedes the joins of each connection
-    this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
-    this.handshakes = new Patience(longestRequest);
-    this.silence = new Silence(this);
-    this.echo = new Echo(this);
-    this.beatDue = Infinity; // the time of the next heartbeat
-    this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
-  }
-
-  get isOpen() {
-    return this.connector.state === "open";
-  }
-
-  get hasSlept() {
-    return now() > this.beatDue + patience;
-  }
-
-  connect() {
-    if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
-    this.logins.begin();
-    guarded(this.report, () => this.author());
-    this.identified();
-    return this.connector.start();
-  }
-
-  disconnect(closing) {
-    this.connector.stop();
-    this.logins.end();
-    this.admission.refusal = this.admission.reported = null;
-    this.authenticator?.forget(); // the next connect may be that of another user
-    this.wire.hangUp(closing);
-  }
-
-  prepare() {
-    const { admission, authenticator } = this;
-    this.replyDue = Infinity;
-    admission.askApp();
-    if (authenticator) return authenticator.token.prepare();
-    admission.credentials = this.wire.credentials();
-    admission.obtained(admission.credentials);
-    return true;
-  }
-
-  dial() {
-    this.expectOpen();
-    this.wire.dial();
-  }
-
-  redial() {
-    guarded(this.report, () => this.wire.redial());
-  }
-
-  pauseAfter(failures) {
-    return guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures)) ?? backoff.reconnectAfterMs(failures);
-  }
-
-  expectOpen() {
-    this.authenticator?.dialed();
-    this.admission.greeted = false;
-    this.connector.enter("connecting");
-    this.replyDue = Infinity;
-    this.expectReply(Math.max(this.handshakes.limit(), this.wire.timing.timeout));
-  }
-
-  expectReply(limit) {
-    this.replyDue = Math.min(this.replyDue, now() + limit);
-    const left = Math.max(this.replyDue - now(), 0);
-    const interval = this.wire.timing.heartbeatIntervalMs;
-    // Heartbeats continue during a long download, or the edge would take the client for idle.
-    if (this.isOpen && left > interval) return this.connector.after(interval, () => this.heartbeat(left - interval));
-    this.connector.after(left, () => {
-      (this.isOpen ? this.silence : this.handshakes).timedOut();
-      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
-    });
-  }
-
-  opened(announce) {
-    if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
-    this.connector.enter("open");
-    this.handshakes.succeeded();
-    this.silence.opened();
-    this.echo.opened();
-    this.planHeartbeat();
-    this.sizes.reset();
-    this.authenticator?.opened();
-    this.opens++;
-    this.onOpen();
-    announce?.();
-    for (const channel of this.channels) channel.opened();
-  }
-
-  heard(frame, data) {
-    if (!this.isOpen) return true;
-    this.admission.receive(frame);
-    if (!this.isOpen) return false;
-    this.connector.failures = 0; // not earlier, because a refused connection opens too
-    this.connector.hold.release();
-    if (this.replyDue < Infinity) this.planHeartbeat();
-    this.silence.heard(frame);
-    this.echo.heard(frame, typeof data === "string" ? data.length : data.byteLength);
-    return true;
-  }
-
-  planHeartbeat() {
-    const { heartbeatIntervalMs } = this.wire.timing;
-    this.replyDue = Infinity;
-    this.beatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
-    this.connector.after(heartbeatIntervalMs, () => {
-      if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
-    });
-  }
-
-  heartbeat(limit) {
-    this.expectReply(limit);
-    this.silence.check = null;
-    this.beat();
-  }
-
-  beat() {
-    const ref = this.wire.makeRef();
-    this.echo.sent = Number(ref);
-    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
-    return ref;
-  }
-
-  offline() {
-    this.echo.doubt();
-  }
-
-  probe() {
-    if (this.isOpen && this.hasSlept) this.echo.doubt();
-    this.authenticator?.wake();
-    this.authenticator?.source.patience.hurry();
-    if (this.isOpen) this.heartbeat(patience);
-    else this.expectReply(patience);
-  }
-
-  probeIfSlept() {
-    if (this.isOpen && this.hasSlept && !this.echo.inDoubt && !pageIsHidden()) this.probe();
-  }
-
-  suspend() {
-    // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
-    const { current } = this.logins;
-    if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
-    this.authenticator?.doubtLogin();
-    this.wire.hangUp();
-  }
-
-  drop(closing) {
-    this.closed(closing);
-    this.wire.hangUp(closing);
-  }
-
-  closed({ code, reason = "" }) {
-    if (code === closeKicked || code === closeSessionGone) this.authenticator?.forget();
-    if (code === closePolicy) this.authenticator?.token.doubt();
-    if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused) this.refused(parseRefusal(reason));
-    if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
-    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
-    if (this.isOpen && !isPlanned) this.authenticator?.doubtLogin();
-    if (this.connector.busy) this.admission.refusal = null;
-    this.connector.fail();
-    if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
-  }
-
-  refused(refusal) {
-    this.connector.hold.refused(refusal);
-    this.authenticator?.token.trust(); // a new token would not help, and costs the busy backend a request
-  }
-
-  listingOf(store, report) {
-    const listing = this.listings.get(store) ?? new Listing(this, store, report);
-    this.listings.set(store, listing);
-    return listing;
-  }
-
-  author() {
-    this.admission.askApp();
-    return this.logins.current;
-  }
-
-  identified() {
-    for (const channel of this.channels) channel.identified();
-    for (const listener of [...this.userListeners]) listener();
-  }
-}
-
-function parseRefusal(reason) {
-  try {
-    return JSON.parse(reason);
-  } catch {
-    return null; // a proxy has changed the reason, so the usual backoff applies
-  }
-}
-
-// src/transport/websocket.js
-
-function closeQuietly(conn, code, reason) {
-  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
-  conn.close(code, reason);
-}
-
-const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
-
-class WebSocketWire {
-  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
-    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) throw new TypeError("SkeinClient: the URL must be that of a mount, such as wss://example.com/socket or /socket; put a query into params");
-    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
-    this.url = url;
-    this.params = () => currentParams(params);
-    this.protocols = (() => undefined);
-    this.transport = transport;
-    this.timing = { ...backoff, timeout: patience, heartbeatIntervalMs };
-    this.polls = false;
-    this.conn = (null);
-    this.refs = 0;
-    this.channels = (new Map());
-    this.connection = new Connection(this);
-  }
-
-  credentials() {
-    return credentialsIn(this.params());
-  }
-
-  useToken(current, param) {
-    const { params } = this;
-    if (param) this.params = () => ({ ...params(), [param]: current() });
-    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
-  }
-
-  dial() {
-    const { connection, url, transport = globalThis.WebSocket } = this;
-    if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
-    const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
-    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.admission.params() }).join("&");
-    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
-    this.conn = conn;
-    conn.binaryType = "arraybuffer";
-    conn.onopen = () => connection.opened();
-    conn.onclose = (event) => connection.drop(event);
-    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
-    conn.onmessage = ({ data }) => {
-      const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame && connection.heard(frame, data)) this.channels.get(frame.topic)?.receive(frame);
-    };
-  }
-
-  redial() {
-    void this.connection.connector.attempt();
-  }
-
-  hangUp() {
-    if (this.conn) closeQuietly(this.conn, closeNormal, "");
-    this.conn = null;
-    for (const { state } of this.channels.values()) state.abandon("connection lost");
-  }
-
-  makeRef() {
-    return String(++this.refs);
-  }
-
-  write(frame) {
-    if (!this.connection.isOpen) return;
-    const data = encodeFrame(frame);
-    this.connection.sizes.written(frame.ref, data);
-    this.conn?.send(data);
-  }
-
-  channel(topic, params) {
-    const channel = new WebSocketChannel(this, topic, params);
-    this.channels.set(topic, channel);
-    return channel.state;
-  }
-}
-
-function queryOf(params, parent) {
-  return Object.entries(params).flatMap(([key, value]) => {
-    const name = parent ? `${parent}[${key}]` : key;
-    if (value === undefined || value === null) return [];
-    return typeof value === "object" ? queryOf(value, name) : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
-  });
-}
-
-class WebSocketChannel {
-  constructor(socket, topic, params) {
-    this.socket = socket;
-    this.topic = topic;
-    this.params = params;
-    this.status = ("waiting");
-    this.joinRef = (null);
-    this.state = new ChannelState(socket.connection, this);
-  }
-
-  join() {
-    const { socket, state } = this;
-    if (!state.beginJoin() || !socket.connection.isOpen) return;
-    this.status = "joining";
-    this.joinRef = socket.makeRef();
-    state.after(state.patience.limit(), () => {
-      state.write("phx_leave", {});
-      this.abandon("timeout");
-      state.joinTimedOut();
-    });
-    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
-  }
-
-  receive(frame) {
-    const { state } = this;
-    const { event, payload, ref, join_ref } = frame;
-    if (join_ref && join_ref !== this.joinRef) return;
-    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
-    if (event === "phx_close") return this.close(payload);
-    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
-    state.receive(frame);
-    if (reply?.status === "ok") {
-      this.status = "joined";
-      state.joined(reply.response);
-    } else if ((reply || event === "phx_error") && !state.ended) {
-      this.status = "waiting";
-      state.pause();
-    }
-    state.onChange();
-  }
-
-  abandon(reason) {
-    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
-    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
-  }
-
-  leave() {
-    if (this.joinRef) this.state.write("phx_leave", {});
-    this.close(null);
-  }
-
-  close(payload) {
-    this.status = "closed";
-    this.socket.channels.delete(this.topic);
-    this.state.closed(payload);
-    this.state.onChange();
-  }
-}
-
-// src/channel/screen.js
-
-class Screen {
-  constructor(topic, options, report, hook) {
-    const { channel } = topic;
-    this.topic = topic;
-    this.channel = channel;
-    this.report = report;
-    this.hook = hook;
-    this.options = options;
-    this.params = () => currentParams(options.params);
-    this.left = false;
-    this.listeners = (new Set());
-    this.onUnheard = (null); // for an event that no screen listens to
-    this.onProgress = (null); // follows each message that arrives or is handled
-    this.observers = (new Set());
-    this.shown = ({}); // to the observers
-    this.reader = new Reader(channel.wire.topic, options, {
-      report,
-      listenersOf: (event) => {
-        const listeners = this.listenersOf(event);
-        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
-        return listeners;
-      },
-      listens: hook?.listens ?? (() => this.listeners.size > 0),
-      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
-      foreign: () => channel.connection.admission.foreign,
-      ordered: !hook?.stock,
-      stored: options.storeCursor ?? true,
-      onProgress: () => this.progressed(),
-    });
-    const earlier = hook?.component.login;
-    if (earlier) this.reader.started = true;
-    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
-    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
-  }
-
-  listenersOf(event) {
-    return this.hook?.listenersOf?.(event) ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
-  }
-
-  get status() {
-    return this.left ? "closed" : this.channel.wire.status;
-  }
-
-  expectParams(ofChannel) {
-    guarded(this.report, () => {
-      const used = ofChannel();
-      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
-      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
-    });
-  }
-
-  get loadHasChanged() {
-    return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
-  }
-
-  progressed() {
-    this.channel.store?.saveCursor();
-    this.onProgress?.();
-    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
-  }
-
-  notify() {
-    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
-    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries && !this.loadHasChanged)) return;
-    this.shown = { status, error, entries, loaded, loadError };
-    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
-    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
-    for (const observer of [...this.observers]) callListener(this.report, observer);
-  }
-
-  enqueue(event, payload, options = {}) {
-    const { key = randomKey(), signal } = options;
-    warnOfUnknown("send", options);
-    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
-    message.sender = this;
-    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
-    else this.channel.outbox.add(message, signal);
-    return message;
-  }
-
-  push(event, payload) {
-    const { channel } = this;
-    const content = checkedMessage(event, "unused", payload ?? {});
-    channel.connection.author(); // ends the connection of an earlier user
-    if (this.left || !channel.isJoined) return false;
-    channel.cursor?.expectJump();
-    channel.write(event, content.payload);
-    return true;
-  }
-
-  leave(options = {}) {
-    const { discard = false } = options;
-    warnOfUnknown("leave", options);
-    if (this.left) return;
-    this.left = true;
-    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
-    this.reader.close();
-    this.unwatch?.();
-    this.topic.remove(this);
-    if (!discard) return;
-    this.channel.store?.discard();
-    this.channel.outbox.clear("channel closed");
-  }
-}
-
-function subscribe(set, element) {
-  set.add(element);
-  return () => void set.delete(element);
-}
-
-function handleOf(screen) {
-  const { channel, reader, topic } = screen;
-  return {
-    topic: reader.topic,
-    get state() {
-      return screen.status;
-    },
-    get error() {
-      return screen.left ? null : channel.error;
-    },
-    get response() {
-      return channel.response;
-    },
-    get presence() {
-      return topic.presence.entries;
-    },
-    get cursor() {
-      return reader.cursor;
-    },
-    get loaded() {
-      return reader.loaded;
-    },
-    get loadError() {
-      return reader.loadError;
-    },
-    reload: () => reader.refresh(),
-    on(event, listener) {
-      checkFunctions(`on "${event}"`, { listener: listener ?? false });
-      return subscribe(screen.listeners, { event, listener: (listener) });
-    },
-    onChange: (listener) => subscribe(screen.observers, () => listener()),
-    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
-    enqueue(event, payload, options) {
-      const message = screen.enqueue(event, payload, options);
-      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
-      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
-    },
-    push: (event, payload) => screen.push(event, payload),
-    leave: (options) => screen.leave(options),
-  };
-}
-
 // src/live/status.js
 
 // What queries and lists tell a page about their state.
@@ -3579,7 +1586,7 @@ const catchingUp = "catching up";
 function rejectionOf(connection, channels) {
   const closed = channels.find(({ state }) => state === "closed");
   if (closed) return closed.error?.reason ? closed.error : "channel closed";
-  if (connection.admission.refusal !== null) return connection.admission.refusal;
+  if (connection.identity.refusal !== null) return connection.identity.refusal;
   const rejected = connection.isOpen && channels.find(({ error }) => error);
   if (!rejected) return null;
   return rejected.error?.reason ? rejected.error : "rejected";
@@ -3656,7 +1663,7 @@ class Refetcher {
     this.running = null;
     this.failure = null;
     this.loadsToCatchUp = 0;
-    this.timeLimit = new Patience(longestRefetch);
+    this.timeLimit = new TimeLimit(longestRefetch);
     this.duration = 0;
     this.waitingSince = null;
     this.timer = undefined;
@@ -3759,7 +1766,7 @@ class Refetcher {
     const running = {
       controller: globalThis.AbortController && new AbortController(),
       began,
-      limit: this.timeLimit.limit(Math.max(patience, 2 * this.duration)),
+      limit: this.timeLimit.limit(Math.max(usualTimeLimit, 2 * this.duration)),
       outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
     };
     this.running = running;
@@ -3834,13 +1841,13 @@ function rowOf(item, source) {
 
 class Rows {
   constructor() {
-    this.all = (new Map()); // the latest change is last
+    this.all = new Map();
     this.capacity = minGrowth;
     this.sorted = ([]);
-    this.added = (new Set()); // since the latest sort
-    this.changed = false; // since then
-    this.count = 0; // of the rows that are not deleted
-    this.puts = 0; // numbers the changes
+    this.added = new Set();
+    this.changed = false;
+    this.count = 0;
+    this.puts = 0;
   }
 
   get isFull() {
@@ -3940,12 +1947,12 @@ class LiveList {
     this.loads = 0;
     this.hasLoaded = false;
     this.hasJoined = false;
-    this.owesLoad = false; // it begins as soon as the list is live
-    this.interrupted = false; // an attempt to connect or join has failed
-    this.badMessage = (null); // its error, until a load has made up for it
+    this.owesLoad = false;
+    this.interrupted = false;
+    this.badMessage = null;
     this.badSort = (null);
-    this.refusal = (null); // the error with which the route has refused, until a load succeeds
-    this.isHeldBack = false; // a message has waited too long for a listener
+    this.refusal = null;
+    this.isHeldBack = false;
     this.holdTimer = (undefined);
 
     this.timer = (undefined);
@@ -3987,11 +1994,12 @@ class LiveList {
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
-    this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
+    const { connector, heartbeats } = connection;
+    this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
   }
 
   get isLive() {
-    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.echo.inDoubt;
+    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
 
   async load(signal) {
@@ -4109,15 +2117,15 @@ class LiveList {
 
   cause() {
     const { channel, connection, hasLoaded } = this;
-    const { connector, echo } = connection;
+    const { connector, heartbeats } = connection;
     const rejection = rejectionOf(connection, [channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
       return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
     }
-    if (echo.inDoubt) return notConnected;
+    if (heartbeats.awaitsProof) return notConnected;
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
-    if (echo.replied <= this.replayMark() || this.isHeldBack) return catchingUp;
+    if (heartbeats.repliedRef <= this.replayMark() || this.isHeldBack) return catchingUp;
     this.currentItems();
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
@@ -4138,12 +2146,12 @@ class LiveList {
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     [this.channelState, this.hasJoined] = [state, response !== null];
-    this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
+    this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
     if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
-    if (state === "joined") connection.echo.request(this.replayMark());
+    if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
-    if (state === "closed" || connection.admission.foreign) this.refetcher.abort();
+    if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
     this.refetcher.update();
     this.reporter.notifySoon();
   }
@@ -4196,6 +2204,1278 @@ function handleOfList(list) {
   };
 }
 
+// src/live/query.js
+
+const changeEvent = "changed";
+const defaultRefresh = 60_000;
+const anyJSON = {
+  expected: "JSON",
+  read: (text, status) => (status === 204 ? null : jsonIn(text)),
+};
+
+function checkedTopics(topics) {
+  const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
+  if (!names.every((name) => typeof name === "string" && name !== "")) {
+    throw new TypeError('query: topics must be a string such as "project:1", or an array of such strings');
+  }
+  checkJSON(names, "query: a topic");
+  return names;
+}
+
+class LiveQuery {
+  constructor(connection, topics, options, join) {
+    this.connection = connection;
+    this.options = options;
+    this.join = join;
+    this.joins = new Map();
+    this.result = null;
+    this.refusal = null;
+    this.login = connection.identity.current;
+    this.invalidations = 0;
+    this.repaired = 0;
+    this.wasConfirmed = false;
+    this.owesLoad = false;
+    this.wasInterrupted = false;
+    this.updateIsPlanned = false;
+    this.hasLeft = false;
+
+    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    this.reporter = new StatusReporter({
+      hasLoaded: () => this.result !== null,
+      cause: () => this.cause(),
+      refusal: () => this.refusal,
+      data: () => this.data,
+      report: this.report,
+    });
+    this.refetcher = new Refetcher({
+      name: () => this.name,
+      refresh: () => options.refresh ?? defaultRefresh,
+      mayLoad: () => this.mayLoad(),
+      load: (signal) => this.load(signal),
+      onChange: () => this.update(),
+      report: (error) => {
+        this.refusal = refusalAfter(this.refusal, error);
+        this.report(error);
+      },
+    });
+    this.subscriptions = [
+      subscribe(connection.connector.listeners, () => this.updateSoon()),
+      subscribe(connection.heartbeats.listeners, () => this.updateSoon()),
+      subscribe(connection.userListeners, () => this.followUser()),
+    ];
+    this.setTopics(topics);
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  get data() {
+    return this.result?.data;
+  }
+
+  reload(argument) {
+    const { load, topics } = changesOf("query.reload", argument);
+    const names = topics === undefined ? null : checkedTopics(topics);
+    if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
+    if (this.hasLeft) return;
+    if (load !== undefined) {
+      this.options.load = load;
+      this.restart();
+    }
+    if (names) this.setTopics(names);
+    this.rejoinClosed();
+    this.refetcher.request();
+    this.updateSoon();
+  }
+
+  leave() {
+    this.hasLeft = true;
+    this.reporter.close();
+    for (const end of this.subscriptions) end();
+    for (const { channel } of this.joins.values()) channel.leave();
+    this.refetcher.abort();
+    this.refetcher.update();
+  }
+
+  updateSoon() {
+    if (this.updateIsPlanned) return;
+    this.updateIsPlanned = true;
+    void Promise.resolve().then(() => {
+      this.updateIsPlanned = false;
+      this.update();
+    });
+  }
+
+  get name() {
+    return `load of "${[...this.joins.keys()]}"`;
+  }
+
+  get channels() {
+    return Array.from(this.joins.values(), ({ channel }) => channel);
+  }
+
+  get isConfirmed() {
+    const { heartbeats, identity, isOpen } = this.connection;
+    const isAdmitted = !identity.hasLostLogin && (identity.hasFirstFrame || this.joins.size === 0);
+    return isOpen && !heartbeats.awaitsProof && isAdmitted;
+  }
+
+  get hasOtherLogin() {
+    const { identity } = this.connection;
+    return identity.hasLostLogin || (!this.isConfirmed && identity.hasTokenOfAnotherUser());
+  }
+
+  setTopics(topics) {
+    for (const [topic, { channel }] of this.joins) {
+      if (topics.includes(topic)) continue;
+      channel.leave();
+      this.joins.delete(topic);
+    }
+    for (const topic of topics) {
+      if (!this.joins.has(topic)) this.addTopic(topic);
+    }
+  }
+
+  rejoinClosed() {
+    if (this.connection.connector.state === "closed") return;
+    for (const [topic, { channel }] of this.joins) {
+      if (channel.state !== "closed") continue;
+      channel.leave();
+      this.addTopic(topic);
+    }
+  }
+
+  addTopic(topic) {
+    const { params } = this.options;
+    // The channel calls onLoad after its first join and after each gap.
+    const onLoad = () => this.invalidate();
+    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
+    const channel = handleOf(screen);
+    screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
+    channel.on(changeEvent, () => {
+      // A change that a reconnect replays can be hours old.
+      if (this.isReplaying(screen)) return this.invalidate();
+      if (this.refetcher.changed()) this.updateSoon();
+    });
+    channel.onChange(() => {
+      // The close of a removed member's channel can overtake the message about the removal.
+      if (channel.state === "closed") this.refetcher.changed();
+      this.updateSoon();
+    });
+    this.joins.set(topic, { screen, channel });
+  }
+
+  isReplaying(screen) {
+    return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
+  }
+
+  invalidate() {
+    this.invalidations++;
+    this.refetcher.changed();
+    this.updateSoon();
+  }
+
+  restart() {
+    this.invalidations++;
+    this.refetcher.reset();
+    if (this.result === null) this.refusal = null;
+  }
+
+  followUser() {
+    const { identity } = this.connection;
+    const { result } = this;
+    if (result && identity.mustForget(result.login)) this.result = null;
+    if (this.login !== identity.current) {
+      this.login = identity.current;
+      this.restart();
+      this.refetcher.request();
+    }
+    this.updateSoon();
+  }
+
+  mayLoad() {
+    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
+    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
+    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    return isSettled ? "now" : "soon";
+  }
+
+  async load(signal) {
+    const { connection, invalidations, isConfirmed: confirmed, login } = this;
+    this.owesLoad = !confirmed;
+    const data = await runLoad(connection, this.options, signal, anyJSON);
+    if (data === undefined || typeof Object(data).json === "function") {
+      throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
+    }
+    return () => {
+      const text = comparableText(data);
+      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
+      this.repaired = invalidations;
+      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      this.refusal = null;
+    };
+  }
+
+  dataToShow(data, text) {
+    const { result } = this;
+    if (!result || text === null) return data;
+    if (text === result.text && text === comparableText(result.data)) return result.data;
+    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
+  }
+
+  update() {
+    if (this.hasLeft) return;
+    const { connection, refetcher } = this;
+    const { connector, heartbeats } = connection;
+    connection.probeIfSlept();
+    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
+    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
+    if (this.hasOtherLogin) {
+      this.owesLoad = true;
+      if (this.result?.confirmed === false) this.result = null;
+    }
+    if (this.isConfirmed && !this.wasConfirmed) {
+      refetcher.reconnected();
+      if (this.owesLoad) this.invalidate();
+      this.owesLoad = false;
+    }
+    this.wasConfirmed = this.isConfirmed;
+    for (const { screen, channel } of this.joins.values()) {
+      if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
+    }
+    refetcher.update();
+    this.reporter.notify({ statusOnly: false });
+  }
+
+  cause() {
+    const { channels, connection, refetcher, result } = this;
+    if (this.hasLeft) return "channel closed";
+    const refusal = connection.identity.refusal ?? this.refusal;
+    const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
+    if (problem !== null) return problem;
+    if (!this.isConfirmed) {
+      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
+    }
+    if (!result) return null;
+    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
+      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+    });
+    return isOutdated || isJoining ? catchingUp : refetcher.lag;
+  }
+}
+
+function handleOfQuery(query) {
+  const { reporter } = query;
+  return {
+    get data() {
+      return query.data;
+    },
+    get status() {
+      return reporter.status;
+    },
+    get error() {
+      return reporter.error;
+    },
+    onChange: (listener) => reporter.onChange(listener),
+    reload: (changes) => query.reload(changes),
+    leave: () => query.leave(),
+  };
+}
+
+// src/login/token-source.js
+
+class TokenSource {
+  constructor(getToken, options) {
+    this.url = typeof getToken === "function" ? null : urlIn(getToken);
+    // A token in place of the URL would reach the logs of the backend, and the text of an error.
+    if (typeof getToken !== "function" && !this.url?.includes("/")) {
+      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
+    }
+    this.getToken = getToken;
+    this.options = options;
+    this.usual = options.usual;
+    this.timeLimit = new TimeLimit(longestRequest);
+    this.controller = null;
+  }
+
+  async request() {
+    const { caller, onLoggedOut, onRequest, report } = this.options;
+    const controller = this.url ? new AbortController() : null;
+    this.controller = controller;
+    onRequest?.();
+    try {
+      const text = await this.timeLimit.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
+      if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+      return token;
+    } catch (error) {
+      if (controller?.signal.aborted) return ""; // it may have been that of an earlier login
+      controller?.abort();
+      const { status } = Object(error);
+      if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
+      else report(error);
+      return "";
+    }
+  }
+
+  ask(signal) {
+    const { getToken, options: { credentials } } = this;
+    if (typeof getToken === "function") return getToken();
+    return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
+  }
+
+  abort() {
+    this.controller?.abort();
+  }
+}
+
+function tokenIn(body) {
+  const value = jsonIn(body);
+  const token = value === undefined ? body : typeof value === "string" ? value : Object(value).token;
+  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : undefined;
+}
+
+// src/base/base64.js
+
+// Older versions of React Native have neither atob nor btoa.
+
+const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+function toBase64(bytes) {
+  let text = "";
+  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
+    const pair = (bytes[bit >> 3] << 8) | bytes[(bit >> 3) + 1];
+    text += base64Digits[(pair >> (10 - (bit & 7))) & 63];
+  }
+  return text;
+}
+
+function fromBase64(text) {
+  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
+  return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {
+    const first = Math.floor((8 * i) / 6);
+    return ((digits[first] << 6) | digits[first + 1]) >> (4 - ((8 * i) % 6));
+  });
+}
+
+// src/login/token.js
+
+function claimsOf(token) {
+  try {
+    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
+    return typeof claims === "object" ? claims : null;
+  } catch {
+    return null;
+  }
+}
+
+class Token {
+  constructor(source, onNew) {
+    this.source = source;
+    this.onNew = onNew;
+    this.text = "";
+    this.expires = 0;
+    this.isRenewalDue = false;
+    this.renewal = (null);
+  }
+
+  get expired() {
+    return this.expires <= now();
+  }
+
+  expire() {
+    this.expires = 0;
+  }
+
+  renewBeforeNextUse() {
+    this.isRenewalDue = true;
+  }
+
+  keepForNextUse() {
+    this.isRenewalDue = false;
+  }
+
+  async prepare() {
+    if (!this.isRenewalDue && !this.expired) return true;
+    const renewal = this.renew();
+    // A valid token waits only for the usual time. The request continues, because it may have more.
+    const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    const renewed = this.expired ? renewal : waitBriefly();
+    return (await renewed) || !this.expired;
+  }
+
+  forget() {
+    [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.source.abort();
+  }
+
+  renew() {
+    const renewal = (this.renewal ??= this.source.request().then((text) => {
+      if (this.renewal !== renewal) return false;
+      this.renewal = null;
+      if (text === "") return false;
+      [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
+      this.onNew?.(text);
+      return this.text === text;
+    }));
+    return renewal;
+  }
+}
+
+function expiryOf(token) {
+  const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
+  return now() + Math.min(1000 * Number(exp) - Date.now(), 1000 * (Number(exp) - Number(iat)));
+}
+
+// src/login/authenticator.js
+
+const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
+
+class Authenticator {
+  constructor(owner, getToken, { caller, param, report }, login) {
+    this.owner = owner;
+    this.login = login;
+    const onLoggedOut = () => {
+      this.forget();
+      login.onLoggedOut();
+    };
+    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
+    this.loginNeedsCheck = false;
+    this.inherited = "";
+    this.validAtDial = false;
+    this.obtainedAt = -Infinity;
+    this.obtaining = null;
+    this.endPause = () => {};
+    owner.wire.useToken(() => this.token.text, param);
+  }
+
+  get currentToken() {
+    return this.token.text;
+  }
+
+  forget() {
+    this.token.forget();
+    this.endPause();
+  }
+
+  renewBeforeNextUse() {
+    this.token.renewBeforeNextUse();
+  }
+
+  keepForNextUse() {
+    this.token.keepForNextUse();
+  }
+
+  hurry() {
+    this.endPause();
+    this.source.timeLimit.shorten();
+  }
+
+  recheckLoginLater() {
+    if (!this.source.url) return;
+    this.loginNeedsCheck = true;
+    this.token.renewBeforeNextUse();
+  }
+
+  confirmLogin() {
+    if (this.source.url) void this.obtain(false);
+  }
+
+  prepare() {
+    return this.token.prepare();
+  }
+
+  dialed() {
+    const { token } = this;
+    this.inherited = token.text;
+    this.validAtDial = !token.expired;
+    // Browsers do not reveal why a handshake has failed, so any failure could be the token's.
+    token.renewBeforeNextUse();
+    return token.text;
+  }
+
+  opened() {
+    this.token.keepForNextUse();
+    if (this.loginNeedsCheck) this.confirmLogin();
+  }
+
+  expiredInHandshake() {
+    return this.validAtDial && this.token.expired;
+  }
+
+  joinToken() {
+    const { text } = this.token;
+    return text === this.inherited && this.validAtDial ? "" : text;
+  }
+
+  async obtain(expired) {
+    const { token } = this;
+    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired) return true;
+    if (expired) token.expire();
+    this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
+    return this.obtaining;
+  }
+
+  async refresh() {
+    const wasLoggedIn = this.login.isLoggedIn();
+    await this.token.renewal; // it may have begun before the change that the caller knows of
+    if (wasLoggedIn && !this.login.isLoggedIn()) return false;
+    if (!(await this.token.renew())) return false;
+    await this.owner.pushToken();
+    return true;
+  }
+
+  renewed(text) {
+    const mayBeOfAnotherLogin = this.loginNeedsCheck;
+    this.loginNeedsCheck = false;
+    this.login.onToken(text, { mayBeOfAnotherLogin });
+  }
+
+  async retryUntilRenewed() {
+    const { token, owner } = this;
+    const old = token.text;
+    for (let tries = 1; owner.isOpen; tries++) {
+      if ((token.text !== old && !token.expired) || (await token.renew())) {
+        this.obtainedAt = now();
+        return true;
+      }
+      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
+    }
+    return false;
+  }
+
+  pause(milliseconds) {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, milliseconds);
+      this.endPause = () => resolve(clearTimeout(timer));
+    });
+  }
+}
+
+// src/login/hints.js
+
+// What credentials suggest about their user. That counts only where no edge names the user: before the
+// first connection, on an edge older than 0.6.0, and for a guest.
+
+const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
+
+function hintsOf(credentials) {
+  const claims = claimsOf(credentials);
+  const fingerprint = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
+  return claims?.sub === undefined ? { fingerprint } : { fingerprint, subject: String(claims.sub) };
+}
+
+// src/login/fallback-check.js
+
+class FallbackUserCheck {
+  constructor(expected) {
+    this.expected = expected;
+    this.hasWarned = false;
+    this.tokensHaveName = false;
+    this.nameIsInSub = false;
+    this.reference = null;
+    this.wasRefused = false;
+  }
+
+  confirm(credentials) {
+    this.wasRefused = false;
+    this.reference = null;
+    this.allows(credentials);
+  }
+
+  refused(reason) {
+    this.wasRefused ||= reason === anotherUser || reason === "login required";
+  }
+
+  warn(report) {
+    if (this.hasWarned) return;
+    this.hasWarned = true;
+    const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
+    report(Object.assign(new Error(text), { name: "UncheckedError" }));
+  }
+
+  allows(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims) return !this.wasRefused;
+    if (this.expected === "") return !this.wasRefused && !claims.sub;
+    const hints = hintsOf(credentials);
+    this.nameIsInSub ||= hints.subject === this.expected;
+    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
+    const hasName = candidates.some((value) => String(value) === this.expected);
+    this.tokensHaveName ||= hasName;
+    this.reference ??= hints;
+    return this.tokensHaveName ? hasName : !this.wasRefused && hints.subject === this.reference.subject;
+  }
+}
+
+// src/login/logins.js
+
+const labelOf = (login) => login.appName ?? login.subject;
+
+const isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === undefined;
+
+const isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== undefined;
+
+const storedGuest = { knownUser: "", isGuest: true };
+
+class Logins {
+  constructor() {
+    this.current = {};
+    this.expected = null;
+    this.connectName = null;
+    this.isActive = false;
+    this.isOver = false;
+    this.first = this.current;
+    this.getUser = null;
+  }
+
+  get isFirst() {
+    return this.current === this.first;
+  }
+
+  expect(user) {
+    this.expected = user;
+    this.learn({ appName: user, knownUser: user });
+  }
+
+  useNames(getUser) {
+    this.getUser = getUser;
+  }
+
+  nameNext(name) {
+    if (!this.isActive) this.connectName = name;
+  }
+
+  begin() {
+    if (this.isOver) this.current = {};
+    this.isActive = true;
+    this.isOver = false;
+  }
+
+  end() {
+    this.isOver ||= this.isActive && this.expected === null;
+    this.isActive = false;
+  }
+
+  newAppName() {
+    const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
+    if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
+    return { appName: name, lastAppName: name };
+  }
+
+  learn(facts) {
+    const { current } = this;
+    // Where an edge has named both users, the subjects of their tokens do not count.
+    const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
+    const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
+    if (subjectsDiffer || namesDiffer) this.replace();
+    Object.assign(this.current, facts);
+    return subjectsDiffer || namesDiffer;
+  }
+
+  replace() {
+    Object.assign(this.current, { isReplaced: true });
+    this.current = { lastAppName: this.current.lastAppName };
+  }
+
+  compare(login) {
+    const { current } = this;
+    if (login === current) return "same";
+    if (login === storedGuest && !current.isGreeted) return "undecided";
+    if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
+    if (login.isReplaced) return "other";
+    if (differ(login.appName, current.appName)) return "other";
+    const bothAreKnown = login.knownUser !== undefined && current.knownUser !== undefined;
+    if (bothAreKnown && (login.knownUser || current.knownUser)) {
+      return login.knownUser === current.knownUser ? "same" : "other";
+    }
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    if (login.knownUser && !current.isGreeted) return "undecided";
+    return "other";
+  }
+
+  mayShow(login) {
+    if (this.isOver) return false; // a disconnect may have been a logout
+    const { current } = this;
+    const verdict = this.compare(login);
+    if (verdict !== "undecided") return verdict === "same";
+    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
+    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
+  }
+}
+
+const differ = (a, b) => a !== undefined && b !== undefined && a !== b;
+
+function seemSame(a, b) {
+  if (a.subject !== undefined && b.subject !== undefined) return a.subject === b.subject;
+  return labelOf(a) === labelOf(b) && (labelOf(a) !== undefined || a.fingerprint === b.fingerprint);
+}
+
+// src/login/identity.js
+
+const userEvent = "skein:user";
+
+function checkedUser(caller, user) {
+  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
+  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
+}
+
+class Identity {
+  constructor(owner) {
+    this.owner = owner;
+    this.logins = new Logins();
+    this.admission = new Admission();
+    this.authenticator = null;
+    this.fallbackCheck = null;
+    this.credentials = "";
+    this.firstFrameArrived = false;
+    this.edgeNamesUsers = false;
+  }
+
+  // What other parts ask.
+
+  get current() {
+    return this.logins.current;
+  }
+
+  get expectedUser() {
+    return this.logins.expected;
+  }
+
+  get refusal() {
+    return this.admission.refusal;
+  }
+
+  get hasLostLogin() {
+    return this.admission.hasLostLogin;
+  }
+
+  get hasFirstFrame() {
+    return this.firstFrameArrived;
+  }
+
+  get isFirstLogin() {
+    return this.logins.isFirst;
+  }
+
+  get loginOfNewChannel() {
+    return this.logins.isOver ? {} : this.logins.current;
+  }
+
+  get tokens() {
+    return this.authenticator;
+  }
+
+  author() {
+    this.askApp();
+    return this.logins.current;
+  }
+
+  compare(login) {
+    return this.logins.compare(login);
+  }
+
+  mayShow(login) {
+    return this.logins.mayShow(login);
+  }
+
+  mustForget(login) {
+    return !isBlank(login) && this.logins.compare(login) === "other";
+  }
+
+  isCertainlyOther(login) {
+    return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
+  }
+
+  bestLoginFor(login) {
+    const { current } = this.logins;
+    return current.isGreeted && this.logins.compare(login) === "same" ? current : login;
+  }
+
+  mayTake({ user, known }) {
+    const { expected, connectName } = this.logins;
+    if (expected === null) return true;
+    if (known !== undefined) return known === expected;
+    return user === expected || (connectName !== null && user === connectName);
+  }
+
+  mayJoin() {
+    const { owner, fallbackCheck } = this;
+    if (this.firstFrameArrived || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
+    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
+    return false;
+  }
+
+  hasTokenOfAnotherUser() {
+    return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  }
+
+  handshakeParams() {
+    const { expected } = this.logins;
+    return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
+  }
+
+  // What the application does.
+
+  expect(user, { hasStore }) {
+    const { logins } = this;
+    if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
+      throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
+    }
+    logins.expect(user);
+    this.fallbackCheck = new FallbackUserCheck(user);
+  }
+
+  useTokens(getToken, options) {
+    this.authenticator = new Authenticator(this.owner, getToken, options, {
+      isLoggedIn: () => this.logins.isActive,
+      onToken: (token, { mayBeOfAnotherLogin }) => {
+        this.learnFrom(token);
+        if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
+      },
+      onLoggedOut: () => this.loggedOutByBackend(options.report),
+    });
+    return this.authenticator;
+  }
+
+  useNames(getUser) {
+    this.logins.useNames(getUser);
+    this.askApp();
+  }
+
+  needsDisconnectFor(name) {
+    const { current, expected, isActive } = this.logins;
+    return isActive && expected === null && name !== null && name !== labelOf(current);
+  }
+
+  nameNextLogin(name) {
+    this.logins.nameNext(name);
+  }
+
+  begin() {
+    // A token that was requested since the disconnect may be the previous user's.
+    if (!this.logins.isActive) this.authenticator?.forget();
+    this.logins.begin();
+    guarded(this.owner.report, () => this.askApp());
+    this.owner.identified();
+  }
+
+  end() {
+    this.logins.end();
+    this.admission.reset();
+    this.authenticator?.forget();
+  }
+
+  // What happens to the connection.
+
+  prepare() {
+    this.askApp();
+    if (this.authenticator) return this.authenticator.prepare();
+    this.credentials = this.owner.wire.credentials();
+    this.learnFrom(this.credentials);
+    return true;
+  }
+
+  dialed() {
+    if (this.authenticator) this.credentials = this.authenticator.dialed();
+    this.firstFrameArrived = false;
+  }
+
+  tokenExpiredInHandshake() {
+    return this.authenticator?.expiredInHandshake() ?? false;
+  }
+
+  opened() {
+    this.authenticator?.opened();
+  }
+
+  receive({ topic, event, payload }) {
+    const { owner, fallbackCheck, credentials } = this;
+    const namesUser = topic === "phoenix" && event === userEvent;
+    if (this.firstFrameArrived && !namesUser) return;
+    this.firstFrameArrived = true;
+    this.edgeNamesUsers = namesUser;
+    if (fallbackCheck && !namesUser) {
+      const tokens = [credentials, this.authenticator?.currentToken ?? ""];
+      fallbackCheck.warn(owner.report);
+      if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
+    }
+    // The state has been open since the handshake, so its listeners would not learn that the refusal has ended.
+    if (this.admission.refusal !== null) owner.connector.announce();
+    this.admission.admit(credentials);
+    if (namesUser) fallbackCheck?.confirm(credentials);
+    if (fallbackCheck) return owner.identified();
+    const { user } = Object(payload);
+    // A mount that admits guests takes an expired token for none, so with tokens an empty name proves nothing.
+    const isReliable = namesUser && (user || !this.authenticator);
+    const facts = { ...(isReliable && { knownUser: String(user) }), ...(namesUser && { isGuest: !user }) };
+    this.logins.learn({ ...hintsOf(credentials), ...facts, isGreeted: true });
+    owner.identified();
+  }
+
+  channelUserNamed(user, earlier) {
+    if ((earlier ?? user) === user || this.logins.current.knownUser) return this.reconnectIfTokenDiffers();
+    this.logins.replace();
+    this.reconnect();
+    this.owner.identified();
+  }
+
+  reconnectIfTokenDiffers() {
+    const token = this.authenticator?.currentToken;
+    if (!this.edgeNamesUsers || !token) return;
+    if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
+  }
+
+  hurry() {
+    this.authenticator?.hurry();
+  }
+
+  pageLeft() {
+    // If nobody is named, only the old token is sure to be the same user's.
+    if (isNamed(this.logins.current)) this.authenticator?.forget();
+    this.authenticator?.recheckLoginLater();
+  }
+
+  sessionEnded() {
+    this.authenticator?.forget();
+  }
+
+  policyViolated() {
+    this.authenticator?.renewBeforeNextUse();
+  }
+
+  edgeIsBusy() {
+    this.authenticator?.keepForNextUse();
+  }
+
+  connectionLost() {
+    this.authenticator?.recheckLoginLater();
+  }
+
+  attemptEnded() {
+    this.admission.clearRefusal();
+  }
+
+  refused(reason) {
+    this.fallbackCheck?.refused(reason);
+    this.handleRefusal(reason);
+  }
+
+  noteOffline() {
+    if (this.admission.refusal !== null || this.logins.current.wasOffline) return false;
+    this.logins.learn({ wasOffline: true });
+    return true;
+  }
+
+  askApp() {
+    const { logins } = this;
+    const facts = logins.newAppName();
+    if (!facts) return;
+    if (logins.learn(facts)) {
+      this.authenticator?.forget();
+      this.reconnect();
+    }
+    this.owner.identified();
+  }
+
+  learnFrom(credentials) {
+    const { logins, fallbackCheck, owner } = this;
+    const before = logins.current;
+    this.askApp();
+    if (logins.current !== before) return; // the token may be older than the name
+    if (fallbackCheck) {
+      // The check must see each token. But the next edge may know better, so only an open connection ends.
+      const isAllowed = fallbackCheck.allows(credentials);
+      if (!isAllowed && owner.isOpen && this.firstFrameArrived && !this.edgeNamesUsers) this.refuseAnotherUser();
+      return;
+    }
+    // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
+    if (logins.isOver || (this.edgeNamesUsers && logins.current.knownUser)) return;
+    if (logins.learn(hintsOf(credentials))) this.reconnect();
+    owner.identified();
+  }
+
+  reconnect() {
+    this.owner.drop({ reason: "user changed" });
+  }
+
+  refuseAnotherUser() {
+    this.reconnect();
+    this.admission.revoke({ losesLogin: false });
+    this.handleRefusal(anotherUser);
+  }
+
+  handleRefusal(reason) {
+    const { admission, authenticator } = this;
+    const mayBeOutdated = authenticator && admission.hasAdmitted(this.credentials);
+    admission.revoke({ losesLogin: reason === anotherUser });
+    if (reason === anotherUser) authenticator?.forget();
+    else authenticator?.renewBeforeNextUse();
+    if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
+  }
+
+  loggedOutByBackend(report) {
+    const { admission, owner } = this;
+    if (owner.connector.state === "closed") return;
+    if (owner.connector.busy) owner.drop({ reason: loggedOut });
+    else if (admission.refusal !== loggedOut) owner.connector.announce();
+    admission.revoke({ losesLogin: true });
+    admission.refuse(loggedOut, report);
+  }
+}
+
+// src/store/locks.js
+
+// Messages need no lock. Two things that tabs read, change and write do: the index, and the pages of older clients.
+
+const locked = new WeakSet();
+let visit = null;
+
+const currentVisit = () => visit;
+
+function lockWritesOf(store) {
+  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
+  locked.add(store);
+  if (visit) return;
+  visit = new AbortController();
+  addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
+  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
+}
+
+async function withLock({ store, key, report }, task) {
+  if (!locked.has(store) || visit?.signal.aborted) return task();
+  const name = `skein ${key}`;
+  const timer = setTimeout(() => {
+    report(tooSlow("another tab's write to the store", usualTimeLimit));
+    // The lock passes on to the tabs that wait for it.
+    navigator.locks.request(name, { steal: true }, () => {}).catch(report);
+  }, usualTimeLimit);
+  let result;
+  const run = () => {
+    clearTimeout(timer);
+    return (result ??= task());
+  };
+  // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
+  return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
+}
+
+// src/store/item.js
+
+const latestTasks = new WeakMap();
+const bursts = new WeakMap();
+
+function checkStore(caller, store) {
+  if (typeof store?.getItem !== "function") {
+    throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+  }
+}
+
+function writesOf(store, start = "") {
+  return Promise.all(Array.from(latestTasks.get(store) ?? [], ([key, task]) => key.startsWith(start) && task));
+}
+
+function watchWrite(report, write) {
+  const burst = bursts.get(report) ?? [];
+  if (burst.push(write) > 1) return;
+  bursts.set(report, burst);
+  void Promise.resolve().then(() => {
+    bursts.delete(report);
+    return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {}))));
+  });
+}
+
+const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
+
+function parseStored(key, text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw damaged(key);
+  }
+}
+
+class Item {
+  constructor(store, key, report) {
+    this.store = store;
+    this.key = key;
+    this.report = report;
+    this.next = (null);
+  }
+
+  get isBusy() {
+    return latestTasks.get(this.store)?.has(this.key) ?? false;
+  }
+
+  async read() {
+    const result = this.store.getItem(this.key);
+    if (isPromise(result)) lockWritesOf(this.store);
+    const visit = currentVisit();
+    const text = await result;
+    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
+    try {
+      return parseStored(this.key, text ?? "null");
+    } catch (error) {
+      this.report(error);
+      return null;
+    }
+  }
+
+  async write(value) {
+    const { key, report, store } = this;
+    const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
+    if (!isPromise(result)) return;
+    const written = Promise.resolve(result);
+    watchWrite(report, written);
+    await written;
+  }
+
+  load() {
+    return this.inTurn(() => this.read());
+  }
+
+  save(value) {
+    this.plan(() => this.write(value));
+  }
+
+  plan(task) {
+    if (!this.next) {
+      void this.inTurn(async () => {
+        const { next } = this;
+        this.next = null;
+        await next?.();
+      });
+    }
+    this.next = task;
+  }
+
+  inTurn(task) {
+    return this.run(() => Promise.resolve().then(task)).catch(this.report);
+  }
+
+  run(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const result = tasks.get(key)?.then(task) ?? task();
+    const end = () => tasks.get(key) === turn && tasks.delete(key);
+    const turn = result.then(end, end);
+    latestTasks.set(store, tasks.set(key, turn));
+    return result;
+  }
+}
+
+// src/store/key-scan.js
+
+const slowScan = 100; // milliseconds from which a connection has only one scan
+const pauseFactor = 100; // the pause after a slow scan, as a multiple of its time
+const quietPeriod = 1000; // milliseconds without a join before a scan that may be slow
+const maxQuietWaits = 5; // such periods
+const longestSendDelay = 500; // milliseconds for which messages wait for a scan, to follow those that it finds
+
+function listerOf(store) {
+  const { getAllKeys, keys, key } = Object(store);
+  const byPosition = () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
+  const method = [getAllKeys, keys].find((method) => typeof method === "function");
+  return method?.bind(store) ?? (typeof key === "function" ? byPosition : undefined);
+}
+
+const keyScans = new WeakMap();
+
+function keyScanOf(connection, store, report) {
+  const scans = keyScans.get(connection) ?? new WeakMap();
+  keyScans.set(connection, scans);
+  const scan = scans.get(store) ?? new KeyScan(connection, store, report);
+  scans.set(store, scan);
+  return scan;
+}
+
+class KeyScan {
+  constructor(connection, store, report) {
+    this.connection = connection;
+    this.store = store;
+    this.report = report;
+    this.keys = [];
+    this.reads = new Set();
+    this.joins = 0;
+    this.readTime = 0;
+    this.isFast = typeof Object(store).length === "number";
+    this.slow = { opens: -1, until: 0 };
+    this.began = null;
+    this.ended = null;
+    this.overdue = Promise.resolve();
+    this.hurry = null;
+    this.sample = "";
+    this.listsKeys = undefined;
+  }
+
+  follow(read) {
+    const began = now();
+    this.joins++;
+    this.reads.add(read);
+    void read.finally(() => {
+      this.reads.delete(read);
+      this.readTime += now() - began;
+    });
+  }
+
+  expect(key) {
+    this.sample = key;
+    if (this.listsKeys === undefined) void this.update();
+    this.hurry?.();
+  }
+
+  async update() {
+    const { connection, slow } = this;
+    const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
+    if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
+      [slow.opens, this.began] = [connection.opens, null];
+      const wanted = this.waitForJoinsToStop();
+      const ended = wanted.then((yes) => (yes ? this.list() : undefined)).catch(this.report).then(() => {
+        if (this.ended !== ended) return;
+        const time = now() - (this.began ?? now());
+        if (this.began !== null) this.isFast = time < slowScan;
+        [slow.opens, slow.until] = time < slowScan ? [-1, 0] : [connection.opens, now() + pauseFactor * time];
+        [this.began, this.ended] = [null, null];
+      });
+      this.ended = ended;
+      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {});
+    }
+    await this.ended;
+  }
+
+  async waitForJoinsToStop() {
+    const { connection } = this;
+    if (this.isFast || this.readTime === 0) return true;
+    for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {
+      joins = this.joins;
+      const hurried = new Promise((resolve) => (this.hurry = () => resolve(true)));
+      const isUrgent = await within(quietPeriod, "", hurried).catch(() => false);
+      this.hurry = null;
+      if (isUrgent) break;
+      if (connection.channels.size === 0 && !connection.isOpen) return false;
+    }
+    return true;
+  }
+
+  async list() {
+    while (this.reads.size > 0) await Promise.all(this.reads);
+    const { report, sample, store } = this;
+    this.began = now();
+    if (sample) this.listsKeys ??= false;
+    const all = await reportIfSlow(report, "listing the store's keys", Promise.resolve(listerOf(store)?.()));
+    this.keys = Array.from(all ?? [], String).filter((key) => key.includes(":m:"));
+    if (this.keys.includes(sample)) this.listsKeys = true;
+  }
+
+  take(isWanted) {
+    const taken = this.keys.filter(isWanted);
+    this.keys = this.keys.filter((key) => !isWanted(key));
+    return taken;
+  }
+}
+
 // src/store/old-pages.js
 
 const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
@@ -4208,15 +3488,15 @@ async function oldTopics(item) {
 }
 
 class OldPages {
-  constructor(store, prefix, topic, owner) {
+  constructor(store, prefix, topic, report, identity) {
     this.topic = topic;
-    this.owner = owner;
-    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, owner.report);
-    this.head = this.item("unsent"); // page 0; its lock, which 0.6.0 takes too, covers all pages
-    this.topics = new Item(store, `${prefix}:topics`, owner.report);
-    this.pages = (new Map()); // the push keys that each page had at the load
+    this.identity = identity;
+    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, report);
+    this.head = this.item("unsent");
+    this.topics = new Item(store, `${prefix}:topics`, report);
+    this.pages = new Map();
     this.edits = (new Set());
-    this.exists = false; // the store may have keys to remove
+    this.exists = false;
   }
 
   async readPage(page) {
@@ -4263,7 +3543,7 @@ class OldPages {
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
       for (const { key, next } of edits) {
-        const i = list.findIndex((stored) => stored.key === key && this.owner.mayTake(stored));
+        const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
         if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
       }
       await this.item(page).write(list.length > 0 ? list : null);
@@ -4287,14 +3567,1704 @@ class OldPages {
   }
 }
 
+// src/login/stored-author.js
+
+// How a store names the user of a message or a cursor. The field names are part of the stored format.
+
+const nobody = {};
+
+function authorOfLogin(login) {
+  if (isBlank(login)) return null;
+  const user = labelOf(login) ?? null;
+  return { user, known: login.knownUser || (login.isGuest && user === null ? "" : undefined) };
+}
+
+function loginOfAuthor({ user, known }) {
+  if (known === undefined && typeof user !== "string" && user !== false) return null;
+  if (user === null && known === "") return storedGuest;
+  return user === false ? nobody : { appName: user ?? undefined, knownUser: known };
+}
+
+// src/store/key-index.js
+
+const runLength = 36 ** 2;
+const step = 8; // the index lists a few keys in advance, so that most messages do not change it
+const checks = 3; // of the index, after the latest message
+const checkInterval = 500; // milliseconds, on average
+
+const unindexedRuns = new WeakMap();
+
+const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
+
+const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
+
+const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
+
+class KeyIndex {
+  constructor(store, prefix, report, keyScan) {
+    this.keyScan = keyScan;
+    this.store = store;
+    this.report = report;
+    this.start = `${prefix}:m:`;
+    this.index = new Item(store, `${prefix}:runs`, report);
+    this.latest = new Item(store, `${prefix}:run`, report);
+    this.unindexed = unindexedRuns.get(store) ?? new Map();
+    unindexedRuns.set(store, this.unindexed);
+    this.added = [];
+    this.nextChange = (null);
+    this.indexed = false;
+    this.recent = new Map();
+    this.entry = "";
+    this.checksLeft = 0;
+    this.timer = undefined;
+  }
+
+  async read(start, after) {
+    const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
+    const indexed = await this.runsIn(this.index);
+    const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
+    if (missing.length > 0) this.record(missing).catch(this.report);
+    const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
+    this.indexed ||= runs.length > 0;
+    return runs.flatMap(keysOfRun);
+  }
+
+  async runsIn(item) {
+    const runs = await item.read();
+    return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
+  }
+
+  async add(run, number, write) {
+    const { keyScan, store, unindexed } = this;
+    const [key, length] = [keyOf(run, number), number - (number % step) + step];
+    const isNew = number % step === 0 && !listerOf(store);
+    const entry = `${run} ${length}`;
+    // Another tab can remove an entry at any time. Where a scan finds the message, the index only saves time.
+    const needsIndex = !listerOf(store) || (!keyScan?.listsKeys && entry !== this.entry);
+    this.recent.set(key, [run, length]);
+    this.checksLeft = checks;
+    this.planCheck();
+    keyScan?.expect(key);
+    // This comes first, so that the page can end after either write. The index must not depend on its success.
+    const announced = isNew ? this.writeLatest(run, length) : null;
+    announced?.catch(() => {}); // reported below, unless the message fails too
+    try {
+      await write();
+      if (needsIndex) await this.record([[run, length]]);
+      this.entry = entry;
+      if (announced) await announced.catch(this.report);
+    } catch (error) {
+      this.recent.delete(key);
+      throw error;
+    } finally {
+      if (isNew && unindexed.get(run) === length) unindexed.delete(run);
+    }
+  }
+
+  planCheck() {
+    this.timer ??= setTimeout(() => {
+      this.timer = undefined;
+      this.check(--this.checksLeft === 0);
+    }, checkInterval * (0.5 + Math.random()));
+  }
+
+  check(isLast) {
+    if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
+    if (!isLast) return this.planCheck();
+    this.recent.clear();
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  writeLatest(run, length) {
+    const runs = [...this.unindexed.set(run, length)];
+    this.indexed = true;
+    return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
+  }
+
+  record(runs) {
+    this.added.push(...runs);
+    this.indexed = true;
+    return (this.nextChange ??= this.change(async (lengths) => {
+      this.nextChange = null;
+      for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
+    }));
+  }
+
+  tidy(start) {
+    const { latest, store } = this;
+    const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
+    const isEmpty = async (run) => {
+      if (!run[0].startsWith(start)) return false;
+      const keys = keysOfRun(run);
+      // Messages leave in their order, so the last keys of a run usually decide.
+      return !(await hasAny(keys.slice(-step))) && !(await hasAny(keys.slice(0, -step)));
+    };
+    const removeEmpty = () => this.change(async (lengths) => {
+      for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
+      const runs = await this.runsIn(latest);
+      const empty = await Promise.all(runs.map(isEmpty));
+      const rest = runs.filter((_, i) => !empty[i]);
+      if (rest.length < runs.length) await latest.write(rest.length > 0 ? rest : null);
+      this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
+    });
+    this.check(true);
+    const removals = writesOf(store, start);
+    latest.plan(async () => {
+      await removals;
+      if (this.indexed) await removeEmpty();
+    });
+  }
+
+  change(edit) {
+    const { index } = this;
+    return index.run(() => withLock(index, async () => {
+      const before = await this.runsIn(index).catch((error) => {
+        this.nextChange = null;
+        throw error;
+      });
+      const lengths = new Map(before);
+      await edit(lengths);
+      const after = [...lengths];
+      if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
+    }));
+  }
+}
+
+// src/store/stored-messages.js
+
+class StoredMessages {
+  constructor(store, prefix, topic, report, user, keyScan) {
+    this.store = store;
+    this.user = user;
+    this.topic = topic;
+    this.report = report;
+    this.keyIndex = new KeyIndex(store, prefix, report, keyScan);
+    this.start = `${this.keyIndex.start}${topic}:`;
+    this.writer = this.start + randomKey().slice(-9);
+    this.run = 0;
+    this.length = 0;
+    this.found = [];
+    this.reads = 0;
+    this.failed = new Map();
+  }
+
+  get isFull() {
+    return this.length === runLength;
+  }
+
+  isOfOthers(key) {
+    const { keyIndex, start, topic, writer } = this;
+    return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyIndex.start, key) === topic;
+  }
+
+  async load(listed = []) {
+    const { keyIndex, start, store } = this;
+    const indexed = await keyIndex.read(start, writesOf(store, start)); // an earlier channel may still be writing
+    const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
+    // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
+    keys.sort().reverse();
+    const texts = await this.readTogether(keys);
+    const all = await Promise.all(keys.map((key) => this.bulkSlot(key, texts?.get(key)) ?? this.readSlot(key)));
+    const slots = all.filter((slot) => slot !== null).reverse();
+    this.found = slots.map(({ id }) => id);
+    return slots;
+  }
+
+  async readTogether(keys) {
+    const { multiGet } = Object(this.store);
+    if (typeof multiGet !== "function" || keys.length < 2) return undefined;
+    try {
+      const texts = new Map(await multiGet.call(this.store, keys));
+      // A wrapper can change keys or values, and still inherit this method from the store below it.
+      const sample = keys.find((key) => texts.get(key));
+      if (sample && texts.get(sample) === (await this.read(sample))) return texts;
+    } catch (error) {
+      this.report(error);
+    }
+    return undefined;
+  }
+
+  async read(key) {
+    const text = await this.store.getItem(key);
+    this.reads++;
+    // Such a message would be removed as damaged.
+    if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
+    return text;
+  }
+
+  bulkSlot(key, text) {
+    const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
+    const stored = decode(text);
+    if (!stored) return undefined;
+    const verify = async () => {
+      const current = await this.read(key);
+      if (!current || contentOf(decode(current)) === contentOf(stored)) return;
+      throw new Error(`the store's multiGet and getItem disagree about "${key}", so it stays; remove multiGet`);
+    };
+    return { id: key, stored, change: (next) => this.change(key, next, verify) };
+  }
+
+  async readSlot(key) {
+    const text = await this.read(key);
+    if (text === null || text === undefined) return null;
+    const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
+    if (!stored) this.change(key, null);
+    return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
+  }
+
+  add(stored, ready) {
+    if (this.isFull) this.tidy();
+    const [run, number] = [this.writer + this.run.toString(36), this.length++];
+    const item = new Item(this.store, keyOf(run, number), this.report);
+    let latest = (stored);
+    const written = this.attempt(item, async () => {
+      // Until the store's last user is read, a message may have no author, and another tab would remove it.
+      if (latest?.user === false) await ready;
+      const first = latest;
+      if (!first) return;
+      await this.keyIndex.add(run, number, () => item.write(encodeMessage(first)));
+      await ready;
+      if (latest && latest !== first) await item.write(encodeMessage(latest));
+    });
+    const change = (next, replied) => {
+      latest = next;
+      if (!next) this.keyIndex.recent.delete(item.key);
+      // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
+      if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
+      this.change(item.key, next);
+    };
+    return { slot: { id: item.key, stored, change }, written };
+  }
+
+  change(key, stored, verify) {
+    const item = new Item(this.store, key, this.report);
+    void this.attempt(item, async () => {
+      if (verify) await verify();
+      const isGone = stored && !(await item.read()); // another tab has sent or cancelled it
+      if (!isGone) await item.write(stored && encodeMessage(stored));
+    });
+  }
+
+  attempt(item, write) {
+    const result = item.run(write);
+    result.then(() => this.retry(item.key), (error) => {
+      this.failed.set(item.key, write);
+      this.report(error);
+    });
+    return result;
+  }
+
+  retry(written) {
+    this.failed.delete(written);
+    const [oldest] = this.failed;
+    if (!oldest) return;
+    const [key, write] = oldest;
+    this.failed.delete(key);
+    new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
+  }
+
+  tidy() {
+    if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
+    this.keyIndex.tidy(this.start);
+  }
+}
+
+function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
+  const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
+  while ((fields[fields.length - 1] ?? null) === null) fields.pop();
+  return fields;
+}
+
+const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
+
+function decodeMessage(name, text, owner) {
+  if (!/^\["[0-9a-z]{1,10}",/.test(text)) throw damaged(name);
+  const [time, key, event, payload = null, user = null, known, params, bytes] = parseStored(name, text);
+  return { time: parseInt(time, 36), key, event, payload, user, known: owner ?? known ?? undefined, params, bytes };
+}
+
+async function storedTopics(store, prefix, report, listed) {
+  const keyIndex = new KeyIndex(store, prefix, report);
+  const latest = (new Map()); // by run
+  const keys = [...(await keyIndex.read(keyIndex.start)), ...listed.filter((key) => key.startsWith(keyIndex.start))];
+  for (const key of [...new Set(keys)].sort().reverse()) {
+    const [run, topic] = [key.slice(0, -2), topicOf(keyIndex.start, key)];
+    if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
+    const text = (await store.getItem(key)) ?? "";
+    // The channel of the topic reports a damaged message, and removes what is left of an empty run.
+    latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
+  }
+  const runs = [...latest.values()].sort((a, b) => a.time - b.time);
+  return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
+}
+
+// src/store/tabs.js
+
+class Tabs {
+  constructor(name, report, onEnding) {
+    this.report = report;
+    try {
+      this.channel = new globalThis.BroadcastChannel(`skein ${name}`);
+    } catch {
+      return; // React Native and Safari before 15.4 lack it, and Firefox refuses it where storage is blocked
+    }
+    this.channel.onmessage = ({ data }) => onEnding(Object(data));
+    Object(this.channel).unref?.(); // otherwise it keeps Node running
+  }
+
+  tell(ending) {
+    guarded(this.report, () => this.channel?.postMessage(ending));
+  }
+
+  close() {
+    this.channel?.close();
+    this.channel = undefined;
+  }
+}
+
+// src/store/store.js
+
+const storesOfLogins = new WeakMap();
+
+const prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
+
+class ChannelStore {
+  constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
+    this.owner = owner;
+    this.identity = owner.connection.identity;
+    this.report = report;
+    this.onOrphan = onOrphan;
+    const expected = this.identity.expectedUser;
+    const { topic } = owner.wire;
+    // A client with an expected user also reads the keys that all users of other clients share.
+    const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
+    this.keyScan = keyScanOf(owner.connection, store, report);
+    this.messageSets = prefixes.map((start, i) => {
+      return new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan);
+    });
+    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, this.identity));
+    this.sources = [...oldPages.reverse(), ...this.messageSets];
+    this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
+    this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
+    this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
+    this.sharedCursor = null;
+    this.slots = (new Map());
+    this.seen = new Set();
+    this.time = 0;
+    this.ready = false;
+    this.reading = (null);
+    this.blockingTasks = 0;
+    this.closed = false;
+    this.discarded = false;
+    this.discardTime = -Infinity;
+    this.lastUser = false;
+    this.replaced = null;
+    this.laterUser = undefined;
+    this.cursor = (null);
+    this.cursorUsed = false;
+    this.loading = this.read(() => this.load());
+    void this.blockSendingDuring(this.search());
+    for (const message of owner.outbox.queue) this.add(message);
+  }
+
+  get blocksSending() {
+    return this.blockingTasks > 0;
+  }
+
+  get mayAdd() {
+    return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
+  }
+
+  get isOver() {
+    return this.owner.ended && this.discardTime < 0;
+  }
+
+  async load() {
+    const { cursorItems, identity, sources, userItem } = this;
+    const login = identity.current;
+    const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
+    const reads = ([userItem?.load(), loadAll(sources), loadAll(cursorItems)]);
+    const [user, lists, cursors = []] = (await this.inTime(Promise.all(reads))) ?? [];
+    const found = lists?.flat() ?? [];
+    this.lastUser = typeof user === "string" || user === null ? user : false;
+    if (wasLast && login === identity.current && typeof user === "string" && user !== labelOf(login)) {
+      [this.replaced, this.laterUser] = [login, user];
+    }
+    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.identity.mayTake(stored)) ?? null;
+    if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
+    // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
+    const next = timeAfter(found);
+    for (const [message, slot] of this.slots) this.correct(message, slot, next);
+    this.time = Math.max(this.time, next);
+    this.ready = true;
+    this.adopt(found);
+  }
+
+  reload() {
+    if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
+    void this.blockSendingDuring(this.search());
+  }
+
+  async search() {
+    await this.reading;
+    if (this.isOver) return;
+    const { keyScan } = this;
+    const listed = keyScan.update().then(() => void this.blockSendingDuring(this.readListed()));
+    if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
+    await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
+  }
+
+  async readListed() {
+    if (this.isOver) return;
+    const listed = this.keyScan.take((key) => this.messageSets.some((messages) => messages.isOfOthers(key)));
+    while (this.reading) await this.reading;
+    if (listed.every((key) => this.seen.has(key))) return;
+    await this.read(async () => {
+      const found = (await this.inTime(Promise.all(this.sources.map((source) => source.load(listed)))))?.flat();
+      const next = timeAfter(found ?? []);
+      // The messages of this page follow them. Other tabs may be reading those, so their stored times stay.
+      for (const slot of this.slots.values()) {
+        if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
+      }
+      this.time = Math.max(this.time, next);
+      if (this.isOver) this.keyScan.keys.push(...listed); // for the next channel of the topic
+      this.adopt(found, this.discardTime);
+    });
+  }
+
+  read(task) {
+    this.discarded = false;
+    const reading = task().finally(() => (this.reading = null));
+    this.reading = reading;
+    this.keyScan.follow(reading);
+    void this.blockSendingDuring(reading);
+    return reading;
+  }
+
+  async blockSendingDuring(task) {
+    this.blockingTasks++;
+    await task.catch(this.report);
+    this.blockingTasks--;
+    if (!this.owner.ended) this.owner.restored();
+  }
+
+  async inTime(read) {
+    const progress = () => this.messageSets.reduce((sum, { reads }) => sum + reads, 0);
+    for (;;) {
+      const before = progress();
+      try {
+        return await within(this.owner.connection.wire.timing.timeout, "persist: the store", read);
+      } catch (error) {
+        if (progress() === before) return this.report(error);
+      }
+    }
+  }
+
+  adopt(found, discardTime = -Infinity) {
+    const { owner, seen, slots } = this;
+    const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
+    const own = news.filter(({ stored }) => this.identity.mayTake(stored));
+    const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
+    for (const slot of own) if (!isWanted(slot)) slot.change(null);
+    if (owner.ended) return this.tidy();
+    if (found) this.seen = new Set(found.map(({ id }) => id));
+    for (const [message, { id }] of slots) {
+      // Another tab has sent or cancelled it. If the app waits for its reply, only a duplicate can get that.
+      if (seen.has(id) && !this.seen.has(id) && !message.announced) owner.outbox.remove(message, { replied: true });
+    }
+    const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
+    owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
+    if (slots.size === 0) this.tidy();
+    if (news.some(({ stored }) => stored.known === undefined && !this.identity.mayTake(stored))) {
+      const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
+      this.report(new Error(text));
+    }
+  }
+
+  restore(slot) {
+    const { key, event, payload, bytes } = slot.stored;
+    const decode = () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
+    const content = guarded(this.report, decode);
+    if (!content) {
+      slot.change(null);
+      return [];
+    }
+    const message = outgoing(content, this.loginOf(slot.stored));
+    this.slots.set(message, slot);
+    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
+    return [message];
+  }
+
+  failedUnseen({ login, event, key, reply }, error) {
+    const { onOrphan, report } = this;
+    const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {} };
+    if (login === nobody && onOrphan) callListener(report, () => onOrphan(orphan));
+    else if (error.reason === "user changed") report(new SendError(null, error.reason));
+    else if (!this.closed) report(error);
+  }
+
+  discard() {
+    [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
+    this.keyScan.hurry?.();
+    for (const message of this.slots.keys()) this.tellCancelled(message);
+  }
+
+  tellCancelled(message) {
+    const slot = this.slots.get(message);
+    if (slot) this.tabs.tell({ id: slot.id, sent: false });
+  }
+
+  tellSent(message, response) {
+    const slot = this.slots.get(message);
+    if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
+  }
+
+  endedElsewhere(ending) {
+    if (this.reading) this.seen.add(ending.id); // the read may have found it
+    for (const [message, { id }] of this.slots) {
+      if (id !== ending.id) continue;
+      if (ending.sent) this.slots.delete(message); // the sender removes it
+      return this.owner.outbox.endedElsewhere(message, ending);
+    }
+  }
+
+  add(message) {
+    const { event, key, login, payload, stored } = message;
+    const [messages] = this.messageSets;
+    // Messages of the same time are sorted by their keys, which have an order only within a run.
+    this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
+    const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
+    const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
+    const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
+    this.slots.set(message, slot);
+    written.then(stored.resolve, stored.reject);
+  }
+
+  joinParams() {
+    const params = Object.entries(guarded(this.report, () => this.owner.wire.params()) ?? {});
+    const kept = params.filter(([name]) => name !== "token" && name !== "access_token");
+    return kept.length > 0 ? Object.fromEntries(kept) : undefined;
+  }
+
+  correct({ login }, slot, earliest = -1) {
+    const { stored } = slot;
+    const { user, known } = this.userItem ? this.authorOf(login) : stored;
+    if (user === stored.user && known === stored.known && stored.time >= earliest) return;
+    slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
+    slot.change(slot.stored);
+  }
+
+  remove(message, replied) {
+    if (this.closed) return;
+    this.slots.get(message)?.change(null, replied);
+    this.slots.delete(message);
+    if (this.slots.size === 0) this.tidy();
+  }
+
+  tidy() {
+    for (const source of this.sources) source.tidy();
+  }
+
+  close() {
+    this.closed = true;
+    this.tidy();
+  }
+
+  channelClosed() {
+    this.tabs.close();
+  }
+
+  isOfLaterUser({ user }) {
+    return this.replaced !== null && user === this.laterUser;
+  }
+
+  loginOf(stored) {
+    return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
+  }
+
+  authorOf(login) {
+    return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
+  }
+
+  identified() {
+    if (!this.ready || !this.userItem) return;
+    if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
+    for (const [message, slot] of this.slots) this.correct(message, slot);
+  }
+
+  saveUser(login, userItem) {
+    const { key, store } = userItem;
+    const { user } = this.authorOf(login);
+    if (user !== this.lastUser) userItem.save(user);
+    this.lastUser = user;
+    if (labelOf(login) === undefined || storesOfLogins.get(login)?.has(key)) return;
+    // The write can fail, so only a read shows that the store has the user.
+    void userItem.load().then((last) => {
+      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? new Map()).set(key, store));
+    });
+  }
+
+  rewind() {
+    this.cursorUsed = false;
+  }
+
+  restoreCursor() {
+    const { connection, cursor, readers: [reader] } = this.owner;
+    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
+    // The reads of this channel may be waiting behind a scan, so the join waits only if it needs the cursor.
+    if (!this.ready) return this.keyScan.began !== null && !(reader?.stored && this.cursorItems.length > 0);
+    if (stored && !connection.isOpen) return false;
+    const verdict = stored && this.identity.compare(this.loginOf(stored));
+    if (verdict === "undecided") {
+      connection.probe(); // the first frame decides, and an older edge sends none by itself
+      return false;
+    }
+    this.cursorUsed = true;
+    if (!stored || !cursor || verdict !== "same") return true;
+    this.owner.login = this.identity.current;
+    if (cursor.connections.length === 0) cursor.connections = stored.connections;
+    if (!reader.started) {
+      cursor.position = stored.cursor;
+      reader.continueAt(stored.cursor);
+    }
+    return true;
+  }
+
+  saveCursor() {
+    const { cursor, login, readers } = this.owner;
+    const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
+    const positions = storing.map((reader) => reader.cursor);
+    if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
+    const next = { ...this.authorOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
+    const hasHistory = next.cursor !== null || next.connections.length > 0;
+    const isSame = next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections;
+    if (hasHistory ? isSame : !this.cursor) return;
+    this.cursor = hasHistory ? next : null;
+    this.cursorItems[0].save(this.cursor);
+    this.sharedCursor?.save(null);
+    this.sharedCursor = null;
+  }
+}
+
+const loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
+
+const timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
+
+function isStoredCursor(value) {
+  const { cursor, connections } = Object(value);
+  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
+}
+
+// src/connection/connector.js
+
+class Connector {
+  constructor(target) {
+    this.target = target;
+    this.state = ("closed");
+    this.listeners = (new Set());
+    this.transitions = 0;
+    this.failures = 0;
+    this.retryAfter = new RetryAfter();
+    this.timer = undefined;
+    this.unwatch = () => {};
+  }
+
+  get busy() {
+    return this.state === "connecting" || this.state === "open";
+  }
+
+  enter(state) {
+    clearTimeout(this.timer);
+    this.transitions++;
+    if (state === this.state) return;
+    if (this.state === "closed") this.unwatch = watchDevice(this);
+    if (state === "closed") this.unwatch();
+    this.state = state;
+    this.announce();
+  }
+
+  announce() {
+    const { state } = this;
+    for (const listener of this.listeners) {
+      void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
+    }
+  }
+
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(action, milliseconds);
+  }
+
+  async start() {
+    if (this.state === "closed") await this.attempt();
+  }
+
+  stop() {
+    this.failures = 0;
+    this.enter("closed");
+  }
+
+  async attempt() {
+    this.enter("connecting");
+    const { target, transitions } = this;
+    try {
+      const preparing = target.prepare();
+      const ready = preparing === true || (await preparing);
+      if (transitions !== this.transitions) return;
+      if (ready) target.dial();
+      else this.fail();
+    } catch (error) {
+      this.fail();
+      target.report(withoutSecrets(error));
+    }
+  }
+
+  fail() {
+    if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
+  }
+
+  wait(pause) {
+    this.enter("waiting");
+    this.after(this.retryAfter.extend(pause), () => {
+      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
+      this.target.redial();
+    });
+  }
+
+  wake(networkChanged) {
+    if (networkChanged) this.failures = 0;
+    if (this.state === "waiting") this.wait(0);
+    if (this.busy) this.target.probe(networkChanged);
+  }
+
+  offline() {
+    this.target.offline?.();
+  }
+
+  suspend() {
+    if (this.state === "closed") return;
+    this.wait(longestPause);
+    this.target.suspend();
+  }
+}
+
+// src/connection/heartbeats.js
+
+// An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
+const longReplay = 64 * 2 ** 10; // bytes or characters
+const replayPause = 250;
+const maxRounds = 8; // a busy connection always looks like a long replay
+
+class Heartbeats {
+  constructor(owner) {
+    this.owner = owner;
+    this.sentRef = 0;
+    this.repliedRef = 0;
+    this.proofAfterRef = -1;
+    this.size = 0;
+    this.rounds = 0;
+    this.timer = undefined;
+    this.listeners = (new Set());
+  }
+
+  get awaitsProof() {
+    return this.repliedRef <= this.proofAfterRef;
+  }
+
+  opened() {
+    clearTimeout(this.timer);
+    [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
+  }
+
+  sent(ref) {
+    this.sentRef = Number(ref);
+  }
+
+  requireProof() {
+    this.proofAfterRef = this.sentRef;
+    this.announce();
+  }
+
+  receive({ topic, event, ref }, size) {
+    this.size += size;
+    // Ping of phoenix.js sends heartbeats too.
+    const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
+    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
+    const mayContinue = this.rounds > 0 && this.size >= longReplay;
+    [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
+    if (mayContinue) {
+      this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
+    } else {
+      this.repliedRef = Number(ref);
+      this.announce();
+    }
+  }
+
+  request(mark) {
+    if (!this.owner.isOpen || this.repliedRef > mark) return;
+    if (this.repliedRef < this.sentRef) return; // the listeners ask again after that reply
+    this.rounds = maxRounds;
+    this.owner.sendHeartbeat();
+  }
+
+  announce() {
+    for (const listener of [...this.listeners]) listener();
+  }
+}
+
+// src/connection/read-timeout.js
+
+class ReadTimeout {
+  constructor(owner) {
+    this.owner = owner;
+    this.timeLimit = new TimeLimit();
+    this.openedAt = 0;
+    this.checkRef = null;
+  }
+
+  opened() {
+    [this.openedAt, this.checkRef] = [now(), null];
+  }
+
+  cancelCheck() {
+    this.checkRef = null;
+  }
+
+  timedOut() {
+    if (this.timeLimit.timedOut()) this.report();
+  }
+
+  broken() {
+    if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
+  }
+
+  report() {
+    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
+  }
+
+  receive({ ref }) {
+    if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+  }
+
+  handled(ref) {
+    const { owner } = this;
+    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
+      this.checkRef = null;
+    } else if (this.checkRef === null) {
+      this.checkRef = owner.sendHeartbeat();
+    } else if (this.checkRef === ref) {
+      this.timeLimit.succeeded();
+      if (owner.wire.polls) owner.sendHeartbeat(); // its reply ends the poll that still has the longer limit
+    }
+  }
+}
+
+// src/connection/size-guard.js
+
+// A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
+const suspicionLimit = 4;
+const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
+
+class SizeGuard {
+  constructor(channels) {
+    this.channels = channels;
+    this.suspects = (new Set());
+    this.largest = { ref: "", size: 0 };
+  }
+
+  reset() {
+    this.largest = { ref: "", size: 0 };
+  }
+
+  written(ref, data) {
+    const size = typeof data === "string" ? data.length : data.byteLength;
+    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
+  }
+
+  refused() {
+    this.blame(2);
+  }
+
+  perhapsRefused() {
+    if (this.largest.size > minProxyLimit) this.blame(1);
+  }
+
+  blame(weight) {
+    const { ref } = this.largest;
+    this.reset();
+    for (const { outbox } of this.channels) {
+      const message = outbox.find(ref);
+      if (!message) continue;
+      this.suspects.add(message);
+      message.suspicion += weight;
+      if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
+    }
+  }
+
+  admits(message) {
+    if (this.suspects.size === 0) return true;
+    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
+    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
+    return !outboxes.some(({ next }) => next && this.suspects.has(next));
+  }
+
+  passed(message) {
+    if (this.suspects.size === 0) return;
+    if (message && this.suspects.delete(message)) message.suspicion = 0;
+    for (const { outbox } of this.channels) outbox.flushSoon();
+  }
+}
+
+// src/connection/connection.js
+
+const closeNormal = 1000;
+const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
+const closeKicked = 1001;
+const closePolicy = 1008;
+const closeTooLarge = 1009;
+const closeRestart = 1012; // the edge moves the client
+const closeForbidden = 4403; // the reason is JSON that says why
+const closeRefused = 4429; // the reason is JSON with the time to wait
+const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
+
+class Connection {
+  constructor(wire) {
+    this.wire = wire;
+    this.connector = new Connector(this);
+    this.channels = (new Set());
+    this.identity = new Identity(this);
+    this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
+    this.sizes = new SizeGuard(this.channels);
+    this.userListeners = new Set();
+    this.opens = 0;
+    this.report = reporter(undefined);
+    this.onOpen = () => {};
+    this.whileHidden = false;
+    this.handshakeLimit = new TimeLimit(longestRequest);
+    this.readTimeout = new ReadTimeout(this);
+    this.heartbeats = new Heartbeats(this);
+    this.heartbeatDue = Infinity;
+    this.replyDue = Infinity;
+  }
+
+  get isOpen() {
+    return this.connector.state === "open";
+  }
+
+  get hasSlept() {
+    return now() > this.heartbeatDue + usualTimeLimit;
+  }
+
+  connect() {
+    this.identity.begin();
+    return this.connector.start();
+  }
+
+  disconnect(closing) {
+    this.connector.stop();
+    this.identity.end();
+    this.wire.hangUp(closing);
+  }
+
+  prepare() {
+    this.replyDue = Infinity;
+    return this.identity.prepare();
+  }
+
+  dial() {
+    this.expectOpen();
+    this.wire.dial();
+  }
+
+  redial() {
+    guarded(this.report, () => this.wire.redial());
+  }
+
+  pauseAfter(failures) {
+    const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
+    return pause ?? backoff.reconnectAfterMs(failures);
+  }
+
+  expectOpen() {
+    this.identity.dialed();
+    this.connector.enter("connecting");
+    this.replyDue = Infinity;
+    this.expectReply(Math.max(this.handshakeLimit.limit(), this.wire.timing.timeout));
+  }
+
+  expectReply(limit) {
+    this.replyDue = Math.min(this.replyDue, now() + limit);
+    const left = Math.max(this.replyDue - now(), 0);
+    const interval = this.wire.timing.heartbeatIntervalMs;
+    // Heartbeats continue during a long download, or the edge would take the client for idle.
+    if (this.isOpen && left > interval) {
+      return this.connector.after(interval, () => this.checkConnection(left - interval));
+    }
+    this.connector.after(left, () => {
+      (this.isOpen ? this.readTimeout : this.handshakeLimit).timedOut();
+      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
+    });
+  }
+
+  opened(announce) {
+    if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
+    this.connector.enter("open");
+    this.handshakeLimit.succeeded();
+    this.readTimeout.opened();
+    this.heartbeats.opened();
+    this.planHeartbeat();
+    this.sizes.reset();
+    this.identity.opened();
+    this.opens++;
+    this.onOpen();
+    announce?.();
+    for (const channel of this.channels) channel.opened();
+  }
+
+  receive(frame, data) {
+    if (!this.isOpen) return true;
+    this.identity.receive(frame);
+    if (!this.isOpen) return false;
+    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    this.connector.retryAfter.release();
+    if (this.replyDue < Infinity) this.planHeartbeat();
+    this.readTimeout.receive(frame);
+    this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
+    return true;
+  }
+
+  planHeartbeat() {
+    const { heartbeatIntervalMs } = this.wire.timing;
+    this.replyDue = Infinity;
+    this.heartbeatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
+    this.connector.after(heartbeatIntervalMs, () => {
+      if (!this.wire.polls) this.checkConnection(this.readTimeout.timeLimit.limit(heartbeatIntervalMs));
+    });
+  }
+
+  checkConnection(limit) {
+    this.expectReply(limit);
+    this.readTimeout.cancelCheck();
+    this.sendHeartbeat();
+  }
+
+  sendHeartbeat() {
+    const ref = this.wire.makeRef();
+    this.heartbeats.sent(ref);
+    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
+  }
+
+  offline() {
+    this.heartbeats.requireProof();
+  }
+
+  probe() {
+    if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
+    this.identity.hurry();
+    if (this.isOpen) this.checkConnection(usualTimeLimit);
+    else this.expectReply(usualTimeLimit);
+  }
+
+  probeIfSlept() {
+    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
+  }
+
+  suspend() {
+    this.identity.pageLeft();
+    this.wire.hangUp();
+  }
+
+  drop(closing) {
+    this.closed(closing);
+    this.wire.hangUp(closing);
+  }
+
+  closed({ code, reason = "" }) {
+    if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
+    if (code === closePolicy) this.identity.policyViolated();
+    if (code === closeTooLarge) this.sizes.refused();
+    if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
+    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    if (this.isOpen && !isPlanned) this.identity.connectionLost();
+    if (this.connector.busy) this.identity.attemptEnded();
+    this.connector.fail();
+    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+  }
+
+  refused(refusal) {
+    this.connector.retryAfter.refused(refusal);
+    this.identity.edgeIsBusy();
+  }
+
+  noteOffline() {
+    if (!this.identity.noteOffline()) return;
+    for (const { outbox } of this.channels) outbox.announce();
+  }
+
+  pushToken() {
+    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.refresh()));
+  }
+
+  identified() {
+    for (const channel of this.channels) channel.identified();
+    for (const listener of [...this.userListeners]) listener();
+  }
+}
+
+function parseRefusal(reason) {
+  try {
+    return JSON.parse(reason);
+  } catch {
+    return null; // a proxy has changed the reason, so the usual backoff applies
+  }
+}
+
+// src/channel/outbox.js
+
+const maxQueued = 5000; // messages of one channel
+const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
+const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
+const maxInFlightSize = 64 * 2 ** 10;
+const temporaryReasons = [
+  "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
+];
+
+const isTemporary = (reason) => temporaryReasons.includes(String(reason));
+
+const numberOf = (ref) => String(ref).split(";")[0];
+
+const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+
+class Outbox {
+  constructor(owner) {
+    this.owner = owner;
+    this.queue = (new Set());
+    this.size = 0;
+    this.attempts = new Map();
+    this.round = new Set();
+    this.backlog = new Set();
+    this.failures = 0;
+    this.pause = undefined;
+    this.postponed = null;
+    this.watchers = (new Set());
+  }
+
+  get next() {
+    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.blocksSending;
+    return ready ? this.queue.values().next().value : undefined;
+  }
+
+  find(ref) {
+    return this.attempts.get(numberOf(ref));
+  }
+
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
+      return reply.reject(new SendError(event, "queue full"));
+    }
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.owner.store?.add(message);
+    this.flush();
+  }
+
+  merge(messages, timeOf) {
+    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) {
+      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    }
+  }
+
+  watch(onRestore, report, { queued }) {
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
+    };
+  }
+
+  announce() {
+    const { identity } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (!identity.mayShow(login)) continue;
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
+      }
+    }
+  }
+
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.backlog.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.remove(message, replied);
+  }
+
+  fail(message, error) {
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
+    this.flushSoon(); // the same signal may abort further messages
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  cancel(message, reason) {
+    if (!this.queue.has(message)) return;
+    this.owner.store?.tellCancelled(message);
+    this.fail(message, reason ?? abortError(message.event));
+  }
+
+  giveUp(message, reason) {
+    this.fail(message, new SendError(message.event, reason));
+  }
+
+  endedElsewhere(message, { sent, response }) {
+    message.announced = true; // that tab has told the app
+    this.remove(message, { replied: sent });
+    if (sent) message.reply.resolve(response);
+    else message.reply.reject(abortError(message.event));
+    this.flushSoon();
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  identified() {
+    const { identity } = this.owner.connection;
+    for (const message of this.queue) {
+      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
+      else message.login = identity.bestLoginFor(message.login);
+    }
+    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+    this.flushSoon();
+  }
+
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
+  }
+
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
+    this.round.clear();
+    this.owner.connection.sizes.passed();
+  }
+
+  endPause() {
+    clearTimeout(this.pause);
+    [this.pause, this.postponed] = [undefined, null];
+  }
+
+  flushSoon() {
+    void Promise.resolve().then(() => this.flush());
+  }
+
+  flush() {
+    if (!this.next) return;
+    const { round } = this;
+    const { identity, sizes } = this.owner.connection;
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      // After a failure, one message finds out whether the next attempt succeeds.
+      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      this.transmit(message);
+    }
+  }
+
+  transmit(message) {
+    const { connection, cursor } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
+    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+    this.round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    cursor?.expectJump();
+    try {
+      this.owner.write(event, payload, ref);
+    } catch (error) {
+      this.fail(message, error); // it cannot be encoded
+    }
+  }
+
+  replied(reply, ref) {
+    const message = this.find(ref);
+    if (!message) return;
+    const reason = reply.response?.reason;
+    if (reply.status === "error" && isTemporary(reason)) {
+      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
+      if (isOfThisRound) this.postpone(message, reply);
+      return;
+    }
+    this.failures = 0;
+    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
+    this.remove(message, { replied: true });
+    if (reply.status === "ok") message.reply.resolve(reply.response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    this.flush();
+  }
+
+  postpone(message, reply) {
+    this.round.clear();
+    this.owner.connection.sizes.passed(message);
+    this.postponed = message;
+    this.pause = setTimeout(() => {
+      this.endPause();
+      this.flush();
+    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+    const reason = String(reply.response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
+  }
+}
+
+// src/channel/token-renewal.js
+
+const tokenExpired = "token expired";
+const unauthorized = "unauthorized"; // the default reason of handlers
+// Another token can help after these errors of a join.
+const tokenReasons = [
+  tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized,
+  "login required", anotherUser,
+];
+
+class TokenRenewal {
+  constructor(owner) {
+    this.owner = owner;
+    this.inherits = false;
+    this.buffered = false;
+    this.pace = new TokenPace();
+    this.pushes = new Map();
+    this.waiting = false;
+    this.timer = (undefined);
+  }
+
+  get tokens() {
+    const { connection, wire } = this.owner;
+    const { tokens } = connection.identity;
+    const params = tokens && guarded(connection.report, () => wire.params());
+    return params?.token || params?.access_token ? null : tokens;
+  }
+
+  params() {
+    const { tokens } = this;
+    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
+    if (!tokens || this.inherits || this.buffered) return {};
+    const text = tokens.joinToken();
+    return text === "" ? {} : { token: text };
+  }
+
+  joinLacksToken() {
+    return this.buffered && "token" in this.params();
+  }
+
+  joined() {
+    if (!this.inherits) this.pace = new TokenPace();
+  }
+
+  expired() {
+    void this.renew(true);
+  }
+
+  joinRejected(reason) {
+    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
+    this.inherits = reason === "token invalid";
+    this.renewIfDue(reason);
+  }
+
+  channelFailed(reason) {
+    this.cancel();
+    if (reason === tokenExpired) this.renewIfDue(reason);
+  }
+
+  replied({ status, response }, ref) {
+    const reason = status === "error" && response?.reason;
+    const own = this.pushes.get(ref);
+    own?.();
+    if (own && status === "ok") clearTimeout(this.timer);
+    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
+  }
+
+  renewIfDue(reason) {
+    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
+  }
+
+  renewWhenDue(reason) {
+    if (!this.tokens || this.waiting || !this.owner.isJoined) return;
+    const wait = this.pace.notBefore - now();
+    clearTimeout(this.timer);
+    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
+    else this.renewIfDue(reason);
+  }
+
+  cancel() {
+    clearTimeout(this.timer);
+    for (const end of this.pushes.values()) end();
+  }
+
+  async renew(expired) {
+    const { tokens } = this;
+    if (!tokens || this.waiting) return;
+    this.waiting = true;
+    const obtained = await tokens.obtain(expired).finally(() => (this.waiting = false));
+    if (obtained) await this.push();
+  }
+
+  async refresh() {
+    if (this.tokens) this.owner.joinNow();
+    await this.push();
+  }
+
+  async push() {
+    const { owner, pushes } = this;
+    const { wire } = owner.connection;
+    const token = this.tokens?.currentToken;
+    if (!token || !owner.isJoined) return;
+    const ref = wire.makeRef();
+    await new Promise((resolve) => {
+      const timer = setTimeout(resolve, wire.timing.timeout);
+      pushes.set(ref, () => resolve(clearTimeout(timer)));
+      owner.write("skein:token", { token }, ref);
+    });
+    pushes.delete(ref);
+  }
+}
+
+// src/channel/channel.js
+
+const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
+
+const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
+
+class ChannelState {
+  constructor(connection, wire) {
+    this.connection = connection;
+    this.wire = wire;
+    this.login = connection.identity.loginOfNewChannel;
+    this.user = null;
+    this.outbox = new Outbox(this);
+    this.renewal = new TokenRenewal(this);
+    this.readers = (new Set());
+    this.cursor = null;
+    this.store = (null);
+    this.presence = (null);
+    this.onChange = () => {};
+    this.reporterOf = () => connection.report;
+
+    this.wanted = false;
+    this.deferred = false;
+    this.failures = 0;
+    this.timeLimit = new TimeLimit();
+    this.retryAfter = new RetryAfter();
+    this.timer = undefined;
+    this.response = null;
+    this.replayMark = -1;
+    this.error = null;
+
+    if (!this.ended) connection.channels.add(this);
+  }
+
+  get ended() {
+    return this.wire.status === "closed";
+  }
+
+  get isJoined() {
+    return this.wire.status === "joined" && this.connection.isOpen;
+  }
+
+  get isBehind() {
+    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
+  }
+
+  write(event, payload, ref = this.connection.wire.makeRef()) {
+    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
+  }
+
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
+  }
+
+  join() {
+    guarded(this.connection.report, () => this.wire.join());
+    this.onChange();
+  }
+
+  joinNow() {
+    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
+  }
+
+  beginJoin() {
+    clearTimeout(this.timer);
+    this.wanted = true;
+    this.outbox.interrupt();
+    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
+    return !this.deferred;
+  }
+
+  joinParams() {
+    return { ...this.renewal.params(), ...this.cursor?.params() };
+  }
+
+  joined(reply) {
+    const { cursor } = this;
+    clearTimeout(this.timer);
+    this.login = this.connection.identity.current;
+    [this.failures, this.response, this.error] = [0, reply, null];
+    this.retryAfter.release();
+    this.timeLimit.succeeded();
+    this.renewal.joined();
+    this.presence?.expectState();
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
+    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
+    this.outbox.joined();
+  }
+
+  joinTimedOut() {
+    const { connection, timeLimit, wire } = this;
+    if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
+  }
+
+  pause() {
+    const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
+    this.after(this.retryAfter.extend(pause), () => this.joinNow());
+  }
+
+  abandon(reason) {
+    const { status } = this.wire;
+    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
+    if (status === "joined" || status === "joining") this.wire.abandon(reason);
+  }
+
+  receive(frame) {
+    const { event, payload, ref } = frame;
+    if (namesUser(frame)) this.userNamed(String(Object(payload).user));
+    if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
+    if (event === "phx_reply") this.replied(Object(payload), ref);
+    if (event === "phx_error") this.failed(Object(payload).reason);
+    if (event === "skein:token_expired") this.renewal.expired();
+    if (!isMessage(frame)) return true;
+    this.presence?.receive(event, payload);
+    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
+    return true;
+  }
+
+  userNamed(user) {
+    const earlier = this.user;
+    this.user = user;
+    this.connection.identity.channelUserNamed(user, earlier);
+  }
+
+  replied(reply, ref) {
+    if (ref !== this.wire.joinRef) {
+      this.renewal.replied(reply, ref);
+      this.outbox.replied(reply, ref);
+    } else if (reply.status !== "ok") {
+      this.error = reply.response ?? {};
+      this.retryAfter.refused(reply.response);
+      this.renewal.joinRejected(reply.response?.reason);
+    }
+    const reason = reply.status === "error" && reply.response?.reason;
+    if (reason === anotherUser || reason === "token of another user") {
+      this.connection.identity.reconnectIfTokenDiffers();
+    }
+  }
+
+  failed(reason) {
+    const { connector, isOpen } = this.connection;
+    this.error = null;
+    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
+    else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
+    this.renewal.channelFailed(reason);
+  }
+
+  opened() {
+    this.failures = 0;
+    if (this.renewal.joinLacksToken()) this.abandon("token missing");
+    this.joinNow();
+  }
+
+  restored() {
+    this.identified();
+    this.onChange();
+  }
+
+  identified() {
+    if (this.connection.identity.mustForget(this.login)) this.forgetUser();
+    this.outbox.identified();
+    this.store?.identified();
+    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
+    if (this.deferred) this.joinNow();
+  }
+
+  forgetUser() {
+    const { identity } = this.connection;
+    // If it may be the same user after all, the position stays, so that the missed messages still arrive.
+    const certain = identity.isCertainlyOther(this.login);
+    this.cursor?.forget({ position: certain });
+    [this.login, this.user, this.response] = [identity.current, null, null];
+    this.presence?.clear();
+    for (const reader of this.readers) {
+      if (certain) reader.forget();
+      else reader.loadAtNextJoin();
+    }
+    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
+    this.onChange();
+  }
+
+  closed(payload) {
+    if (!this.connection.channels.delete(this)) return;
+    clearTimeout(this.timer);
+    this.error = { ...(typeof payload === "object" ? payload : null) };
+    this.renewal.cancel();
+    this.presence?.clear();
+    for (const reader of this.readers) reader.finish();
+    this.outbox.clear("channel closed");
+    this.store?.channelClosed();
+  }
+}
+
 // src/transport/phoenix-channel.js
 
 class PhoenixChannel {
   constructor(connection, channel) {
     this.channel = channel;
-    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
-    this.exceptions = 0; // of its listeners
-    this.reader = (null); // with resume, it stands for the listeners
+    this.wasClosed = false;
+    this.exceptions = 0;
+    this.reader = null;
     this.state = new ChannelState(connection, this);
     this.state.wanted = channel.joinedOnce;
     this.hookJoins();
@@ -4326,7 +5296,7 @@ class PhoenixChannel {
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
     channel.rejoin = (timeout = channel.timeout) => {
       channel.rejoinTimer.reset(); // it can run from before the takeover
-      if (state.beginJoin()) rejoin.call(channel, state.patience.limit(timeout));
+      if (state.beginJoin()) rejoin.call(channel, state.timeLimit.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
     };
     channel.onClose((payload) => {
@@ -4383,6 +5353,198 @@ class PhoenixChannel {
   }
 }
 
+// src/transport/frame.js
+
+// The frames of version 2 of the Phoenix protocol.
+
+// The first byte of a binary frame from the edge selects its fields: a push, a reply or a broadcast.
+const binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
+
+function encodeFrame({ join_ref, ref, topic, event, payload }) {
+  if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
+  const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
+  if (fields.some(({ length }) => length > 255)) {
+    throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
+  }
+  const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
+  const bytes = new Uint8Array(header.length + payload.byteLength);
+  bytes.set(header);
+  bytes.set(new Uint8Array(payload), header.length);
+  return bytes.buffer;
+}
+
+function decodeFrame(data) {
+  if (typeof data === "string") {
+    const [join_ref, ref, topic, event, payload] = JSON.parse(data);
+    return { join_ref, ref, topic, event, payload };
+  }
+  const bytes = new Uint8Array(data);
+  const names = binaryFields[bytes[0]];
+  const fields = {};
+  let start = 1 + names.length;
+  for (const [i, name] of names.entries()) {
+    const end = start + bytes[1 + i];
+    fields[name] = textOf(bytes.subarray(start, end));
+    start = end;
+  }
+  const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
+  const body = data.slice(start);
+  return { join_ref, ref, topic, event, payload: status === undefined ? body : { status, response: body } };
+}
+
+// src/transport/websocket.js
+
+function closeQuietly(conn, code, reason) {
+  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
+  conn.close(code, reason);
+}
+
+class WebSocketWire {
+  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
+    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
+      const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
+      throw new TypeError(`SkeinClient: ${rule}; put a query into params`);
+    }
+    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
+    this.url = url;
+    this.params = () => currentParams(params);
+    this.protocols = (() => undefined);
+    this.transport = transport;
+    this.timing = { ...backoff, timeout: usualTimeLimit, heartbeatIntervalMs };
+    this.polls = false;
+    this.conn = (null);
+    this.refs = 0;
+    this.channels = (new Map());
+    this.connection = new Connection(this);
+  }
+
+  credentials() {
+    return credentialsIn(this.params());
+  }
+
+  useToken(current, param) {
+    const { params } = this;
+    if (param) this.params = () => ({ ...params(), [param]: current() });
+    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
+  }
+
+  dial() {
+    const { connection, url, transport = globalThis.WebSocket } = this;
+    if (!transport) {
+      const advice = 'pass the class of the package "ws" as the option transport';
+      throw new TypeError(`SkeinClient: this platform has no WebSocket; ${advice}`);
+    }
+    const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
+    const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
+    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
+    this.conn = conn;
+    conn.binaryType = "arraybuffer";
+    conn.onopen = () => connection.opened();
+    conn.onclose = (event) => connection.drop(event);
+    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
+    conn.onmessage = ({ data }) => {
+      const frame = guarded(connection.report, () => decodeFrame(data));
+      if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
+    };
+  }
+
+  redial() {
+    void this.connection.connector.attempt();
+  }
+
+  hangUp() {
+    if (this.conn) closeQuietly(this.conn, closeNormal, "");
+    this.conn = null;
+    for (const { state } of this.channels.values()) state.abandon("connection lost");
+  }
+
+  makeRef() {
+    return String(++this.refs);
+  }
+
+  write(frame) {
+    if (!this.connection.isOpen) return;
+    const data = encodeFrame(frame);
+    this.connection.sizes.written(frame.ref, data);
+    this.conn?.send(data);
+  }
+
+  channel(topic, params) {
+    const channel = new WebSocketChannel(this, topic, params);
+    this.channels.set(topic, channel);
+    return channel.state;
+  }
+}
+
+function queryOf(params, parent) {
+  return Object.entries(params).flatMap(([key, value]) => {
+    const name = parent ? `${parent}[${key}]` : key;
+    if (value === undefined || value === null) return [];
+    if (typeof value === "object") return queryOf(value, name);
+    return `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+  });
+}
+
+class WebSocketChannel {
+  constructor(socket, topic, params) {
+    this.socket = socket;
+    this.topic = topic;
+    this.params = params;
+    this.status = ("waiting");
+    this.joinRef = (null);
+    this.state = new ChannelState(socket.connection, this);
+  }
+
+  join() {
+    const { socket, state } = this;
+    if (!state.beginJoin() || !socket.connection.isOpen) return;
+    this.status = "joining";
+    this.joinRef = socket.makeRef();
+    state.after(state.timeLimit.limit(), () => {
+      state.write("phx_leave", {});
+      this.abandon("timeout");
+      state.joinTimedOut();
+    });
+    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
+  }
+
+  receive(frame) {
+    const { state } = this;
+    const { event, payload, ref, join_ref } = frame;
+    if (join_ref && join_ref !== this.joinRef) return;
+    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
+    if (event === "phx_close") return this.close(payload);
+    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
+    state.receive(frame);
+    if (reply?.status === "ok") {
+      this.status = "joined";
+      state.joined(reply.response);
+    } else if ((reply || event === "phx_error") && !state.ended) {
+      this.status = "waiting";
+      state.pause();
+    }
+    state.onChange();
+  }
+
+  abandon(reason) {
+    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
+    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
+  }
+
+  leave() {
+    if (this.joinRef) this.state.write("phx_leave", {});
+    this.close(null);
+  }
+
+  close(payload) {
+    this.status = "closed";
+    this.socket.channels.delete(this.topic);
+    this.state.closed(payload);
+    this.state.onChange();
+  }
+}
+
 // src/transport/phoenix-socket.js
 
 const closingTime = 3000; // for which phoenix.js lets the callback of disconnect wait
@@ -4407,8 +5569,8 @@ class PhoenixSocket {
     this.timing = socket;
     this.stock = { connect, onConnClose, replaceTransport };
     this.primary = socket.transport;
-    this.watched = (null); // the latest long-poll connection
-    this.announced = (null); // the latest connection whose end the listeners know
+    this.watched = null;
+    this.announced = null;
     this.connection = new Connection(this);
 
     this.hookCommands();
@@ -4423,20 +5585,19 @@ class PhoenixSocket {
 
   takeOver() {
     const { socket, connection } = this;
-    const { logins } = connection;
+    const { identity } = connection;
     const used = socket.conn || socket.establishedConnections > 0;
     socket.clearHeartbeats();
     this.watchPolls(socket.conn);
     if (used) {
-      logins.begin();
-      connection.admission.credentials = this.credentials();
-      connection.admission.obtained(connection.admission.credentials);
+      identity.begin();
+      void identity.prepare(); // without getToken, it only reads the credentials of the socket
     }
     if (socket.connectClock > 1 && !socket.closeWasClean) {
       connection.expectOpen();
       if (socket.isConnected()) connection.opened();
     } else {
-      logins.end();
+      identity.end();
     }
     for (const channel of socket.channels) this.adopt(channel);
   }
@@ -4471,7 +5632,7 @@ class PhoenixSocket {
       socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
     };
     socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
-    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.admission.params())].join("&");
+    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
     socket.reconnectTimer.scheduleTimeout = () => {};
     socket.resetHeartbeat = () => {};
   }
@@ -4486,10 +5647,14 @@ class PhoenixSocket {
       this.watchPolls(socket.conn);
     };
     socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame, data) && callback(frame));
+    socket.decode = (data, callback) => {
+      return decode.call(socket, data, (frame) => connection.receive(frame, data) && callback(frame));
+    };
     socket.onConnClose = (event) => {
       // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
-      if (event?.code === closeForbidden) for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
+      if (event?.code === closeForbidden) {
+        for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
+      }
       this.announced = socket.conn;
       socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
       clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
@@ -4562,7 +5727,8 @@ class PhoenixSocket {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
     if (conn) closeQuietly(conn, code, reason);
-    stock.replaceTransport.call(socket, socket.transport); // forgets the connection and its timers at once, in every version
+    // This forgets the connection and its timers at once, in every version.
+    stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait
     if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
   }
@@ -4574,8 +5740,11 @@ class PhoenixSocket {
   write(frame) {
     const { socket } = this;
     if (!socket.isConnected()) return; // from the buffer of phoenix.js, the frame would reach the next connection
-    if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
-    else socket.push(frame);
+    if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) {
+      socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
+    } else {
+      socket.push(frame);
+    }
   }
 
   watchPolls(conn) {
@@ -4584,15 +5753,16 @@ class PhoenixSocket {
     this.watched = conn;
     const current = () => conn === this.socket.conn;
     conn.ajax = (method, headers, body, onTimeout, callback) => {
-      const { isOpen, silence } = this.connection;
+      const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
-      conn.timeout = isOpen ? silence.patience.limit(usual) : usual;
+      conn.timeout = isOpen ? readTimeout.timeLimit.limit(usual) : usual;
       const due = now() + timerPrecision * conn.timeout;
       const timedOut = () => {
         if (!current()) return;
-        if (this.connection.isOpen) silence.timedOut();
+        if (this.connection.isOpen) readTimeout.timedOut();
         onTimeout();
-        if (current()) this.connection.drop({ reason: "timeout" }); // older versions never send again after the timeout of a POST
+        // Older versions never send again after the timeout of a POST.
+        if (current()) this.connection.drop({ reason: "timeout" });
       };
       const responded = (response) => {
         // XMLHttpRequest first reports a timeout as an empty response.
@@ -4601,7 +5771,7 @@ class PhoenixSocket {
         if (!current()) return;
         callback(response);
         // phoenix.js has closed the connection, and keeps the reason to itself.
-        if (response?.status === 403 && response.reason) this.connection.admission.refused(response.reason);
+        if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
       try {
         ajax.call(conn, method, headers, body, timedOut, responded);
@@ -4619,15 +5789,20 @@ class PhoenixSocket {
     const postponed = method === "GET" && response?.retry_after_ms !== undefined;
     if (postponed) connection.refused(response);
     if (method === "POST" && response?.status === 413) connection.sizes.refused();
-    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused(); // the error page of a proxy, or no network
-    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the old token.
+    // A response without a status is the error page of a proxy, or means that there is no network.
+    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused();
+    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the
+    // old token.
     const handshake = postponed || response?.status === 410 || response?.status === 403;
     if (handshake && connection.isOpen) connection.drop({ code: closeSessionGone, reason: "session_gone" });
   }
 }
 
 function writesUTF8(socket) {
-  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (data) => data.byteLength);
+  const size = (ref) => {
+    const frame = { join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) };
+    return socket.defaultEncoder(frame, (data) => data.byteLength);
+  };
   return size("\u00e9") > size("e");
 }
 
@@ -4642,820 +5817,22 @@ function whenClosed(conn, callback) {
   };
 }
 
-// src/live/query.js
-
-const changeEvent = "changed";
-const defaultRefresh = 60_000;
-const anyJSON = {
-  expected: "JSON",
-  read: (text, status) => (status === 204 ? null : jsonIn(text)),
-};
-
-function checkedTopics(topics) {
-  const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
-  if (!names.every((name) => typeof name === "string" && name !== "")) {
-    throw new TypeError('query: topics must be a string such as "project:1", or an array of such strings');
-  }
-  checkJSON(names, "query: a topic");
-  return names;
-}
-
-class LiveQuery {
-  constructor(connection, topics, options, join) {
-    this.connection = connection;
-    this.options = options;
-    this.join = join;
-    this.joins = new Map();
-    this.result = null;
-    this.refusal = null;
-    this.login = connection.logins.current;
-    this.invalidations = 0;
-    this.repaired = 0;
-    this.wasConfirmed = false;
-    this.owesLoad = false;
-    this.wasInterrupted = false;
-    this.updateIsPlanned = false;
-    this.hasLeft = false;
-
-    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
-    this.reporter = new StatusReporter({
-      hasLoaded: () => this.result !== null,
-      cause: () => this.cause(),
-      refusal: () => this.refusal,
-      data: () => this.data,
-      report: this.report,
-    });
-    this.refetcher = new Refetcher({
-      name: () => this.name,
-      refresh: () => options.refresh ?? defaultRefresh,
-      mayLoad: () => this.mayLoad(),
-      load: (signal) => this.load(signal),
-      onChange: () => this.update(),
-      report: (error) => {
-        this.refusal = refusalAfter(this.refusal, error);
-        this.report(error);
-      },
-    });
-    this.subscriptions = [
-      subscribe(connection.connector.listeners, () => this.updateSoon()),
-      subscribe(connection.echo.listeners, () => this.updateSoon()),
-      subscribe(connection.userListeners, () => this.followUser()),
-    ];
-    this.setTopics(topics);
-    this.refetcher.request();
-    this.updateSoon();
-  }
-
-  get data() {
-    return this.result?.data;
-  }
-
-  reload(argument) {
-    const { load, topics } = changesOf("query.reload", argument);
-    const names = topics === undefined ? null : checkedTopics(topics);
-    if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
-    if (this.hasLeft) return;
-    if (load !== undefined) {
-      this.options.load = load;
-      this.restart();
-    }
-    if (names) this.setTopics(names);
-    this.rejoinClosed();
-    this.refetcher.request();
-    this.updateSoon();
-  }
-
-  leave() {
-    this.hasLeft = true;
-    this.reporter.close();
-    for (const end of this.subscriptions) end();
-    for (const { channel } of this.joins.values()) channel.leave();
-    this.refetcher.abort();
-    this.refetcher.update();
-  }
-
-  updateSoon() {
-    if (this.updateIsPlanned) return;
-    this.updateIsPlanned = true;
-    void Promise.resolve().then(() => {
-      this.updateIsPlanned = false;
-      this.update();
-    });
-  }
-
-  get name() {
-    return `load of "${[...this.joins.keys()]}"`;
-  }
-
-  get channels() {
-    return Array.from(this.joins.values(), ({ channel }) => channel);
-  }
-
-  get isConfirmed() {
-    const { admission, echo, isOpen } = this.connection;
-    return isOpen && !echo.inDoubt && !admission.foreign && (admission.greeted || this.joins.size === 0);
-  }
-
-  get hasOtherLogin() {
-    const { credentials, foreign, ownCheck } = this.connection.admission;
-    return foreign || (!this.isConfirmed && credentials !== "" && ownCheck?.allows(credentials) === false);
-  }
-
-  setTopics(topics) {
-    for (const [topic, { channel }] of this.joins) {
-      if (topics.includes(topic)) continue;
-      channel.leave();
-      this.joins.delete(topic);
-    }
-    for (const topic of topics) {
-      if (!this.joins.has(topic)) this.addTopic(topic);
-    }
-  }
-
-  rejoinClosed() {
-    if (this.connection.connector.state === "closed") return;
-    for (const [topic, { channel }] of this.joins) {
-      if (channel.state !== "closed") continue;
-      channel.leave();
-      this.addTopic(topic);
-    }
-  }
-
-  addTopic(topic) {
-    const { params } = this.options;
-    // The channel calls onLoad after its first join and after each gap.
-    const onLoad = () => this.invalidate();
-    const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
-    const channel = handleOf(screen);
-    screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
-    channel.on(changeEvent, () => {
-      // A change that a reconnect replays can be hours old.
-      if (this.isReplaying(screen)) return this.invalidate();
-      if (this.refetcher.changed()) this.updateSoon();
-    });
-    channel.onChange(() => {
-      // The close of a removed member's channel can overtake the message about the removal.
-      if (channel.state === "closed") this.refetcher.changed();
-      this.updateSoon();
-    });
-    this.joins.set(topic, { screen, channel });
-  }
-
-  isReplaying(screen) {
-    return this.connection.echo.replied <= screen.channel.replayMark;
-  }
-
-  invalidate() {
-    this.invalidations++;
-    this.refetcher.changed();
-    this.updateSoon();
-  }
-
-  restart() {
-    this.invalidations++;
-    this.refetcher.reset();
-    if (this.result === null) this.refusal = null;
-  }
-
-  followUser() {
-    const { logins } = this.connection;
-    const { result } = this;
-    if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
-    if (this.login !== logins.current) {
-      this.login = logins.current;
-      this.restart();
-      this.refetcher.request();
-    }
-    this.updateSoon();
-  }
-
-  mayLoad() {
-    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
-    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
-    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
-    return isSettled ? "now" : "soon";
-  }
-
-  async load(signal) {
-    const { connection, invalidations, isConfirmed: confirmed, login } = this;
-    this.owesLoad = !confirmed;
-    const data = await runLoad(connection, this.options, signal, anyJSON);
-    if (data === undefined || typeof Object(data).json === "function") {
-      throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
-    }
-    return () => {
-      const text = comparableText(data);
-      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
-      this.repaired = invalidations;
-      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
-      this.refusal = null;
-    };
-  }
-
-  dataToShow(data, text) {
-    const { result } = this;
-    if (!result || text === null) return data;
-    if (text === result.text && text === comparableText(result.data)) return result.data;
-    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
-  }
-
-  update() {
-    if (this.hasLeft) return;
-    const { connection, refetcher } = this;
-    const { connector, echo } = connection;
-    connection.probeIfSlept();
-    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
-    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
-    if (this.hasOtherLogin) {
-      this.owesLoad = true;
-      if (this.result?.confirmed === false) this.result = null;
-    }
-    if (this.isConfirmed && !this.wasConfirmed) {
-      refetcher.reconnected();
-      if (this.owesLoad) this.invalidate();
-      this.owesLoad = false;
-    }
-    this.wasConfirmed = this.isConfirmed;
-    for (const { screen, channel } of this.joins.values()) {
-      if (channel.state === "joined") echo.request(screen.channel.replayMark);
-    }
-    refetcher.update();
-    this.reporter.notify({ statusOnly: false });
-  }
-
-  cause() {
-    const { channels, connection, refetcher, result } = this;
-    if (this.hasLeft) return "channel closed";
-    const refusal = connection.admission.refusal ?? this.refusal;
-    const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
-    if (problem !== null) return problem;
-    if (!this.isConfirmed) {
-      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
-    }
-    if (!result) return null;
-    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
-    const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
-      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
-    });
-    return isOutdated || isJoining ? catchingUp : refetcher.lag;
-  }
-}
-
-function handleOfQuery(query) {
-  const { reporter } = query;
-  return {
-    get data() {
-      return query.data;
-    },
-    get status() {
-      return reporter.status;
-    },
-    get error() {
-      return reporter.error;
-    },
-    onChange: (listener) => reporter.onChange(listener),
-    reload: (changes) => query.reload(changes),
-    leave: () => query.leave(),
-  };
-}
-
-// src/store/tabs.js
-
-class Tabs {
-  constructor(name, report, onEnding) {
-    this.report = report;
-    try {
-      this.channel = new globalThis.BroadcastChannel(`skein ${name}`);
-    } catch {
-      return; // React Native and Safari before 15.4 lack it, and Firefox refuses it where storage is blocked
-    }
-    this.channel.onmessage = ({ data }) => onEnding(Object(data));
-    Object(this.channel).unref?.(); // otherwise it keeps Node running
-  }
-
-  tell(ending) {
-    guarded(this.report, () => this.channel?.postMessage(ending));
-  }
-
-  close() {
-    this.channel?.close();
-    this.channel = undefined;
-  }
-}
-
-// src/store/store.js
-
-const nobody = {};
-
-const prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
-
-class ChannelStore {
-  constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
-    this.owner = owner;
-    this.logins = owner.connection.logins;
-    this.report = report;
-    this.onOrphan = onOrphan;
-    const { expected } = this.logins;
-    const { topic } = owner.wire;
-    // A client with an expected user also reads the keys that all users of other clients share.
-    const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
-    this.listing = owner.connection.listingOf(store, report);
-    this.archives = prefixes.map((start, i) => {
-      return new Archive(store, start, topic, report, i === 0 ? expected : null, this.listing);
-    });
-    this.sources = [...prefixes.map((start) => new OldPages(store, start, topic, this)).reverse(), ...this.archives];
-    this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
-    this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
-    this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
-    this.sharedCursor = (null); // it has the user's cursor until the first write
-    this.slots = (new Map());
-    this.seen = (new Set()); // the ids of the slots that the latest read has found
-    this.time = 0; // of the latest message; it never goes back
-    this.ready = false; // the first read has ended
-    this.reading = (null);
-    this.holds = 0; // the tasks for which the queue waits, because they can find earlier or cancelled messages
-    this.closed = false; // messages stay in the store, although they leave the queue
-    this.discarded = false; // the messages that are being read are not wanted
-    this.discardTime = -Infinity; // nor are those from before this time that only a listing finds
-    this.lastUser = (false); // stands in until the user is known, as after a start without a network
-    this.replaced = (null); // another tab has given the store a later user than this one
-    this.laterUser = (undefined); // whose messages then stay untouched
-    this.cursor = (null);
-    this.cursorUsed = false;
-    this.loading = this.read(() => this.load());
-    void this.hold(this.search());
-    for (const message of owner.outbox.queue) this.add(message);
-  }
-
-  get mayAdd() {
-    return !this.userItem && this.holds > 0 && (this.reading !== null || !this.listing.hurry);
-  }
-
-  get isOver() {
-    return this.owner.ended && this.discardTime < 0;
-  }
-
-  async load() {
-    const { cursorItems, logins, sources, userItem } = this;
-    const login = logins.current;
-    const wasLast = userItem && login.stores?.get(userItem.key) === userItem.store;
-    const reads = ([userItem?.load(), loadAll(sources), loadAll(cursorItems)]);
-    const [user, lists, cursors = []] = (await this.inTime(Promise.all(reads))) ?? [];
-    const found = lists?.flat() ?? [];
-    this.lastUser = typeof user === "string" || user === null ? user : false;
-    if (wasLast && login === logins.current && typeof user === "string" && user !== labelOf(login)) {
-      [this.replaced, this.laterUser] = [login, user];
-    }
-    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.mayTake(stored)) ?? null;
-    if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
-    // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
-    const next = timeAfter(found);
-    for (const [message, slot] of this.slots) this.correct(message, slot, next);
-    this.time = Math.max(this.time, next);
-    this.ready = true;
-    this.adopt(found);
-  }
-
-  reload() {
-    if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
-    void this.hold(this.search());
-  }
-
-  async search() {
-    await this.reading;
-    if (this.isOver) return;
-    const { listing } = this;
-    const listed = listing.update().then(() => void this.hold(this.readListed()));
-    if (this.slots.size > 0 || this.discardTime >= 0) listing.hurry?.();
-    await (listing.ended ? Promise.race([listed, listing.overdue]) : listed);
-  }
-
-  async readListed() {
-    if (this.isOver) return;
-    const listed = this.listing.take((key) => this.archives.some((archive) => archive.isOfOthers(key)));
-    while (this.reading) await this.reading;
-    if (listed.every((key) => this.seen.has(key))) return;
-    await this.read(async () => {
-      const found = (await this.inTime(Promise.all(this.sources.map((source) => source.load(listed)))))?.flat();
-      const next = timeAfter(found ?? []);
-      // The messages of this page follow them. Other tabs may be reading those, so their stored times stay.
-      for (const slot of this.slots.values()) {
-        if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
-      }
-      this.time = Math.max(this.time, next);
-      if (this.isOver) this.listing.keys.push(...listed); // for the next channel of the topic
-      this.adopt(found, this.discardTime);
-    });
-  }
-
-  read(task) {
-    this.discarded = false;
-    const reading = task().finally(() => (this.reading = null));
-    this.reading = reading;
-    this.listing.follow(reading);
-    void this.hold(reading);
-    return reading;
-  }
-
-  async hold(task) {
-    this.holds++;
-    await task.catch(this.report);
-    this.holds--;
-    if (!this.owner.ended) this.owner.restored();
-  }
-
-  async inTime(read) {
-    const progress = () => this.archives.reduce((sum, { reads }) => sum + reads, 0);
-    for (;;) {
-      const before = progress();
-      try {
-        return await within(this.owner.connection.wire.timing.timeout, "persist: the store", read);
-      } catch (error) {
-        if (progress() === before) return this.report(error);
-      }
-    }
-  }
-
-  adopt(found, discardTime = -Infinity) {
-    const { owner, seen, slots } = this;
-    const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
-    const own = news.filter(({ stored }) => this.mayTake(stored));
-    const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
-    for (const slot of own) if (!isWanted(slot)) slot.change(null);
-    if (owner.ended) return this.tidy();
-    if (found) this.seen = new Set(found.map(({ id }) => id));
-    for (const [message, { id }] of slots) {
-      // Another tab has sent or cancelled it. If the app waits for its reply, only a duplicate can get that.
-      if (seen.has(id) && !this.seen.has(id) && !message.announced) owner.outbox.remove(message, { replied: true });
-    }
-    const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
-    owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
-    if (slots.size === 0) this.tidy();
-    if (news.some(({ stored }) => stored.known === undefined && !this.mayTake(stored))) {
-      const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
-      this.report(new Error(text));
-    }
-  }
-
-  restore(slot) {
-    const { key, event, payload, bytes } = slot.stored;
-    const decode = () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
-    const content = guarded(this.report, decode);
-    if (!content) {
-      slot.change(null);
-      return [];
-    }
-    const message = outgoing(content, this.loginOf(slot.stored));
-    this.slots.set(message, slot);
-    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
-    return [message];
-  }
-
-  failedUnseen({ login, event, key, reply }, error) {
-    const { onOrphan, report } = this;
-    const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {} };
-    if (login === nobody && onOrphan) callListener(report, () => onOrphan(orphan));
-    else if (error.reason === "user changed") report(new SendError(null, error.reason));
-    else if (!this.closed) report(error);
-  }
-
-  discard() {
-    [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
-    this.listing.hurry?.();
-    for (const message of this.slots.keys()) this.tellCancelled(message);
-  }
-
-  tellCancelled(message) {
-    const slot = this.slots.get(message);
-    if (slot) this.tabs.tell({ id: slot.id, sent: false });
-  }
-
-  tellSent(message, response) {
-    const slot = this.slots.get(message);
-    if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
-  }
-
-  endedElsewhere(ending) {
-    if (this.reading) this.seen.add(ending.id); // the read may have found it
-    for (const [message, { id }] of this.slots) {
-      if (id !== ending.id) continue;
-      if (ending.sent) this.slots.delete(message); // the sender removes it
-      return this.owner.outbox.endedElsewhere(message, ending);
-    }
-  }
-
-  add(message) {
-    const { event, key, login, payload, stored } = message;
-    const [archive] = this.archives;
-    // Messages of the same time are sorted by their keys, which have an order only within a run.
-    this.time = Math.max(Date.now(), this.time + Number(archive.isFull));
-    const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
-    const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
-    const { slot, written } = archive.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
-    this.slots.set(message, slot);
-    written.then(stored.resolve, stored.reject);
-  }
-
-  joinParams() {
-    const params = Object.entries(guarded(this.report, () => this.owner.wire.params()) ?? {});
-    const kept = params.filter(([name]) => name !== "token" && name !== "access_token");
-    return kept.length > 0 ? Object.fromEntries(kept) : undefined;
-  }
-
-  correct({ login }, slot, earliest = -1) {
-    const { stored } = slot;
-    const { user, known } = this.userItem ? this.authorOf(login) : stored;
-    if (user === stored.user && known === stored.known && stored.time >= earliest) return;
-    slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
-    slot.change(slot.stored);
-  }
-
-  remove(message, replied) {
-    if (this.closed) return;
-    this.slots.get(message)?.change(null, replied);
-    this.slots.delete(message);
-    if (this.slots.size === 0) this.tidy();
-  }
-
-  tidy() {
-    for (const source of this.sources) source.tidy();
-  }
-
-  close() {
-    this.closed = true;
-    this.tidy();
-  }
-
-  mayTake({ user, known }) {
-    const { expected, name } = this.logins;
-    if (expected === null) return true;
-    return known === undefined ? user === expected || (name !== null && user === name) : known === expected;
-  }
-
-  isOfLaterUser({ user }) {
-    return this.replaced !== null && user === this.laterUser;
-  }
-
-  loginOf({ user, known }) {
-    if (!this.userItem || (known === undefined && typeof user !== "string" && user !== false)) return this.logins.current;
-    if (user === null && known === "") return storedGuest;
-    return user === false ? nobody : { name: user ?? undefined, known };
-  }
-
-  authorOf(login) {
-    const { current, first } = this.logins;
-    const user = labelOf(login) ?? null;
-    if (!isBlank(login)) return { user, known: login.known || (login.guest && user === null ? "" : undefined) };
-    // A disconnect may have been a logout.
-    return { user: login !== nobody && current === first ? this.lastUser : false };
-  }
-
-  identified() {
-    if (!this.ready || !this.userItem) return;
-    if (this.logins.current !== this.replaced) this.saveUser(this.logins.current, this.userItem);
-    for (const [message, slot] of this.slots) this.correct(message, slot);
-  }
-
-  saveUser(login, userItem) {
-    const { key, store } = userItem;
-    const { user } = this.authorOf(login);
-    if (user !== this.lastUser) userItem.save(user);
-    this.lastUser = user;
-    if (labelOf(login) === undefined || login.stores?.has(key)) return;
-    // The write can fail, so only a read shows that the store has the user.
-    void userItem.load().then((last) => last === user && (login.stores ??= new Map()).set(key, store));
-  }
-
-  rewind() {
-    this.cursorUsed = false;
-  }
-
-  restoreCursor() {
-    const { connection, cursor, readers: [reader] } = this.owner;
-    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
-    // The reads of this channel may be waiting behind a listing, so the join waits only if it needs the cursor.
-    if (!this.ready) return this.listing.began !== null && !(reader?.stored && this.cursorItems.length > 0);
-    if (stored && !connection.isOpen) return false;
-    const verdict = stored && this.logins.compare(this.loginOf(stored));
-    if (verdict === "undecided") {
-      connection.probe(); // the first frame decides, and an older edge sends none by itself
-      return false;
-    }
-    this.cursorUsed = true;
-    if (!stored || !cursor || verdict !== "same") return true;
-    this.owner.login = this.logins.current;
-    if (cursor.connections.length === 0) cursor.connections = stored.connections;
-    if (!reader.started) {
-      cursor.position = stored.cursor;
-      reader.continueAt(stored.cursor);
-    }
-    return true;
-  }
-
-  saveCursor() {
-    const { cursor, login, readers } = this.owner;
-    const positions = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens()).map((reader) => reader.cursor);
-    if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
-    const next = { ...this.authorOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
-    const hasHistory = next.cursor !== null || next.connections.length > 0;
-    if (hasHistory ? next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections : !this.cursor) return;
-    this.cursor = hasHistory ? next : null;
-    this.cursorItems[0].save(this.cursor);
-    this.sharedCursor?.save(null);
-    this.sharedCursor = null;
-  }
-}
-
-const loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
-
-const timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
-
-function isStoredCursor(value) {
-  const { cursor, connections } = Object(value);
-  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
-}
-
-// src/channel/presence.js
-
-const maxEarlyDiffs = 256; // a topic without a list never gets a state
-
-class PresenceList {
-  constructor() {
-    this.users = (new Map());
-    this.entries = ([]); // a new array after each change
-    this.early = ([]); // the diffs before the state of a join
-  }
-
-  expectState() {
-    this.early = [];
-  }
-
-  clear() {
-    if (this.users.size > 0 || this.entries.count !== undefined) this.entries = [];
-    this.users.clear();
-    this.expectState();
-  }
-
-  receive(event, payload) {
-    if (event === "presence_state") {
-      this.users.clear();
-      this.apply([{ joins: payload }, ...(this.early ?? [])]);
-      this.early = null;
-    } else if (event === "presence_diff" && this.early) {
-      this.early = [...this.early, payload].slice(-maxEarlyDiffs);
-    } else if (event === "presence_diff") {
-      this.apply([payload]);
-    } else if (event === "presence_count") {
-      this.counted(Object(payload).count);
-    }
-  }
-
-  counted(count) {
-    this.clear();
-    // It is not enumerable, so the array still equals an empty one.
-    if (Number.isSafeInteger(count)) this.entries = Object.defineProperty([], "count", { value: count });
-  }
-
-  apply(diffs) {
-    for (const { joins, leaves } of diffs.map(Object)) {
-      for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
-      for (const { key, metas } of presenceEntries(leaves)) this.replace(key, metas, []);
-    }
-    this.entries = [...this.users.values()];
-  }
-
-  replace(key, removed, added) {
-    const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
-    const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
-    if (metas.length > 0) this.users.set(key, { key, metas });
-    else this.users.delete(key);
-  }
-}
-
-function presenceEntries(users) {
-  return Object.entries(Object(users)).map(([key, user]) => ({ key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] }));
-}
-
-// src/channel/topic.js
-
-class SharedTopic {
-  constructor(wire, name, onClosed) {
-    this.onClosed = onClosed;
-    this.screens = (new Set());
-    this.sources = ([]); // of the parameters: the first screen, and the hooks
-    this.fresh = true; // a join with the cursor and parameters of a first screen is due
-    this.rejection = (undefined); // the latest reason for a rejected join
-    this.planned = false; // a call of reconcile
-    this.channel = wire.channel(name, () => this.params());
-    this.cursor = this.channel.cursor = new Cursor(this.channel, null);
-    this.presence = this.channel.presence = new PresenceList();
-    this.channel.onChange = () => this.changed();
-    this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
-  }
-
-  reporterOf(sender) {
-    const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
-    return screen?.report ?? this.channel.connection.report;
-  }
-
-  hears(event) {
-    return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
-  }
-
-  params() {
-    return Object.assign({}, ...this.sources.map((screen) => screen.params()));
-  }
-
-  add(screen) {
-    if (screen.hook) {
-      this.sources.push(screen);
-    } else if (this.screens.size === 0) {
-      [this.sources, this.fresh] = [[screen], true];
-      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
-    } else {
-      screen.expectParams(() => this.params());
-    }
-    this.screens.add(screen);
-    this.channel.readers.add(screen.reader);
-    this.reconcileSoon();
-  }
-
-  remove(screen) {
-    this.screens.delete(screen);
-    this.channel.readers.delete(screen.reader);
-    this.reconcileSoon();
-  }
-
-  changed() {
-    if (this.channel.ended) this.onClosed();
-    if (this.screens.size === 0) this.reconcileSoon();
-    if (this.screens.size === 0) this.reportRejection();
-    for (const screen of [...this.screens]) screen.notify();
-  }
-
-  reportRejection() {
-    const { connection, error, failures, outbox, wire } = this.channel;
-    if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
-    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
-    this.rejection = error.reason;
-    if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
-  }
-
-  reconcileSoon() {
-    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
-    this.planned = true;
-  }
-
-  reconcile() {
-    const { channel, cursor, screens } = this;
-    this.planned = false;
-    if (channel.ended) return;
-    if (channel.outbox.queue.size === 0 && screens.size === 0) {
-      return channel.store?.mayAdd ? undefined : channel.wire.leave();
-    }
-    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
-      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
-    }
-    if (this.fresh) this.join();
-    for (const screen of [...screens]) {
-      screen.notify();
-      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
-    }
-    channel.outbox.announce();
-  }
-
-  join() {
-    const { channel } = this;
-    this.fresh = false;
-    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
-    channel.store?.rewind();
-    channel.abandon("another screen");
-    channel.join();
-  }
-
-  close() {
-    const { channel } = this;
-    channel.store?.close();
-    channel.outbox.clear("client closed");
-    for (const screen of this.screens) screen.reader.close();
-    channel.wire.leave();
-  }
-}
-
 // src/client.js
 
 export class SkeinClient {
   constructor(url, options = {}) {
     const client = new Client(url, options);
     const { connection } = client;
-    const { connector } = connection;
+    const { connector, identity } = connection;
     Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
-    Object.defineProperty(this, "refusal", { enumerable: true, get: () => connection.admission.refusal });
-    this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    Object.defineProperty(this, "refusal", { enumerable: true, get: () => identity.refusal });
+    this.onState = (listener) => {
+      return subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    };
     this.connect = client.connect.bind(client);
     this.disconnect = () => connection.disconnect();
     this.networkAvailable = () => connector.wake(true);
-    this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
+    this.refreshToken = async () => connector.state !== "closed" && Boolean(await identity.tokens?.refresh());
     this.join = client.join.bind(client);
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
@@ -5476,7 +5853,7 @@ class Client {
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
     if (getToken !== undefined && getToken !== null) {
-      this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+      this.connection.identity.useTokens(getToken, { caller: "SkeinClient", param, report: this.connection.report });
     }
     // An undefined value is refused too, because it would silently turn the check off.
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
@@ -5484,17 +5861,18 @@ class Client {
 
   expect(user) {
     const { connection, prefix, store } = this;
-    connection.admission.expect(user);
+    connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
     if (!store) return;
-    const listing = connection.listingOf(store, connection.report);
+    const keyScan = keyScanOf(connection, store, connection.report);
     const own = prefixOfUser(prefix, user);
     connection.onOpen = async () => {
       for (const channel of connection.channels) channel.store?.reload();
-      const indexed = within(patience, "", this.sendStored(store, own, []).catch(connection.report)).catch(() => {});
-      listing.follow(indexed);
+      const sending = this.sendStored(store, own, []).catch(connection.report);
+      const indexed = within(usualTimeLimit, "", sending).catch(() => {});
+      keyScan.follow(indexed);
       await indexed;
-      await listing.update();
-      if (listing.keys.length > 0) await this.sendStored(store, own, listing.keys).catch(connection.report);
+      await keyScan.update();
+      if (keyScan.keys.length > 0) await this.sendStored(store, own, keyScan.keys).catch(connection.report);
     };
   }
 
@@ -5509,13 +5887,14 @@ class Client {
   }
 
   connect(user = null) {
-    const { logins } = this.connection;
+    const { identity } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
-    if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    if (user !== null && typeof user !== "string" && typeof user !== "number") {
+      throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    }
     const name = user === null ? null : String(user);
-    const isOther = name !== null && name !== labelOf(logins.current) && logins.expected === null;
-    if (logins.active && isOther) this.connection.disconnect(); // a connection keeps its user, even a guest
-    if (!logins.active) logins.name = name;
+    if (identity.needsDisconnectFor(name)) this.connection.disconnect();
+    identity.nameNextLogin(name);
     this.connection.whileHidden = true;
     void this.connection.connect();
   }
@@ -5528,7 +5907,9 @@ class Client {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
-    if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
+    if (typeof name !== "string" || name === "") {
+      throw new TypeError('join: the topic must be a string such as "room:1"');
+    }
     checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
     checkJSON([name, params], `join "${name}": the topic or a parameter`);
 
@@ -5536,7 +5917,10 @@ class Client {
     const { channel } = topic;
     const report = reporter((error) => (options.onError ?? this.connection.report)(error));
     const store = hook?.store ?? this.store;
-    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report: hook?.store ? report : this.connection.report });
+    if (store && !channel.wanted) {
+      const storeOptions = { prefix: this.prefix, report: hook?.store ? report : this.connection.report };
+      channel.store ??= new ChannelStore(channel, store, storeOptions);
+    }
     const screen = new Screen(topic, options, report, hook);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
@@ -5586,13 +5970,15 @@ class Client {
     this.closed = true;
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
-    if (store) await within(patience, "close: the store", writesOf(store)).catch(connection.report);
+    if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
   }
 }
 
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
-  if (options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  if (options.transport || options.heartbeatIntervalMs) {
+    throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  }
   const wire = adoptSocket(url);
   if (options.params) wire.addParams(() => currentParams(options.params));
   return wire;
@@ -5601,13 +5987,16 @@ function wireFor(url, options) {
 // src/sse/stream-topic.js
 
 class StreamTopic {
-  constructor(name, { onLoad, onGap, onError }, foreign) {
+  constructor(name, { onLoad, onGap, onError }, hasLostLogin) {
     this.name = name;
     this.key = topicKey(name);
-    this.position = ""; // its entry in an id; empty for none
-    this.rejection = 0; // the status, while the stream continues without the topic
-    const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
-    this.reader = new Reader(name, app, { report: onError, foreign });
+    this.position = "";
+    this.rejection = 0;
+    const app = {
+      onLoad: onLoad && (() => onLoad(name)),
+      onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })),
+    };
+    this.reader = new Reader(name, app, { report: onError, hasLostLogin });
   }
 
   continueAt(entries) {
@@ -5631,7 +6020,8 @@ class StreamTopic {
 }
 
 function entriesOf(id) {
-  return new Map(id.split(",").filter((entry) => entry.split(":").length === 3).map((entry) => [entry.split(":")[0], entry]));
+  const entries = id.split(",").filter((entry) => entry.split(":").length === 3);
+  return new Map(entries.map((entry) => [entry.split(":")[0], entry]));
 }
 
 function topicKey(topic) {
@@ -5659,15 +6049,19 @@ async function readStream(url, options, signal, receive, onData) {
   const watch = () => {
     onData?.();
     clearTimeout(timer);
-    timer = setTimeout(() => request.abort(new Error(`follow: the edge was silent for ${silenceLimit} ms`)), silenceLimit);
+    const text = `follow: the edge was silent for ${silenceLimit} ms`;
+    timer = setTimeout(() => request.abort(new Error(text)), silenceLimit);
   };
   signal.addEventListener("abort", abort);
   try {
     if (signal.aborted) return lostConnection();
     watch();
-    const init = { headers: { accept: streamType }, cache: ("no-store"), credentials: options.credentials, signal: request.signal };
+    const cache = ("no-store");
+    const init = { headers: { accept: streamType }, cache, credentials: options.credentials, signal: request.signal };
     const response = await (options.fetch ?? fetch)(url, init);
-    if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) return await refusalIn(response);
+    if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) {
+      return await refusalIn(response);
+    }
     for await (const fields of blocksOf(response.body, watch)) {
       if (signal.aborted) break;
       const event = fields.data ? JSON.parse(fields.data) : null;
@@ -5701,7 +6095,8 @@ async function refusalIn(response) {
   const reason = String(body.reason ?? (status === 200 ? "the response is no stream" : `status ${status}`));
   const wait = body.retry_after_ms ?? 1000 * Number(headers.get("retry-after"));
   const topic = status === 400 ? null : body.topic ?? null; // with too many topics, the named one is not at fault
-  return { kind: temporary ? "interrupted" : "rejected", topic, payload: { reason, status, ...(wait > 0 && { retry_after_ms: wait }) } };
+  const payload = { reason, status, ...(wait > 0 && { retry_after_ms: wait }) };
+  return { kind: temporary ? "interrupted" : "rejected", topic, payload };
 }
 
 async function* blocksOf(body, onData) {
@@ -5748,26 +6143,32 @@ class Follower {
   constructor(url, getToken, listeners, options) {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
-    if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    if (!query.has("topic")) {
+      throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    }
     warnOfUnknown("follow", options);
-    if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
+    if (typeof listeners !== "object" || !listeners) {
+      throw new TypeError("follow: listeners must be an object with a function for each event");
+    }
     this.listeners = listeners;
     this.options = options;
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
     this.token = getToken ? this.tokenOf(getToken) : null;
-    this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
-    this.seemsOpen = false; // this client has ended the stream, and has told no listener, because the next one is due
+    this.tokenHasWorked = false;
+    this.seemsOpen = false;
     this.pace = new TokenPace();
-    this.user = (undefined); // of the latest stream, if its token names one
-    this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
-    if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
+    this.user = undefined;
+    const expected = "expectedUser" in options ? checkedUser("follow", options.expectedUser) : null;
+    this.fallbackCheck = expected === null ? null : new FallbackUserCheck(expected);
+    if (this.fallbackCheck) query.set("_skein_user", this.fallbackCheck.expected);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
-    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks, () => this.foreign));
-    this.foreign = false; // another user was refused, and no stream has opened since
-    this.heard = 0; // when the stream last had data
+    const names = new Set(query.getAll("topic"));
+    this.topics = Array.from(names, (name) => new StreamTopic(name, callbacks, () => this.hasLostLogin));
+    this.hasLostLogin = false;
+    this.lastDataAt = 0;
     this.closed = false;
-    this.connection = new AbortController(); // ends the latest request, and the work beside it
+    this.connection = new AbortController();
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
   }
@@ -5781,18 +6182,19 @@ class Follower {
 
   tokenOf(getToken) {
     const { report, options: { credentials } } = this;
-    const onRequest = () => (this.proven = false);
+    const onRequest = () => (this.tokenHasWorked = false);
     const onLoggedOut = (status) => {
       this.suspend();
-      this.foreign = true;
+      this.hasLostLogin = true;
       this.tellRejection(null, { reason: loggedOut, status });
     };
-    return new Token(new TokenSource(getToken, { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => patience }));
+    const options = { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => usualTimeLimit };
+    return new Token(new TokenSource(getToken, options));
   }
 
   prepare() {
     return this.token?.prepare().then((ready) => {
-      const mustTell = this.seemsOpen && !ready && !this.foreign;
+      const mustTell = this.seemsOpen && !ready && !this.hasLostLogin;
       this.seemsOpen = false;
       if (mustTell) this.emit({ topic: null, event: "skein:disconnected", payload: { reason: "connection lost" } });
       return ready;
@@ -5800,7 +6202,7 @@ class Follower {
   }
 
   async dial() {
-    const user = this.ownCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
+    const user = this.fallbackCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
     if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
     this.user = user;
     const connection = new AbortController();
@@ -5818,8 +6220,8 @@ class Follower {
   }
 
   probe(networkChanged) {
-    this.token?.source.patience.hurry();
-    if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+    this.token?.source.timeLimit.shorten();
+    if (networkChanged || now() - this.lastDataAt > streamHeartbeat + usualTimeLimit) this.connection.abort();
   }
 
   suspend() {
@@ -5832,44 +6234,51 @@ class Follower {
     const topics = this.topics.filter(({ rejection }) => !rejection);
     const { connector, token } = this;
     const [used, wasValid] = [token?.text, !token?.expired];
-    let [open, renewing, foreign] = [false, false, false];
-    const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
-      const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
-      if (told) this.ownCheck?.confirm(used ?? "");
-      foreign = !open && !told && !this.allows(used ?? "");
-      if (foreign) return connection.abort();
+    let [open, renewing, isAnotherUser] = [false, false, false];
+    const url = this.urlOf(topics, idOf(topics));
+    const ending = await readStream(url, this.options, connection.signal, (event, fields) => {
+      const namesUser = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
+      const told = namesUser && this.fallbackCheck !== null;
+      if (told) this.fallbackCheck?.confirm(used ?? "");
+      isAnotherUser = !open && !told && !this.allows(used ?? "");
+      if (isAnotherUser) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       if (!told) this.receive(topics, event, fields);
-    }, () => (this.heard = now()));
-    if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    }, () => (this.lastDataAt = now()));
+    if (isAnotherUser) {
+      return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    }
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
-    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
+    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
+      token.renewBeforeNextUse();
+    }
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
-    if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
+    if (ending.kind === "rejected") this.fallbackCheck?.refused(ending.payload.reason);
     if (ending.kind === "rejected") return this.rejected(topics, ending);
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
-    else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
-    connector.hold.refused(ending.payload);
+    else if (ending.kind === "dismissed") this.renewAfter(ending.payload.reason);
+    connector.retryAfter.refused(ending.payload);
     const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
     if (++connector.failures === worthReporting && !hasListener) {
-      this.report(new Error(`follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`, { cause: ending.payload }));
+      const text = `follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`;
+      this.report(new Error(text, { cause: ending.payload }));
     }
     return backoff.reconnectAfterMs(connector.failures);
   }
 
   allows(token) {
-    this.ownCheck?.warn(this.report);
-    return this.ownCheck?.allows(token) ?? true;
+    this.fallbackCheck?.warn(this.report);
+    return this.fallbackCheck?.allows(token) ?? true;
   }
 
-  doubt(reason) {
-    this.token?.doubt();
+  renewAfter(reason) {
+    this.token?.renewBeforeNextUse();
     if (reason === "token expired") this.token?.expire();
   }
 
@@ -5882,10 +6291,10 @@ class Follower {
   }
 
   opened(connection) {
-    this.foreign = false;
+    this.hasLostLogin = false;
     this.connector.enter("open");
     this.connector.failures = 0;
-    this.proven = this.token !== null;
+    this.tokenHasWorked = this.token !== null;
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
@@ -5905,9 +6314,9 @@ class Follower {
 
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
-    this.foreign ||= reason === anotherUser;
-    if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
-      this.doubt(reason);
+    this.hasLostLogin ||= reason === anotherUser;
+    if (isAboutRights(status) && this.tokenHasWorked) { // a new token may be all that is needed
+      this.renewAfter(reason);
       return 0;
     }
     this.tellRejection(name, payload);
@@ -5916,14 +6325,15 @@ class Follower {
       topic.rejection = status;
       return 0;
     }
-    if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
+    if (isAboutRights(status) && (!topic || this.pace.take())) this.renewAfter(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
   }
 
   tellRejection(topic, payload) {
     if (this.emit({ topic, event: "skein:rejected", payload })) return;
-    this.report(new Error(`follow: ${topic === null ? "the stream" : `topic "${topic}"`} was rejected: ${payload.reason}`, { cause: payload }));
+    const subject = topic === null ? "the stream" : `topic "${topic}"`;
+    this.report(new Error(`follow: ${subject} was rejected: ${payload.reason}`, { cause: payload }));
   }
 
   takeTurns(last, status) {
@@ -5936,7 +6346,7 @@ class Follower {
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
       const waiting = this.topics.filter(({ rejection }) => rejection);
       const topic = waiting[tries % waiting.length];
-      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.doubt();
+      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.renewBeforeNextUse();
       if (!(await this.prepare())) continue;
       const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
         this.includeAll(); // they may have had the same cause
@@ -5972,7 +6382,8 @@ class Follower {
 
   emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
-    const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
+    const found = names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name));
+    const listener = this.listeners[found ?? ""];
     if (!listener) return false;
     const fail = (error) => {
       onFailure?.();
@@ -6003,7 +6414,8 @@ function absoluteURL(url) {
 const isAboutRights = (status) => status === 401 || status === 403;
 
 function idOf(topics) {
-  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
+  const positions = topics.map(({ position }) => position).filter(Boolean);
+  return positions.join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
 }
 
 function sleep(milliseconds, signal) {
@@ -6020,16 +6432,23 @@ function sleep(milliseconds, signal) {
 
 // src/index.js
 
-// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
+// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient
+// has.
 
 export function resume(channel, options = {}) {
   const { since = null, onLoad, onGap, onError } = options;
   warnOfUnknown("resume", options);
-  if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
+  if (channel.joinedOnce) {
+    throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
+  }
   const wire = adoptChannel(channel);
   const { state } = wire;
   const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) }; // they get no signal
-  const reader = new Reader(channel.topic, app, { report: reporter(onError), stored: true, onProgress: () => state.store?.saveCursor() });
+  const reader = new Reader(channel.topic, app, {
+    report: reporter(onError),
+    stored: true,
+    onProgress: () => state.store?.saveCursor(),
+  });
   wire.reader = reader;
   state.readers = new Set([reader]);
   state.cursor = new Cursor(state, since);
@@ -6052,7 +6471,7 @@ export function send(channel, event, payload, options = {}) {
   warnOfUnknown("send", options);
   return new Promise((resolve, reject) => {
     const { connection, outbox } = adoptChannel(channel).state;
-    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.identity.author());
     message.reply.promise.then(resolve, reject);
     outbox.add(message, signal);
   });
@@ -6061,7 +6480,9 @@ export function send(channel, event, payload, options = {}) {
 export function persist(channel, store, options = {}) {
   const { cursor, prefix, onRestore, onError } = options;
   warnOfUnknown("persist", options);
-  if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
+  if (channel.joinedOnce) {
+    throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
+  }
   checkStore("persist", store);
   const { state } = adoptChannel(channel);
   const report = reporter(onError);
@@ -6074,14 +6495,11 @@ export function persist(channel, store, options = {}) {
 export function authenticate(socket, getToken, options = {}) {
   const { param, onError } = options;
   warnOfUnknown("authenticate", options);
-  const { connection } = adoptSocket(socket);
-  const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
-  connection.authenticator = authenticator;
-  return { refresh: () => authenticator.refresh() };
+  const { identity } = adoptSocket(socket).connection;
+  const tokens = identity.useTokens(getToken, { caller: "authenticate", param, report: reporter(onError) });
+  return { refresh: () => tokens.refresh() };
 }
 
 export function identify(socket, getUser) {
-  const { connection } = adoptSocket(socket);
-  connection.logins.getUser = getUser;
-  connection.author();
+  adoptSocket(socket).connection.identity.useNames(getUser);
 }

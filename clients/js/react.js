@@ -100,7 +100,10 @@ function useMember(caller, source, topic, options, given = options) {
 /** @type {WeakMap<object, SkeinClient>} */
 const clients = new WeakMap();
 
-/** @type {(source: Source) => SkeinClient} gives all hooks of a Socket of phoenix.js the same client */
+/**
+ * clientOf gives all hooks of a Socket of phoenix.js the same client.
+ * @type {(source: Source) => SkeinClient}
+ */
 function clientOf(source) {
   if ("join" in source) return source;
   const client = clients.get(source) ?? new SkeinClient(source);
@@ -114,7 +117,10 @@ function statusOf({ state, error }) {
   return error ? "rejected" : "joining";
 }
 
-/** @type {<T extends object>(before: T, next: T) => T} keeps the object if nothing has changed, so that React need not render */
+/**
+ * keptIfEqual keeps the object if nothing has changed, so that React need not render.
+ * @type {<T extends object>(before: T, next: T) => T}
+ */
 function keptIfEqual(before, next) {
   return Object.entries(next).every(([name, value]) => value === Object(before)[name]) ? before : next;
 }
@@ -130,11 +136,24 @@ class Member {
   constructor(call, source, topic, options) {
     this.call = call;
     this.options = options;
-    this.channel = /** @type {Channel | null} */ (null); // while it is subscribed
+    /**
+     * It is set while the hook is subscribed.
+     * @type {Channel | null}
+     */
+    this.channel = null;
     this.state = /** @type {State | null} */ (null);
-    this.position = options.since ?? null; // of the component's state, while it is not subscribed
-    this.login = /** @type {import("./src/login/logins.js").Login | undefined} */ (undefined); // whose state that is, after the first join
-    this.known = /** @type {WeakSet<Promise<unknown>>} */ (new WeakSet()); // the replies of the messages that the component has sent or seen
+    /** The position of the component's state, while the hook is not subscribed. */
+    this.position = options.since ?? null;
+    /**
+     * The login to which that state belongs, after the first join.
+     * @type {import("./src/login/logins.js").Login | undefined}
+     */
+    this.login = undefined;
+    /**
+     * The replies of the messages that the component has sent or seen.
+     * @type {WeakSet<Promise<unknown>>}
+     */
+    this.known = new WeakSet();
 
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
@@ -214,7 +233,11 @@ class ListMember extends Member {
     this.listOptions = { ...options };
     this.listState = loading;
     this.showOptions = () => {};
-    this.list = /** @type {SkeinList | null} */ (null); // while it is subscribed
+    /**
+     * It is set while the hook is subscribed.
+     * @type {SkeinList | null}
+     */
+    this.list = null;
     this.throttle = new ChangeThrottle("useList", () => this.applyURL());
     // The caller's effect can precede that of the hook, which passes on the options of the same render.
     this.reload = () => void Promise.resolve().then(() => this.list?.reload());
@@ -247,7 +270,10 @@ class ListMember extends Member {
     return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen: (apply) => (this.showOptions = apply) });
   }
 
-  /** @returns {void} gives the list the options of the latest render, except for another URL */
+  /**
+   * follow gives the list the options of the latest render, except for another URL.
+   * @returns {void}
+   */
   follow() {
     const { load, sort, refresh, headers, credentials, onError } = /** @type {ListOptions} */ (this.options);
     const { params, onRestore } = optionsOf(this);
@@ -255,7 +281,10 @@ class ListMember extends Member {
     if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
   }
 
-  /** @type {(options: ListOptions) => void} A function is new in each render, so only another URL causes a load. */
+  /**
+   * A function is new in each render, so only another URL causes a load.
+   * @type {(options: ListOptions) => void}
+   */
   rendered(options) {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
@@ -491,7 +520,10 @@ const currentParams = ({ params }) => (typeof params === "function" ? params() :
 /** @type {(load: ListOptions["load"]) => string | undefined} */
 const urlOf = (load) => (typeof load === "string" ? load : Object(load).href);
 
-/** @type {(member: Member) => JoinOptions} returns options that follow the latest render */
+/**
+ * optionsOf returns options that follow the latest render.
+ * @type {(member: Member) => JoinOptions}
+ */
 function optionsOf(member) {
   return {
     since: member.position,

@@ -16,7 +16,7 @@ import { Stage } from "./stage.mjs";
 const faults = {
   "the extra time of a slow period never ends": {
     // The upload doubles the limit once or twice, by chance, and the scenario tolerates a second heartbeat.
-    replace: ["this.check === ref", "(this.patience.factor = 4, false)"],
+    replace: ["this.checkRef === ref", "(this.timeLimit.factor = 4, false)"],
     scenario: "an upload outlasts", complaint: /extra time must end/,
   },
   "a failed request for a token is not repeated": {
@@ -56,7 +56,7 @@ const faults = {
     scenario: "stays excluded after a reconnect", complaint: /must receive \[\], but it received \[replayed,live/,
   },
   "each channel blames a message of its own": {
-    replace: ["const message = outbox.find(ref);", "const [message] = outbox.queue; weight = guilty;"],
+    replace: ["const message = outbox.find(ref);", "const [message] = outbox.queue; weight = suspicionLimit;"],
     scenario: "too large fails alone$", complaint: /must succeed, but it failed with "message too large"/,
   },
   "the error page of a proxy is no sign of the size": {
@@ -92,11 +92,11 @@ const faults = {
     scenario: "on a silent network connects", complaint: /must report joined|must join/,
   },
   "onRestore gets the messages of any user": {
-    replace: ['if (logins.over || !logins.mayShow(login)) continue;', ""],
+    replace: ["if (!identity.mayShow(login)) continue;", ""],
     scenario: "user of a token does not see", complaint: /next user must not see the message/,
   },
   "the old token returns after a disconnect by the backend": {
-    replace: ["closeSessionGone) this.authenticator?.forget();", "closeSessionGone) this.authenticator?.token.doubt();"],
+    replace: ["this.identity.sessionEnded();", "this.identity.policyViolated();"],
     scenario: "only a new token connects", complaint: /must not connect with its old token/,
   },
   "the exception of a listener reaches phoenix.js": {

@@ -1,26 +1,28 @@
-import { checkedUser } from "./login/identity.js";
-import { storedTopics } from "./store/stored-messages.js";
-import { Authenticator } from "./login/authenticator.js";
-import { callListener, checkFunctions, patience, reporter, within } from "./base/callback.js";
-import { labelOf } from "./login/hints.js";
-import { Item, checkStore, writesOf } from "./store/item.js";
+import { callListener, checkFunctions, usualTimeLimit, reporter, within } from "./base/callback.js";
+import { currentParams, warnOfSimilarEvent, warnOfUnknown } from "./base/options.js";
+import { checkJSON } from "./channel/message.js";
+import { Screen, handleOf, subscribe } from "./channel/screen.js";
+import { SharedTopic } from "./channel/topic.js";
 import { LiveList, checkListOptions, handleOfList } from "./live/list.js";
 import { checkLoadOptions } from "./live/load.js";
-import { checkJSON } from "./channel/message.js";
-import { oldTopics } from "./store/old-pages.js";
-import { warnOfSimilarEvent, warnOfUnknown } from "./base/options.js";
-import { adoptSocket } from "./transport/phoenix-socket.js";
 import { LiveQuery, checkedTopics, handleOfQuery } from "./live/query.js";
-import { Screen, handleOf, subscribe } from "./channel/screen.js";
+import { checkedUser } from "./login/identity.js";
+import { Item, checkStore, writesOf } from "./store/item.js";
+import { keyScanOf } from "./store/key-scan.js";
+import { oldTopics } from "./store/old-pages.js";
 import { ChannelStore, prefixOfUser } from "./store/store.js";
-import { SharedTopic } from "./channel/topic.js";
-import { WebSocketWire, currentParams } from "./transport/websocket.js";
+import { storedTopics } from "./store/stored-messages.js";
+import { adoptSocket } from "./transport/phoenix-socket.js";
+import { WebSocketWire } from "./transport/websocket.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Socket } from "../phoenix.js" */
 /** @import { Hook } from "./channel/screen.js" */
 
-/** SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes it. */
+/**
+ * SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes
+ * it.
+ */
 export class SkeinClient {
   /**
    * @param {string | Socket} url
@@ -29,15 +31,17 @@ export class SkeinClient {
   constructor(url, options = {}) {
     const client = new Client(url, options);
     const { connection } = client;
-    const { connector } = connection;
+    const { connector, identity } = connection;
     Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
-    Object.defineProperty(this, "refusal", { enumerable: true, get: () => connection.admission.refusal });
+    Object.defineProperty(this, "refusal", { enumerable: true, get: () => identity.refusal });
     /** @type {api.SkeinClient["onState"]} */
-    this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    this.onState = (listener) => {
+      return subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    };
     this.connect = client.connect.bind(client);
     this.disconnect = () => connection.disconnect();
     this.networkAvailable = () => connector.wake(true);
-    this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
+    this.refreshToken = async () => connector.state !== "closed" && Boolean(await identity.tokens?.refresh());
     this.join = client.join.bind(client);
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
@@ -63,7 +67,7 @@ class Client {
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
     if (getToken !== undefined && getToken !== null) {
-      this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+      this.connection.identity.useTokens(getToken, { caller: "SkeinClient", param, report: this.connection.report });
     }
     // An undefined value is refused too, because it would silently turn the check off.
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
@@ -72,17 +76,18 @@ class Client {
   /** @type {(user: string) => void} */
   expect(user) {
     const { connection, prefix, store } = this;
-    connection.admission.expect(user);
+    connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
     if (!store) return;
-    const listing = connection.listingOf(store, connection.report);
+    const keyScan = keyScanOf(connection, store, connection.report);
     const own = prefixOfUser(prefix, user);
     connection.onOpen = async () => {
       for (const channel of connection.channels) channel.store?.reload();
-      const indexed = within(patience, "", this.sendStored(store, own, []).catch(connection.report)).catch(() => {});
-      listing.follow(indexed);
+      const sending = this.sendStored(store, own, []).catch(connection.report);
+      const indexed = within(usualTimeLimit, "", sending).catch(() => {});
+      keyScan.follow(indexed);
       await indexed;
-      await listing.update();
-      if (listing.keys.length > 0) await this.sendStored(store, own, listing.keys).catch(connection.report);
+      await keyScan.update();
+      if (keyScan.keys.length > 0) await this.sendStored(store, own, keyScan.keys).catch(connection.report);
     };
   }
 
@@ -102,13 +107,14 @@ class Client {
 
   /** @type {(user?: string | number | null) => void} */
   connect(user = null) {
-    const { logins } = this.connection;
+    const { identity } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
-    if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    if (user !== null && typeof user !== "string" && typeof user !== "number") {
+      throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    }
     const name = user === null ? null : String(user);
-    const isOther = name !== null && name !== labelOf(logins.current) && logins.expected === null;
-    if (logins.active && isOther) this.connection.disconnect(); // a connection keeps its user, even a guest
-    if (!logins.active) logins.name = name;
+    if (identity.needsDisconnectFor(name)) this.connection.disconnect();
+    identity.nameNextLogin(name);
     this.connection.whileHidden = true;
     void this.connection.connect();
   }
@@ -123,7 +129,9 @@ class Client {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
-    if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
+    if (typeof name !== "string" || name === "") {
+      throw new TypeError('join: the topic must be a string such as "room:1"');
+    }
     checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
     checkJSON([name, params], `join "${name}": the topic or a parameter`);
 
@@ -131,7 +139,10 @@ class Client {
     const { channel } = topic;
     const report = reporter((error) => (options.onError ?? this.connection.report)(error));
     const store = hook?.store ?? this.store;
-    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report: hook?.store ? report : this.connection.report });
+    if (store && !channel.wanted) {
+      const storeOptions = { prefix: this.prefix, report: hook?.store ? report : this.connection.report };
+      channel.store ??= new ChannelStore(channel, store, storeOptions);
+    }
     const screen = new Screen(topic, options, report, hook);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
@@ -186,14 +197,16 @@ class Client {
     this.closed = true;
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
-    if (store) await within(patience, "close: the store", writesOf(store)).catch(connection.report);
+    if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
   }
 }
 
 /** @type {(url: string | Socket, options: api.ClientOptions) => import("./connection/wire.js").Wire} */
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
-  if (options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  if (options.transport || options.heartbeatIntervalMs) {
+    throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  }
   const wire = adoptSocket(url);
   if (options.params) wire.addParams(() => currentParams(options.params));
   return wire;

@@ -1,20 +1,21 @@
-// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
+// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient
+// has.
 
-import { Authenticator } from "./login/authenticator.js";
 import { backoff } from "./base/backoff.js";
 import { reporter } from "./base/callback.js";
-import { SkeinClient } from "./client.js";
+import { warnOfUnknown } from "./base/options.js";
+import { randomKey } from "./base/random.js";
 import { Cursor } from "./channel/cursor.js";
+import { SendError, checkedMessage, outgoing } from "./channel/message.js";
+import { Reader } from "./channel/reader.js";
+import { SkeinClient } from "./client.js";
 import { follow } from "./sse/follow.js";
 import { checkStore } from "./store/item.js";
-import { SendError, checkedMessage, outgoing, randomKey } from "./channel/message.js";
-import { warnOfUnknown } from "./base/options.js";
-import { adoptChannel, adoptSocket } from "./transport/phoenix-socket.js";
-import { Reader } from "./channel/reader.js";
 import { ChannelStore } from "./store/store.js";
+import { adoptChannel, adoptSocket } from "./transport/phoenix-socket.js";
 
-/** @import { Channel, Socket } from "../phoenix.js" */
 /** @import * as api from "../index.js" */
+/** @import { Channel, Socket } from "../phoenix.js" */
 
 export { SendError, SkeinClient, backoff, follow };
 
@@ -27,11 +28,17 @@ export { SendError, SkeinClient, backoff, follow };
 export function resume(channel, options = {}) {
   const { since = null, onLoad, onGap, onError } = options;
   warnOfUnknown("resume", options);
-  if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
+  if (channel.joinedOnce) {
+    throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
+  }
   const wire = adoptChannel(channel);
   const { state } = wire;
   const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) }; // they get no signal
-  const reader = new Reader(channel.topic, app, { report: reporter(onError), stored: true, onProgress: () => state.store?.saveCursor() });
+  const reader = new Reader(channel.topic, app, {
+    report: reporter(onError),
+    stored: true,
+    onProgress: () => state.store?.saveCursor(),
+  });
   wire.reader = reader;
   state.readers = new Set([reader]);
   state.cursor = new Cursor(state, since);
@@ -63,7 +70,7 @@ export function send(channel, event, payload, options = {}) {
   warnOfUnknown("send", options);
   return new Promise((resolve, reject) => {
     const { connection, outbox } = adoptChannel(channel).state;
-    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.identity.author());
     message.reply.promise.then(resolve, reject);
     outbox.add(message, signal);
   });
@@ -79,7 +86,9 @@ export function send(channel, event, payload, options = {}) {
 export function persist(channel, store, options = {}) {
   const { cursor, prefix, onRestore, onError } = options;
   warnOfUnknown("persist", options);
-  if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
+  if (channel.joinedOnce) {
+    throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
+  }
   checkStore("persist", store);
   const { state } = adoptChannel(channel);
   const report = reporter(onError);
@@ -99,10 +108,9 @@ export function persist(channel, store, options = {}) {
 export function authenticate(socket, getToken, options = {}) {
   const { param, onError } = options;
   warnOfUnknown("authenticate", options);
-  const { connection } = adoptSocket(socket);
-  const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
-  connection.authenticator = authenticator;
-  return { refresh: () => authenticator.refresh() };
+  const { identity } = adoptSocket(socket).connection;
+  const tokens = identity.useTokens(getToken, { caller: "authenticate", param, report: reporter(onError) });
+  return { refresh: () => tokens.refresh() };
 }
 
 /**
@@ -112,7 +120,5 @@ export function authenticate(socket, getToken, options = {}) {
  * @returns {void}
  */
 export function identify(socket, getUser) {
-  const { connection } = adoptSocket(socket);
-  connection.logins.getUser = getUser;
-  connection.author();
+  adoptSocket(socket).connection.identity.useNames(getUser);
 }

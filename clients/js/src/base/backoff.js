@@ -16,10 +16,14 @@ const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
  */
 export const backoff = {
   reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
-  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2), // the socket is open, and the edge rejected the join
+  // The socket is open, and the edge rejected the join.
+  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2),
 };
 
-/** @type {(failures: number) => number} returns the pause after a temporary error of a push */
+/**
+ * repeatAfterMs returns the pause after a temporary error of a push.
+ * @type {(failures: number) => number}
+ */
 export const repeatAfterMs = (failures) => Math.min(100 * 2 ** failures, 5000) * (0.5 + Math.random() / 2);
 
 /**
@@ -33,8 +37,8 @@ export function retryTime(refusal) {
   return typeof time === "number" && time > 0 ? Math.min(time, maxRetryTime) * (1 + Math.random() / 4) : 0;
 }
 
-/** Hold makes a pause last at least until the time that a refusal has named. */
-export class Hold {
+/** RetryAfter makes a pause last at least until the time that a refusal has named. */
+export class RetryAfter {
   constructor() {
     this.until = 0;
   }
@@ -63,7 +67,10 @@ export class TokenPace {
     this.notBefore = 0;
   }
 
-  /** @returns {boolean} whether a request may begin now */
+  /**
+   * take reports whether a request may begin now, and counts it if so.
+   * @returns {boolean}
+   */
   take() {
     const time = now();
     if (time < this.notBefore) return false;

@@ -2,7 +2,10 @@
 
 const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/** @type {(bytes: Uint8Array) => string} returns base64url without padding */
+/**
+ * toBase64 returns base64url without padding.
+ * @type {(bytes: Uint8Array) => string}
+ */
 export function toBase64(bytes) {
   let text = "";
   for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
@@ -12,7 +15,10 @@ export function toBase64(bytes) {
   return text;
 }
 
-/** @type {(text: string) => Uint8Array} reads base64url */
+/**
+ * fromBase64 reads base64url.
+ * @type {(text: string) => Uint8Array}
+ */
 export function fromBase64(text) {
   const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
   return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {

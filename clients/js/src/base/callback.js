@@ -1,6 +1,6 @@
 // Functions of the application can throw, and can take forever.
 
-export const patience = 10_000; // milliseconds
+export const usualTimeLimit = 10_000; // milliseconds
 
 /** @type {(value: unknown) => value is PromiseLike<unknown>} */
 export const isPromise = (value) => typeof Object(value).then === "function";
@@ -8,14 +8,22 @@ export const isPromise = (value) => typeof Object(value).then === "function";
 /** @type {(name: string, milliseconds: number) => Error} */
 export const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
 
-/** @type {(caller: string, options: Record<string, unknown>) => void} throws for an option that is set, but is no function */
+/**
+ * checkFunctions throws for an option that is set, but is no function.
+ * @type {(caller: string, options: Record<string, unknown>) => void}
+ */
 export function checkFunctions(caller, options) {
   for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined && value !== null && typeof value !== "function") throw new TypeError(`${caller}: ${name} must be a function`);
+    if (value !== undefined && value !== null && typeof value !== "function") {
+      throw new TypeError(`${caller}: ${name} must be a function`);
+    }
   }
 }
 
-/** @type {<T>(report: (error: unknown) => void, action: () => T) => T | undefined} reports an exception instead of throwing it */
+/**
+ * guarded runs an action, and reports its exception instead of throwing it.
+ * @type {<T>(report: (error: unknown) => void, action: () => T) => T | undefined}
+ */
 export function guarded(report, action) {
   try {
     return action();
@@ -25,13 +33,19 @@ export function guarded(report, action) {
   }
 }
 
-/** @type {(report: (error: unknown) => void, listener: () => unknown) => void} also reports a promise that rejects */
+/**
+ * callListener is like guarded, but also reports a promise that rejects.
+ * @type {(report: (error: unknown) => void, listener: () => unknown) => void}
+ */
 export function callListener(report, listener) {
   const result = guarded(report, listener);
   if (isPromise(result)) result.then(null, report);
 }
 
-/** @type {(error: unknown) => void} A gap is no fault of the page. */
+/**
+ * A gap is no fault of the page, so it is only a warning.
+ * @type {(error: unknown) => void}
+ */
 const logError = (error) => console[Object(error).name === "GapError" ? "warn" : "error"](error);
 
 /**
@@ -44,9 +58,12 @@ export function reporter(onError) {
   return (error) => callListener(logError, () => (onError ?? logError)(error));
 }
 
-/** @type {<T>(report: (error: unknown) => void, name: string, result: Promise<T>) => Promise<T>} keeps waiting after its report */
+/**
+ * reportIfSlow reports a result that takes too long, and keeps waiting for it.
+ * @type {<T>(report: (error: unknown) => void, name: string, result: Promise<T>) => Promise<T>}
+ */
 export function reportIfSlow(report, name, result) {
-  const timer = setTimeout(() => report(tooSlow(name, patience)), patience);
+  const timer = setTimeout(() => report(tooSlow(name, usualTimeLimit)), usualTimeLimit);
   return result.finally(() => clearTimeout(timer));
 }
 

@@ -27,7 +27,10 @@ export function pageIsHidden() {
   return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
 }
 
-/** @returns {boolean} whether the caller runs in a listener of pagehide */
+/**
+ * pageIsHiding reports whether the caller runs in a listener of pagehide.
+ * @returns {boolean}
+ */
 export function pageIsHiding() {
   return globalThis.window?.event?.type === "pagehide";
 }

@@ -26,11 +26,17 @@ const optionNames = {
   usePresence: ["params"],
 };
 
-/** @type {[RegExp, string][]} words that mean an option, but are not spelled like it */
+/**
+ * These words mean an option, but are not spelled like it.
+ * @type {[RegExp, string][]}
+ */
 const synonyms = [
   [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
   [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
 ];
+
+/** @type {(params: import("../../index.js").Params | undefined) => import("../../phoenix.js").Params} */
+export const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
 
 /** @type {Set<string>} */
 const warnings = new Set();
@@ -51,7 +57,10 @@ export function warnOfUnknown(caller, options) {
   }
 }
 
-/** @type {(caller: string, event: string, expected: string) => void} A mistyped event would go unnoticed. */
+/**
+ * A mistyped event would go unnoticed.
+ * @type {(caller: string, event: string, expected: string) => void}
+ */
 export function warnOfSimilarEvent(caller, event, expected) {
   const limit = Math.min(2, expected.length / 4);
   if (Math.abs(event.length - expected.length) > limit) return;
@@ -60,7 +69,10 @@ export function warnOfSimilarEvent(caller, event, expected) {
   warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
 }
 
-/** @type {(topic: string, sort: unknown, items: readonly object[]) => void} Such a list would be sorted by id. */
+/**
+ * A list whose items lack the field would silently be sorted by id.
+ * @type {(topic: string, sort: unknown, items: readonly object[]) => void}
+ */
 export function warnOfUnknownField(topic, sort, items) {
   const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
   if (items.length === 0 || items.some((item) => field in item)) return;
@@ -96,7 +108,10 @@ function likeliest(name, known) {
   return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
 }
 
-/** @type {(a: string, b: string) => number} returns how many letters must be added, removed or replaced */
+/**
+ * editsBetween returns how many letters must be added, removed or replaced.
+ * @type {(a: string, b: string) => number}
+ */
 function editsBetween(a, b) {
   let row = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 0; i < a.length; i++) {

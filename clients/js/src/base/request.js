@@ -1,21 +1,33 @@
 // The requests that the package makes to the application's backend: for a token, and for the data of a list or a query.
 
-import { randomKey } from "../channel/message.js";
+import { randomKey } from "./random.js";
 import { withoutSecrets } from "./secrets.js";
 
-/** @type {(value: unknown) => string | null} returns null for anything but a string or a URL */
+/**
+ * urlIn returns null for anything but a string or a URL.
+ * @type {(value: unknown) => string | null}
+ */
 export function urlIn(value) {
   const url = typeof value === "string" ? value : Object(value).href;
   return typeof url === "string" && url !== "" ? url : null;
 }
 
-/** @type {(url: string) => string} A query can have a secret. */
+/**
+ * withoutQuery makes a URL fit for an error, because a query can have a secret.
+ * @type {(url: string) => string}
+ */
 export const withoutQuery = (url) => url.split(/[?#]/)[0];
 
-/** @type {(reason: string, more?: object) => Error} A page can show its reason, like that of a rejected join. */
+/**
+ * failure returns an error with a reason, which a page can show like that of a rejected join.
+ * @type {(reason: string, more?: object) => Error}
+ */
 export const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
 
-/** @type {(url: string) => string} returns a URL that no cache has seen */
+/**
+ * unseen returns a URL that no cache has seen.
+ * @type {(url: string) => string}
+ */
 const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
 
 /**
@@ -107,7 +119,10 @@ async function fetchJSON(url, options) {
   return fetchJSON(url, options);
 }
 
-/** @type {(text: string) => unknown} returns undefined for text that is not JSON */
+/**
+ * jsonIn returns undefined for text that is not JSON.
+ * @type {(text: string) => unknown}
+ */
 export function jsonIn(text) {
   try {
     return JSON.parse(text);

@@ -1,31 +1,38 @@
-import { patience, tooSlow } from "./callback.js";
+import { usualTimeLimit, tooSlow } from "./callback.js";
 
 /** A handshake or a token is small, and an attempt that hangs delays the return after an outage. */
 export const longestRequest = 80_000;
 const longestTransfer = 3_600_000;
 export const worthReporting = 3; // failures in a row; one lost connection can cause two
 
-/** Patience is the time limit of something that is repeated. It doubles with each timeout, until a success. */
-export class Patience {
+/** TimeLimit is the time limit of something that is repeated. It doubles with each timeout, until a success. */
+export class TimeLimit {
   constructor(longest = longestTransfer) {
     this.longest = longest;
     this.factor = 1;
     this.failures = 0;
-    this.hurry = () => {}; // leaves the latest call of within no more than the usual time
+    /** Leaves the latest call of within no more than the usual time. */
+    this.shorten = () => {};
   }
 
   /** @type {(usual?: number) => number} */
-  limit(usual = patience) {
+  limit(usual = usualTimeLimit) {
     return Math.max(usual, Math.min(usual * this.factor, this.longest));
   }
 
-  /** @returns {boolean} whether to tell an application that does not learn of each timeout */
+  /**
+   * timedOut doubles the limit. It returns true once, when enough failures in a row are worth a report.
+   * @returns {boolean}
+   */
   timedOut() {
     this.factor = Math.min(2 * this.factor, this.longest);
     return this.failed();
   }
 
-  /** @returns {boolean} the same, for a failure that more time would not have prevented */
+  /**
+   * failed is like timedOut, for a failure that more time would not have prevented.
+   * @returns {boolean}
+   */
   failed() {
     return ++this.failures === worthReporting;
   }
@@ -54,7 +61,7 @@ export class Patience {
         reject(tooSlow(name, limit));
       };
       timers.push(setTimeout(expire, this.limit(usual), this.limit(usual)));
-      this.hurry = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
+      this.shorten = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
     });
     try {
       const value = await Promise.race([result, late]);

@@ -1,60 +1,97 @@
-import { anotherUser, userEvent } from "../login/identity.js";
-import { Hold } from "../base/backoff.js";
+import { RetryAfter } from "../base/backoff.js";
 import { guarded } from "../base/callback.js";
+import { TimeLimit, stalledError } from "../base/time-limit.js";
+import { anotherUser } from "../login/admission.js";
+import { userEvent } from "../login/identity.js";
 import { positionOf } from "./cursor.js";
-import { labelOf } from "../login/hints.js";
-import { isBlank } from "../login/logins.js";
 import { Outbox } from "./outbox.js";
-import { Patience, stalledError } from "../base/time-limit.js";
-import { Renewal } from "./token-renewal.js";
+import { TokenRenewal } from "./token-renewal.js";
 
 /** @import { JoinReply, Params, Reply } from "../../phoenix.js" */
-/** @import { Reader } from "./reader.js" */
 /** @import { ChannelWire, Frame } from "../connection/wire.js" */
+/** @import { Reader } from "./reader.js" */
 
-/** @type {(frame: Frame) => boolean} is false for the events of the protocol, and for those that phoenix.js makes of replies */
+/**
+ * isMessage is false for the events of the protocol, and for those that phoenix.js makes of replies.
+ * @type {(frame: Frame) => boolean}
+ */
 export const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
 
-/** @type {(frame: Frame) => boolean} A broadcast with the same event has no join_ref. */
+/**
+ * namesUser recognizes the edge's own event. A broadcast with the same name has no join_ref.
+ * @type {(frame: Frame) => boolean}
+ */
 export const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
 
-/** ChannelState owns all that the package knows about a channel. The order in which its parts learn of an event is decided here. */
+/**
+ * ChannelState owns all that the package knows about a channel. The order in which its parts learn of an event is
+ * decided here.
+ */
 export class ChannelState {
   /**
    * @param {import("../connection/connection.js").Connection} connection
    * @param {ChannelWire} wire
    */
   constructor(connection, wire) {
-    const { logins } = connection;
     this.connection = connection;
     this.wire = wire;
     /** @type {import("../login/logins.js").Login} */
-    this.login = logins.over ? {} : logins.current; // whose messages the readers have
-    this.user = /** @type {string | null} */ (null); // if the edge has named another one than the socket's
+    /** The login whose messages the readers have. */
+    this.login = connection.identity.loginOfNewChannel;
+    /**
+     * The user of the channel, if the edge has named another one than the socket's.
+     * @type {string | null}
+     */
+    this.user = null;
     this.outbox = new Outbox(this);
-    this.renewal = new Renewal(this);
+    this.renewal = new TokenRenewal(this);
     this.readers = /** @type {Set<Reader>} */ (new Set());
-    this.cursor = /** @type {import("./cursor.js").Cursor | null} */ (null); // if the channel resumes
-    this.store = /** @type {import("../store/store.js").ChannelStore | null} */ (null);
+    /**
+     * It is null unless the channel resumes.
+     * @type {import("./cursor.js").Cursor | null}
+     */
+    this.cursor = null;
+    this.store = /** @type {import("./persistence.js").Persistence | null} */ (null);
     this.presence = /** @type {import("./presence.js").PresenceList | null} */ (null);
-    this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
+    /** It is called when the status, the presence list or the queue may have changed. */
+    this.onChange = () => {};
     /** @type {(message: import("./message.js").Outgoing) => (error: unknown) => void} */
     this.reporterOf = () => connection.report;
 
-    this.wanted = false; // the application has asked for the join
-    this.deferred = false; // the join waits for the store, or for the first frame
-    this.failures = 0; // of joins, in a row
-    this.patience = new Patience(); // with joins
-    this.hold = new Hold();
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the current join, or before the next
-    this.response = /** @type {JoinReply | null} */ (null); // to the latest join that succeeded
-    this.replayMark = -1; // the reply to a later heartbeat follows the missed messages of that join; see Echo
-    this.error = /** @type {Params | null} */ (null); // the response to a rejected join, or the payload of phx_close
+    /** Whether the application has asked for the join. */
+    this.wanted = false;
+    /** Whether the join waits for the store, or for the first frame. */
+    this.deferred = false;
+    /** The number of failed joins in a row. */
+    this.failures = 0;
+    /** The time limit of a join. */
+    this.timeLimit = new TimeLimit();
+    this.retryAfter = new RetryAfter();
+    /**
+     * It ends the current join, or the pause before the next one.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
+    /**
+     * The response to the latest join that succeeded.
+     * @type {JoinReply | null}
+     */
+    this.response = null;
+    /** The ref of the last heartbeat before that join. The reply to a later one follows all missed messages. */
+    this.replayMark = -1;
+    /**
+     * The response to a rejected join, or the payload of phx_close.
+     * @type {Params | null}
+     */
+    this.error = null;
 
     if (!this.ended) connection.channels.add(this);
   }
 
-  /** @returns {boolean} whether the channel never joins again */
+  /**
+   * Whether the channel never joins again.
+   * @returns {boolean}
+   */
   get ended() {
     return this.wire.status === "closed";
   }
@@ -64,7 +101,10 @@ export class ChannelState {
     return this.wire.status === "joined" && this.connection.isOpen;
   }
 
-  /** @returns {boolean} whether the join has no reply yet, or a message that has waited for the join */
+  /**
+   * Whether the join has no reply yet, or a message that has waited for the join has none.
+   * @returns {boolean}
+   */
   get isBehind() {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
@@ -74,29 +114,41 @@ export class ChannelState {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
 
-  /** @type {(milliseconds: number, action: () => void) => void} replaces the timer */
+  /**
+   * after replaces the timer.
+   * @type {(milliseconds: number, action: () => void) => void}
+   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
     this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
   }
 
-  /** @returns {void} If the function for the parameters throws, the join times out and is repeated. */
+  /**
+   * If the function for the parameters throws, the join times out and is repeated.
+   * @returns {void}
+   */
   join() {
     guarded(this.connection.report, () => this.wire.join());
     this.onChange();
   }
 
-  /** @returns {void} skips the rest of the pause after a failed join */
+  /**
+   * joinNow skips the rest of the pause after a failed join.
+   * @returns {void}
+   */
   joinNow() {
     if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
   }
 
-  /** @returns {boolean} whether the wire may write the join now */
+  /**
+   * beginJoin reports whether the wire may write the join now.
+   * @returns {boolean}
+   */
   beginJoin() {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = !this.connection.admission.mayJoin() || (this.store !== null && !this.store.restoreCursor());
+    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
     return !this.deferred;
   }
 
@@ -109,40 +161,53 @@ export class ChannelState {
   joined(reply) {
     const { cursor } = this;
     clearTimeout(this.timer);
-    this.login = this.connection.logins.current;
+    this.login = this.connection.identity.current;
     [this.failures, this.response, this.error] = [0, reply, null];
-    this.hold.release();
-    this.patience.succeeded();
+    this.retryAfter.release();
+    this.timeLimit.succeeded();
     this.renewal.joined();
     this.presence?.expectState();
     const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
-    this.replayMark = continued === null ? -1 : this.connection.echo.sent;
+    this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
     this.outbox.joined();
   }
 
-  /** @returns {void} sets no error, because applications take that for a rejection */
+  /**
+   * joinTimedOut extends the time limit. It sets no error, because applications take that for a rejection.
+   * @returns {void}
+   */
   joinTimedOut() {
-    const { connection, patience, wire } = this;
-    if (connection.isOpen && patience.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
+    const { connection, timeLimit, wire } = this;
+    if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
 
-  /** @returns {void} plans the next join */
+  /**
+   * pause plans the next join.
+   * @returns {void}
+   */
   pause() {
-    this.after(this.hold.extend(this.connection.wire.timing.rejoinAfterMs(++this.failures)), () => this.joinNow());
+    const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
+    this.after(this.retryAfter.extend(pause), () => this.joinNow());
   }
 
-  /** @type {(reason: string) => void} gives up the current join if there is one, after which the next one is due */
+  /**
+   * abandon gives up the current join if there is one, after which the next one is due.
+   * @type {(reason: string) => void}
+   */
   abandon(reason) {
     const { status } = this.wire;
     if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
 
-  /** @type {(frame: Frame) => boolean} reports whether the application may get the frame */
+  /**
+   * receive reports whether the application may get the frame.
+   * @type {(frame: Frame) => boolean}
+   */
   receive(frame) {
     const { event, payload, ref } = frame;
-    if (namesUser(frame)) this.connection.admission.channelNamed(this, String(Object(payload).user));
+    if (namesUser(frame)) this.userNamed(String(Object(payload).user));
     if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
     if (event === "phx_reply") this.replied(Object(payload), ref);
     if (event === "phx_error") this.failed(Object(payload).reason);
@@ -153,6 +218,16 @@ export class ChannelState {
     return true;
   }
 
+  /**
+   * userNamed notes the user of a join, which is not that of the socket.
+   * @type {(user: string) => void}
+   */
+  userNamed(user) {
+    const earlier = this.user;
+    this.user = user;
+    this.connection.identity.channelUserNamed(user, earlier);
+  }
+
   /** @type {(reply: Reply, ref: string | null) => void} */
   replied(reply, ref) {
     if (ref !== this.wire.joinRef) {
@@ -160,11 +235,13 @@ export class ChannelState {
       this.outbox.replied(reply, ref);
     } else if (reply.status !== "ok") {
       this.error = reply.response ?? {};
-      this.hold.refused(reply.response);
+      this.retryAfter.refused(reply.response);
       this.renewal.joinRejected(reply.response?.reason);
     }
     const reason = reply.status === "error" && reply.response?.reason;
-    if (reason === anotherUser || reason === "token of another user") this.connection.admission.doubtToken();
+    if (reason === anotherUser || reason === "token of another user") {
+      this.connection.identity.reconnectIfTokenDiffers();
+    }
   }
 
   /** @type {(reason: unknown) => void} */
@@ -176,23 +253,31 @@ export class ChannelState {
     this.renewal.channelFailed(reason);
   }
 
-  /** @returns {void} follows the opening of a connection */
+  /**
+   * opened joins on a new connection, without waiting for the pause.
+   * @returns {void}
+   */
   opened() {
     this.failures = 0;
     if (this.renewal.joinLacksToken()) this.abandon("token missing");
     this.joinNow();
   }
 
-  /** @returns {void} follows the store's reading of an earlier page */
+  /**
+   * restored continues with the messages and the cursor that the store has read.
+   * @returns {void}
+   */
   restored() {
     this.identified();
     this.onChange();
   }
 
-  /** @returns {void} follows news about the user of the connection */
+  /**
+   * identified drops what belongs to another user, and continues what has waited for the user to be known.
+   * @returns {void}
+   */
   identified() {
-    const { logins } = this.connection;
-    if (!isBlank(this.login) && logins.compare(this.login) === "other") this.forgetUser();
+    if (this.connection.identity.mustForget(this.login)) this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
     for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
@@ -201,15 +286,15 @@ export class ChannelState {
 
   /** @returns {void} */
   forgetUser() {
-    const { current } = this.connection.logins;
-    // Credentials without a name also differ for the same user, who must not lose the missed messages.
-    const certain = this.login.replaced || [this.login, current].some((login) => login.known || labelOf(login) !== undefined);
+    const { identity } = this.connection;
+    // If it may be the same user after all, the position stays, so that the missed messages still arrive.
+    const certain = identity.isCertainlyOther(this.login);
     this.cursor?.forget({ position: certain });
-    [this.login, this.user, this.response] = [current, null, null];
+    [this.login, this.user, this.response] = [identity.current, null, null];
     this.presence?.clear();
     for (const reader of this.readers) {
       if (certain) reader.forget();
-      else reader.doubted = true;
+      else reader.loadAtNextJoin();
     }
     if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
     this.onChange();
@@ -224,6 +309,6 @@ export class ChannelState {
     this.presence?.clear();
     for (const reader of this.readers) reader.finish();
     this.outbox.clear("channel closed");
-    this.store?.tabs.close();
+    this.store?.channelClosed();
   }
 }

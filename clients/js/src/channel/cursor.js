@@ -6,7 +6,10 @@ const nowhere = "s:0:1"; // no history has this position, so the next join repor
 const maxConnections = 8; // earlier connections whose own messages the edge leaves out
 const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
 
-/** @type {(frame: Frame) => string | undefined} The refs of replies are numbers. */
+/**
+ * positionOf returns the position in the ref of a broadcast. The refs of replies are numbers.
+ * @type {(frame: Frame) => string | undefined}
+ */
 export const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
 
 /**
@@ -20,10 +23,13 @@ export class Cursor {
    */
   constructor(owner, since) {
     this.owner = owner;
-    this.position = since; // of the latest message
+    /** The position of the latest message. */
+    this.position = since;
     this.connections = /** @type {string[]} */ ([]);
-    this.everyOffset = false; // older edges skip the offsets of binary and own messages
-    this.mayJump = false; // there may be such messages
+    /** Whether the edge sends every offset. Older edges skip those of binary and own messages. */
+    this.everyOffset = false;
+    /** Whether there may be such messages. */
+    this.mayJump = false;
   }
 
   /** @returns {object} */
@@ -31,7 +37,10 @@ export class Cursor {
     return { _skein: { since: this.position, connections: this.connections } };
   }
 
-  /** @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null} returns the position that the join continues without a gap */
+  /**
+   * joined returns the position that the join continues without a gap.
+   * @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null}
+   */
   joined({ cursor, recovered, connection }) {
     const continued = recovered ? this.position : null;
     [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
@@ -56,17 +65,25 @@ export class Cursor {
     this.mayJump = true;
   }
 
-  /** @type {(frame: Frame) => boolean} reports whether the application gets a frame */
+  /**
+   * accepts reports whether the application gets a frame.
+   * @type {(frame: Frame) => boolean}
+   */
   accepts(frame) {
     const { event, payload } = frame;
     const position = positionOf(frame);
-    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
+    // Over long-poll, binary data is in the field _skein_b64.
+    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
     if (binary) this.expectJump();
-    if ((position || binary) && !this.owner.isJoined) return false; // of a join that was given up; the next one repeats it
+    // The next join repeats the messages of one that was given up.
+    if ((position || binary) && !this.owner.isJoined) return false;
     return !position || this.advance(event, position);
   }
 
-  /** @type {(event: string, position: string) => boolean} reports whether the message is the next one */
+  /**
+   * advance reports whether the message is the next one.
+   * @type {(event: string, position: string) => boolean}
+   */
   advance(event, position) {
     const steps = distance(this.position, position);
     if (steps <= 0) return false;
@@ -79,10 +96,14 @@ export class Cursor {
     return false;
   }
 
-  /** @type {(positions: (string | null)[]) => string | null} returns the one that is farthest behind */
+  /**
+   * earliest returns the position that is farthest behind.
+   * @type {(positions: (string | null)[]) => string | null}
+   */
   earliest(positions) {
-    const foreign = positions.find((position) => Number.isNaN(distance(position, this.position)));
-    return foreign === undefined ? positions.reduce((a, b) => (distance(a, b) < 0 ? b : a)) : foreign;
+    const ofOtherEpoch = positions.find((position) => Number.isNaN(distance(position, this.position)));
+    if (ofOtherEpoch !== undefined) return ofOtherEpoch;
+    return positions.reduce((a, b) => (distance(a, b) < 0 ? b : a));
   }
 }
 

@@ -1,7 +1,7 @@
 import { backoff, retryTime } from "../base/backoff.js";
 import { isPromise, tooSlow } from "../base/callback.js";
 import { now } from "../base/clock.js";
-import { Patience } from "../base/time-limit.js";
+import { TimeLimit } from "../base/time-limit.js";
 
 const longestLoad = 320_000;
 const quickRepeats = 3; // requested calls in a row that follow the shortest pause
@@ -16,15 +16,32 @@ export class Loader {
   constructor(reader, name) {
     this.reader = reader;
     this.name = name;
-    this.unfinished = false; // the state of the application is incomplete until a call succeeds
-    this.call = /** @type {{ abort(): void } | null} */ (null); // the one that counts, while it runs
-    this.again = false; // that call began too early to complete the state
-    this.failures = 0; // in a row
-    this.repeats = 0; // requested calls in a row
-    this.repeated = -Infinity; // when the latest one was planned
-    this.error = /** @type {unknown} */ (null); // of the latest call, until one succeeds
-    this.patience = new Patience(longestLoad);
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the call, or before the next
+    /** Whether the state of the application is incomplete, which it is until a call succeeds. */
+    this.unfinished = false;
+    /**
+     * The running call whose result counts.
+     * @type {{ abort(): void } | null}
+     */
+    this.call = null;
+    /** Whether that call began too early to complete the state. */
+    this.again = false;
+    /** The number of failed calls in a row. */
+    this.failures = 0;
+    /** The number of requested calls in a row. */
+    this.repeats = 0;
+    /** When the latest of them was planned. */
+    this.repeated = -Infinity;
+    /**
+     * The error of the latest call, until one succeeds.
+     * @type {unknown}
+     */
+    this.error = null;
+    this.timeLimit = new TimeLimit(longestLoad);
+    /**
+     * It ends the running call, or the pause before the next one.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
   }
 
   /** @returns {boolean} */
@@ -38,13 +55,19 @@ export class Loader {
     void this.attempt();
   }
 
-  /** @returns {void} asks for a call that begins later than now, and disturbs none that runs */
+  /**
+   * request asks for a call that begins later than now, and disturbs none that runs.
+   * @returns {void}
+   */
   request() {
     if (this.call) this.again = true;
     else if (!this.unfinished) this.repeat();
   }
 
-  /** @returns {void} plans a requested call. It backs off, because a listener can fail at every message. */
+  /**
+   * repeat plans a requested call. It backs off, because a listener can fail at every message.
+   * @returns {void}
+   */
   repeat() {
     this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
     this.repeated = now();
@@ -73,12 +96,12 @@ export class Loader {
     const { reader } = this;
     this.cancel();
     if (reader.finished) return;
-    if (reader.foreign()) return this.pause();
+    if (reader.hasLostLogin()) return this.pause();
     const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
     const call = { abort: () => controller?.abort() };
     this.call = call;
     this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
-    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
+    this.timer = setTimeout(() => this.overdue(), this.timeLimit.limit());
     try {
       const result = reader.app[this.name]?.(controller?.signal);
       this.unfinished = true;
@@ -98,16 +121,19 @@ export class Loader {
   succeeded() {
     clearTimeout(this.timer);
     [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
-    this.patience.succeeded();
+    this.timeLimit.succeeded();
     if (this.again) this.repeat();
   }
 
-  /** @returns {void} gives up a call only if messages wait for it */
+  /**
+   * overdue reports a slow call, and gives it up only if messages wait for it.
+   * @returns {void}
+   */
   overdue() {
     const { reader } = this;
-    const limit = this.patience.limit();
+    const limit = this.timeLimit.limit();
     if (reader.ordered) {
-      this.patience.timedOut();
+      this.timeLimit.timedOut();
       this.pause();
     }
     this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);

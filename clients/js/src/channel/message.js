@@ -1,7 +1,8 @@
 // What send accepts, and what it keeps of a message.
 
-import { utf8 } from "../transport/frame.js";
+import { utf8 } from "../base/utf8.js";
 
+/** @import { RetryError } from "../../index.js" */
 /** @import { Reply } from "../../phoenix.js" */
 /** @import { Login } from "../login/logins.js" */
 
@@ -47,22 +48,12 @@ export class SendError extends Error {
   }
 }
 
-/** @type {(topic: string, message: Content, reason: string, cancel: () => void) => import("../../index.js").RetryError} */
+/** @type {(topic: string, message: Content, reason: string, cancel: () => void) => RetryError} */
 export function retryError(topic, { event, key, payload }, reason, cancel) {
-  const error = new Error(`send "${event}" in "${topic}" keeps failing: ${reason}; the client keeps trying, and later messages wait`);
-  return Object.assign(error, { name: /** @type {const} */ ("RetryError"), reason, topic, event, payload, key, cancel });
-}
-
-/** @type {number[]} A call of getRandomValues costs about as much for 256 words as for four. */
-const randomWords = [];
-
-/** @returns {string} */
-export function randomKey() {
-  if (randomWords.length === 0) {
-    const words = new Uint32Array(256);
-    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
-  }
-  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+  const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
+  const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
+  const name = /** @type {const} */ ("RetryError");
+  return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
 }
 
 /**
@@ -74,11 +65,19 @@ export function randomKey() {
  * @returns {Content}
  */
 export function checkedMessage(event, key, payload) {
-  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) {
+    throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+  }
   const copy = snapshot(payload);
-  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
-  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
-  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
+  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) {
+    checkJSON(value, `send "${event}": the ${name}`);
+  }
+  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) {
+    throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
+  }
+  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) {
+    throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
+  }
   return { event, key, ...copy };
 }
 
@@ -86,7 +85,10 @@ export function checkedMessage(event, key, payload) {
 export function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
   // A message with a final reply needs no store, and that of a closed client is still written.
-  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
+  reply.promise.then(
+    () => stored.resolve(undefined),
+    (error) => error?.reason === "client closed" || stored.reject(error),
+  );
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
 
@@ -101,7 +103,10 @@ function outcome() {
 /** @type {(payload: unknown) => { payload: unknown, size: number }} */
 function snapshot(payload) {
   if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
-  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
+  if (ArrayBuffer.isView(payload)) {
+    const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength);
+    return { payload: bytes.slice().buffer, size: payload.byteLength };
+  }
   const text = JSON.stringify(payload);
   return { payload: JSON.parse(text), size: text.length };
 }
@@ -116,7 +121,9 @@ function snapshot(payload) {
  */
 export function checkJSON(value, name, level = 1) {
   // With the flag u, a whole pair is one character, and does not match.
-  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) {
+    throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  }
   if (typeof value !== "object" || value === null) return;
   if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
   for (const [field, item] of Object.entries(value)) {

@@ -1,18 +1,20 @@
 import { repeatAfterMs, retryTime } from "../base/backoff.js";
 import { callListener } from "../base/callback.js";
-import { SendError, retryError } from "./message.js";
 import { worthReporting } from "../base/time-limit.js";
+import { SendError, retryError } from "./message.js";
 
+/** @import { RestoredMessage } from "../../index.js" */
 /** @import { Reply } from "../../phoenix.js" */
 /** @import { ChannelState } from "./channel.js" */
 /** @import { Outgoing } from "./message.js" */
-/** @import { RestoredMessage } from "../../index.js" */
 
 const maxQueued = 5000; // messages of one channel
 const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
 const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
 const maxInFlightSize = 64 * 2 ** 10;
-const temporaryReasons = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
+const temporaryReasons = [
+  "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
+];
 
 /** @type {(reason: unknown) => boolean} */
 export const isTemporary = (reason) => temporaryReasons.includes(String(reason));
@@ -20,7 +22,10 @@ export const isTemporary = (reason) => temporaryReasons.includes(String(reason))
 /** @type {(ref: string | null) => string} */
 const numberOf = (ref) => String(ref).split(";")[0];
 
-/** @type {(event: string) => Error} The signals of React Native have no reason. */
+/**
+ * The signals of React Native have no reason.
+ * @type {(event: string) => Error}
+ */
 const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
 
 /**
@@ -36,18 +41,42 @@ export class Outbox {
     this.owner = owner;
     this.queue = /** @type {Set<Outgoing>} */ (new Set());
     this.size = 0;
-    this.attempts = /** @type {Map<string, Outgoing>} */ (new Map()); // of all rounds, by the number in the ref
-    this.round = /** @type {Set<Outgoing>} */ (new Set()); // the messages in transit
-    this.backlog = /** @type {Set<Outgoing>} */ (new Set()); // the messages that have waited for the latest join
-    this.failures = 0; // since the last final reply
-    this.pause = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next round
-    this.postponed = /** @type {Outgoing | null} */ (null); // the message whose failure has begun that pause
+    /**
+     * The messages of all rounds, by the number in the ref of each attempt.
+     * @type {Map<string, Outgoing>}
+     */
+    this.attempts = new Map();
+    /**
+     * The messages in transit.
+     * @type {Set<Outgoing>}
+     */
+    this.round = new Set();
+    /**
+     * The messages that have waited for the latest join.
+     * @type {Set<Outgoing>}
+     */
+    this.backlog = new Set();
+    /** The number of temporary errors since the last final reply. */
+    this.failures = 0;
+    /**
+     * It ends the pause before the next round.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.pause = undefined;
+    /**
+     * The message whose failure has begun that pause.
+     * @type {Outgoing | null}
+     */
+    this.postponed = null;
     this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
   }
 
-  /** @returns {Outgoing | undefined} the oldest message, unless the channel has to wait anyway */
+  /**
+   * The oldest message, unless the channel has to wait anyway.
+   * @returns {Outgoing | undefined}
+   */
   get next() {
-    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.holds;
+    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.blocksSending;
     return ready ? this.queue.values().next().value : undefined;
   }
 
@@ -56,12 +85,17 @@ export class Outbox {
     return this.attempts.get(numberOf(ref));
   }
 
-  /** @type {(message: Outgoing, signal?: AbortSignal) => void} queues a message, or rejects it */
+  /**
+   * add queues a message, or rejects it.
+   * @type {(message: Outgoing, signal?: AbortSignal) => void}
+   */
   add(message, signal) {
     const { event, reply } = message;
     if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
     if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) return reply.reject(new SendError(event, "queue full"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
+      return reply.reject(new SendError(event, "queue full"));
+    }
     const abort = () => this.cancel(message, signal?.reason);
     signal?.addEventListener("abort", abort);
     message.unlisten = () => signal?.removeEventListener("abort", abort);
@@ -71,7 +105,10 @@ export class Outbox {
     this.flush();
   }
 
-  /** @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void} adds stored messages */
+  /**
+   * merge adds stored messages.
+   * @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void}
+   */
   merge(messages, timeOf) {
     this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
     for (const { size } of messages) this.size += size;
@@ -98,13 +135,16 @@ export class Outbox {
     };
   }
 
-  /** @returns {void} shows the watchers those messages that are known to be the current user's */
+  /**
+   * announce shows the watchers those messages that are known to be the current user's.
+   * @returns {void}
+   */
   announce() {
-    const { logins } = this.owner.connection;
+    const { identity } = this.owner.connection;
     for (const { due, show } of this.watchers) {
       for (const message of due) {
         const { login, event, payload, key, reply } = message;
-        if (logins.over || !logins.mayShow(login)) continue; // a disconnect may have been a logout
+        if (!identity.mayShow(login)) continue;
         due.delete(message);
         message.announced = true;
         show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
@@ -146,7 +186,10 @@ export class Outbox {
     this.fail(message, new SendError(message.event, reason));
   }
 
-  /** @type {(message: Outgoing, ending: import("../store/tabs.js").Ending) => void} follows what another tab has done */
+  /**
+   * endedElsewhere settles a message that another tab has sent or cancelled.
+   * @type {(message: Outgoing, ending: import("./persistence.js").Ending) => void}
+   */
   endedElsewhere(message, { sent, response }) {
     message.announced = true; // that tab has told the app
     this.remove(message, { replied: sent });
@@ -156,13 +199,15 @@ export class Outbox {
     if (this.queue.size === 0) this.owner.onChange();
   }
 
-  /** @returns {void} follows news about the user */
+  /**
+   * identified fails the messages of another user, and continues with those of the current one.
+   * @returns {void}
+   */
   identified() {
-    const { logins } = this.owner.connection;
+    const { identity } = this.owner.connection;
     for (const message of this.queue) {
-      const verdict = logins.compare(message.login);
-      if (verdict === "other") this.giveUp(message, "user changed");
-      if (verdict === "same" && logins.current.heard) message.login = logins.current; // which may know the user better
+      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
+      else message.login = identity.bestLoginFor(message.login);
     }
     void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
     this.flushSoon();
@@ -206,14 +251,14 @@ export class Outbox {
   flush() {
     if (!this.next) return;
     const { round } = this;
-    const { logins, sizes } = this.owner.connection;
+    const { identity, sizes } = this.owner.connection;
     let size = 0;
     for (const message of this.queue) {
       size += message.size;
       if (round.has(message)) continue;
       // After a failure, one message finds out whether the next attempt succeeds.
       if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
-      if (logins.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
       this.transmit(message);
     }
   }
@@ -253,7 +298,10 @@ export class Outbox {
     this.flush();
   }
 
-  /** @type {(message: Outgoing, reply: Reply) => void} ends the round, whose later pushes the edge refuses too */
+  /**
+   * postpone ends the round, whose later pushes the edge refuses too.
+   * @type {(message: Outgoing, reply: Reply) => void}
+   */
   postpone(message, reply) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
@@ -266,7 +314,10 @@ export class Outbox {
     if (reason !== "earlier push failed") this.countFailure(message, reason);
   }
 
-  /** @type {(message: Outgoing, reason: string) => void} The application may cancel or disconnect, so it is called later. */
+  /**
+   * countFailure reports a message that keeps failing. The application may cancel or disconnect, so it is called later.
+   * @type {(message: Outgoing, reason: string) => void}
+   */
   countFailure(message, reason) {
     if (++message.failures !== worthReporting) return;
     const { owner } = this;

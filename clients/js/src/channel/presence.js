@@ -6,8 +6,16 @@ const maxEarlyDiffs = 256; // a topic without a list never gets a state
 export class PresenceList {
   constructor() {
     this.users = /** @type {Map<string, PresenceEntry>} */ (new Map());
-    this.entries = /** @type {PresenceEntries} */ ([]); // a new array after each change
-    this.early = /** @type {unknown[] | null} */ ([]); // the diffs before the state of a join
+    /**
+     * Each change makes a new array.
+     * @type {PresenceEntries}
+     */
+    this.entries = [];
+    /**
+     * The diffs that have arrived before the state of a join, or null after that state.
+     * @type {unknown[] | null}
+     */
+    this.early = [];
   }
 
   /** @returns {void} */
@@ -37,7 +45,10 @@ export class PresenceList {
     }
   }
 
-  /** @type {(count: unknown) => void} follows the news that the list is too large, and gets no more diffs */
+  /**
+   * counted replaces the list by its count, because it is too large and gets no more diffs.
+   * @type {(count: unknown) => void}
+   */
   counted(count) {
     this.clear();
     // It is not enumerable, so the array still equals an empty one.
@@ -62,7 +73,12 @@ export class PresenceList {
   }
 }
 
-/** @type {(users: unknown) => PresenceEntry[]} A backend can publish any payload under the names of these events. */
+/**
+ * A backend can publish any payload under the names of these events.
+ * @type {(users: unknown) => PresenceEntry[]}
+ */
 function presenceEntries(users) {
-  return Object.entries(Object(users)).map(([key, user]) => ({ key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] }));
+  return Object.entries(Object(users)).map(([key, user]) => {
+    return { key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] };
+  });
 }

@@ -12,9 +12,10 @@ import { Loader } from "./loader.js";
  * @typedef {object} ReaderOptions
  * @property {(error: unknown) => void} report
  * @property {(event: string) => MessageListener[]} [listenersOf]
- * @property {() => boolean} [listens] false if it only sends or shows presence, and so neither misses nor handles messages
- * @property {() => boolean} [held] the waiting messages may be those of another user
- * @property {() => boolean} [foreign] the edge has refused another user, whose cookie a load would carry
+ * @property {() => boolean} [listens] false if it only sends or shows presence, and so neither misses nor handles
+ *   messages
+ * @property {() => boolean} [isUserUndecided] the waiting messages may be those of another user
+ * @property {() => boolean} [hasLostLogin] the edge has refused another user, whose cookie a load would carry
  * @property {boolean} [ordered] messages wait for a running load, and for the promises of listeners
  * @property {boolean} [stored] the store keeps the cursor
  * @property {() => void} [onProgress] follows whatever may have moved the cursor
@@ -33,40 +34,64 @@ export class Reader {
    * @param {Pick<import("../../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
    * @param {ReaderOptions} options
    */
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, {
+    report,
+    listenersOf = () => [],
+    listens = () => true,
+    isUserUndecided = () => false,
+    hasLostLogin = () => false,
+    ordered = false,
+    stored = false,
+    onProgress = () => {},
+  }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
     this.listens = listens;
-    this.held = held;
-    this.foreign = foreign;
+    this.isUserUndecided = isUserUndecided;
+    this.hasLostLogin = hasLostLogin;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
     this.onLoad = new Loader(this, "onLoad");
     this.loaders = [new Loader(this, "onGap"), this.onLoad];
 
-    this.received = app.since ?? null; // the position of the latest message
-    this.handled = this.received; // that of the latest one that no longer waits
-    this.complete = this.received; // the cursor, while the state is incomplete
+    /** The position of the latest message. */
+    this.received = app.since ?? null;
+    /** The position of the latest message that no longer waits. */
+    this.handled = this.received;
+    /** The cursor for as long as the state is incomplete. */
+    this.complete = this.received;
     this.waiting = /** @type {Incoming[]} */ ([]);
-    this.current = /** @type {Incoming | null} */ (null); // the message for whose listeners the others wait
-    this.started = this.received !== null; // false until there are messages that can be missed
-    this.placed = false; // it knows where the messages of the channel begin
-    this.doubted = false; // its state may be that of another user, so the next join calls onLoad
-    this.stuck = false; // a listener has failed, and no load has begun since
-    this.finished = false; // no further load begins
+    /**
+     * The message for whose listeners the others wait.
+     * @type {Incoming | null}
+     */
+    this.current = null;
+    /** It is false until there are messages that can be missed. */
+    this.started = this.received !== null;
+    /** Whether the reader knows where the messages of the channel begin. */
+    this.placed = false;
+    /** Whether the next join calls onLoad even without a gap, as when the state may be another user's. */
+    this.needsLoadAtJoin = false;
+    /** Whether a listener has failed, and no load has begun since. */
+    this.hasFailedMessage = false;
+    /** Whether the channel or the screen has ended, so that no further load begins. */
+    this.finished = false;
   }
 
   /** @returns {boolean} */
   get incomplete() {
-    return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
+    return this.hasFailedMessage || this.loaders.some(({ unfinished }) => unfinished);
   }
 
-  /** @returns {boolean} whether the messages have begun, and no load is due */
+  /**
+   * Whether the messages have begun, and no load is due.
+   * @returns {boolean}
+   */
   get loaded() {
-    return this.placed && !this.doubted && !this.loaders.some(({ call, unfinished }) => call || unfinished);
+    return this.placed && !this.needsLoadAtJoin && !this.loaders.some(({ call, unfinished }) => call || unfinished);
   }
 
   /** @returns {unknown} */
@@ -74,7 +99,10 @@ export class Reader {
     return this.loaders.find(({ error }) => error !== null)?.error ?? null;
   }
 
-  /** @returns {string | null} the position up to which the application has everything, and which it may store */
+  /**
+   * The position up to which the application has everything, and which it may store.
+   * @returns {string | null}
+   */
   get cursor() {
     return this.incomplete ? this.complete : this.handled;
   }
@@ -93,15 +121,18 @@ export class Reader {
    */
   place(continued, position) {
     if (this.finished) return;
-    const { doubted } = this;
-    [this.placed, this.doubted] = [true, false];
+    const { needsLoadAtJoin } = this;
+    [this.placed, this.needsLoadAtJoin] = [true, false];
     const hasHistory = position !== null || this.received !== null;
     if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
-    if (doubted && this.onLoad.exists) this.reload(this.onLoad);
+    if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
 
-  /** @type {(position: string | null, options?: { routine: boolean }) => void} lets the application load all before a position */
+  /**
+   * skipTo lets the application load all before a position.
+   * @type {(position: string | null, options?: { routine: boolean }) => void}
+   */
   skipTo(position, { routine } = { routine: false }) {
     const gap = this.started;
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
@@ -110,7 +141,7 @@ export class Reader {
       if (gap && !routine && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
-    [this.complete, this.stuck] = [this.cursor, false];
+    [this.complete, this.hasFailedMessage] = [this.cursor, false];
     this.received = this.handled = position;
     this.waiting = []; // the load is newer
     if (this.current) this.current.position = undefined;
@@ -130,9 +161,13 @@ export class Reader {
     this.proceed();
   }
 
-  /** @returns {void} passes on the messages that need not wait */
+  /**
+   * proceed passes on the messages that need not wait.
+   * @returns {void}
+   */
   proceed() {
-    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
+    const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
+    while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
       const message = this.waiting.shift();
       if (!message) break;
       this.handle(message);
@@ -149,13 +184,17 @@ export class Reader {
     this.current = message;
     const promises = this.callListeners(message);
     if (!this.ordered || promises.length === 0) return done();
-    void reportIfSlow(this.report, `the listener of "${message.event}" in "${this.topic}"`, Promise.all(promises)).then(() => {
+    const name = `the listener of "${message.event}" in "${this.topic}"`;
+    void reportIfSlow(this.report, name, Promise.all(promises)).then(() => {
       done();
       this.proceed();
     });
   }
 
-  /** @type {(message: Incoming) => PromiseLike<unknown>[]} returns the promises of the listeners, which never reject */
+  /**
+   * callListeners returns the promises of the listeners, which never reject.
+   * @type {(message: Incoming) => PromiseLike<unknown>[]}
+   */
   callListeners(message) {
     const { event, payload, position = this.handled } = message;
     const before = this.cursor;
@@ -175,11 +214,14 @@ export class Reader {
     });
   }
 
-  /** @type {(before: string | null) => void} keeps the cursor before a message that was not handled, until a load has succeeded */
+  /**
+   * failed keeps the cursor before a message that was not handled, until a load has succeeded.
+   * @type {(before: string | null) => void}
+   */
   failed(before) {
     if (!this.incomplete) this.complete = before;
     if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
-    else this.stuck = true;
+    else this.hasFailedMessage = true;
     this.onProgress();
   }
 
@@ -189,21 +231,33 @@ export class Reader {
     loader.start();
   }
 
-  /** @returns {void} loads again, because the application asks for that */
+  /**
+   * refresh loads again, because the application asks for that.
+   * @returns {void}
+   */
   refresh() {
     if (this.finished || !this.onLoad.exists) return;
-    if (!this.placed) return void (this.doubted = true);
-    [this.complete, this.stuck] = [this.cursor, false];
+    if (!this.placed) return this.loadAtNextJoin();
+    [this.complete, this.hasFailedMessage] = [this.cursor, false];
     this.onLoad.start();
     this.onProgress();
   }
 
-  /** @returns {void} drops all that belongs to the previous user, so that the next join is a gap */
+  /** @returns {void} */
+  loadAtNextJoin() {
+    this.needsLoadAtJoin = true;
+  }
+
+  /**
+   * forget drops all that belongs to the previous user, so that the next join is a gap.
+   * @returns {void}
+   */
   forget() {
     this.interrupt();
     this.continueAt(null);
-    this.stuck = false;
-    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
+    this.hasFailedMessage = false;
+    // Its listener still runs, and no later message may overtake it.
+    if (this.current) this.current.position = undefined;
   }
 
   /** @returns {void} */
@@ -212,13 +266,19 @@ export class Reader {
     for (const loader of this.loaders) loader.cancel();
   }
 
-  /** @returns {void} follows the end of the channel. A running load and the waiting messages still count. */
+  /**
+   * finish prevents further loads after the end of the channel. A running load and the waiting messages still count.
+   * @returns {void}
+   */
   finish() {
     this.finished = true;
     for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
 
-  /** @returns {void} ends all calls of the application */
+  /**
+   * close ends all calls of the application.
+   * @returns {void}
+   */
   close() {
     this.finished = true;
     this.interrupt();
@@ -227,5 +287,6 @@ export class Reader {
 
 /** @type {(topic: string) => Error} */
 function gapError(topic) {
-  return Object.assign(new Error(`messages of "${topic}" may be missing; pass onLoad to load them from your backend`), { name: "GapError", topic });
+  const text = `messages of "${topic}" may be missing; pass onLoad to load them from your backend`;
+  return Object.assign(new Error(text), { name: "GapError", topic });
 }

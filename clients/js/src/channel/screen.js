@@ -1,8 +1,8 @@
 import { callListener, checkFunctions, guarded } from "../base/callback.js";
-import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
-import { warnOfUnknown } from "../base/options.js";
+import { currentParams, warnOfUnknown } from "../base/options.js";
+import { randomKey } from "../base/random.js";
+import { SendError, checkedMessage, outgoing } from "./message.js";
 import { Reader } from "./reader.js";
-import { currentParams } from "../transport/websocket.js";
 
 /** @import * as api from "../../index.js" */
 /** @import { Params } from "../../phoenix.js" */
@@ -17,7 +17,8 @@ import { currentParams } from "../transport/websocket.js";
  * @property {() => boolean} [listens]
  * @property {(apply: () => void) => void} [onOpen] gets a function that shows the effect of new options at once
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
- * @property {{ login?: import("../login/logins.js").Login }} component keeps its state while it is hidden, and remembers whose that is
+ * @property {{ login?: import("../login/logins.js").Login }} component keeps its state while it is hidden, and
+ *   remembers whose that is
  * @property {api.Store} [store]
  */
 
@@ -39,10 +40,22 @@ export class Screen {
     this.params = () => currentParams(options.params);
     this.left = false;
     this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
-    this.onUnheard = /** @type {((event: string) => void) | null} */ (null); // for an event that no screen listens to
-    this.onProgress = /** @type {(() => void) | null} */ (null); // follows each message that arrives or is handled
+    /**
+     * It is called for an event that no screen listens to.
+     * @type {((event: string) => void) | null}
+     */
+    this.onUnheard = null;
+    /**
+     * It is called when a message arrives or has been handled.
+     * @type {(() => void) | null}
+     */
+    this.onProgress = null;
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
-    this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }} */ ({}); // to the observers
+    /**
+     * What the observers have seen last.
+     * @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }}
+     */
+    this.shown = {};
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: (event) => {
@@ -51,21 +64,22 @@ export class Screen {
         return listeners;
       },
       listens: hook?.listens ?? (() => this.listeners.size > 0),
-      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
-      foreign: () => channel.connection.admission.foreign,
+      isUserUndecided: () => !channel.ended && channel.connection.identity.compare(channel.login) === "undecided",
+      hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => this.progressed(),
     });
     const earlier = hook?.component.login;
     if (earlier) this.reader.started = true;
-    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
+    if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
     this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
   }
 
   /** @type {(event: string) => MessageListener[]} */
   listenersOf(event) {
-    return this.hook?.listenersOf?.(event) ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
+    const ofHook = this.hook?.listenersOf?.(event);
+    return ofHook ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
   }
 
   /** @returns {api.ChannelStatus} */
@@ -73,12 +87,18 @@ export class Screen {
     return this.left ? "closed" : this.channel.wire.status;
   }
 
-  /** @type {(ofChannel: () => Params) => void} reports parameters that cannot take effect */
+  /**
+   * expectParams reports parameters that cannot take effect.
+   * @type {(ofChannel: () => Params) => void}
+   */
   expectParams(ofChannel) {
     guarded(this.report, () => {
       const used = ofChannel();
-      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
-      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
+      const own = Object.entries(this.params());
+      const [name] = own.find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
+      if (name === undefined) return;
+      const problem = `the channel is open with other params, so "${name}" is ignored`;
+      throw new Error(`join "${this.reader.topic}": ${problem}; leave its other screens first`);
     });
   }
 
@@ -87,7 +107,11 @@ export class Screen {
     return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
   }
 
-  /** @returns {void} The observers come later, because onLoad may have yet to follow an onGap that has returned. */
+  /**
+   * progressed saves the cursor. The observers come later, because onLoad may have yet to follow an onGap that has
+   * returned.
+   * @returns {void}
+   */
   progressed() {
     this.channel.store?.saveCursor();
     this.onProgress?.();
@@ -97,10 +121,13 @@ export class Screen {
   /** @returns {void} */
   notify() {
     const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
-    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries && !this.loadHasChanged)) return;
+    const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
+    if (this.left || (channelIsSame && !this.loadHasChanged)) return;
     this.shown = { status, error, entries, loaded, loadError };
-    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
-    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    const isRejected = status === "waiting" && error && error.retry_after_ms === undefined;
+    if (isRejected && error.reason !== shown.error?.reason && !this.hook) {
+      this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    }
     for (const observer of [...this.observers]) callListener(this.report, observer);
   }
 
@@ -108,7 +135,7 @@ export class Screen {
   enqueue(event, payload, options = {}) {
     const { key = randomKey(), signal } = options;
     warnOfUnknown("send", options);
-    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.identity.author());
     message.sender = this;
     if (this.left) message.reply.reject(new SendError(event, "channel closed"));
     else this.channel.outbox.add(message, signal);
@@ -119,7 +146,7 @@ export class Screen {
   push(event, payload) {
     const { channel } = this;
     const content = checkedMessage(event, "unused", payload ?? {});
-    channel.connection.author(); // ends the connection of an earlier user
+    channel.connection.identity.author(); // ends the connection of an earlier user
     if (this.left || !channel.isJoined) return false;
     channel.cursor?.expectJump();
     channel.write(event, content.payload);
@@ -142,7 +169,10 @@ export class Screen {
   }
 }
 
-/** @type {<T>(set: Set<T>, element: T) => () => void} returns a function that removes the element again */
+/**
+ * subscribe adds an element to a set, and returns a function that removes it again.
+ * @type {<T>(set: Set<T>, element: T) => () => void}
+ */
 export function subscribe(set, element) {
   set.add(element);
   return () => void set.delete(element);
@@ -188,7 +218,8 @@ export function handleOf(screen) {
     enqueue(event, payload, options) {
       const message = screen.enqueue(event, payload, options);
       if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
-      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
+      const cancel = () => channel.outbox.cancel(message);
+      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel };
     },
     push: (event, payload) => screen.push(event, payload),
     leave: (options) => screen.leave(options),

@@ -1,10 +1,10 @@
-import { anotherUser } from "../login/identity.js";
 import { TokenPace } from "../base/backoff.js";
 import { guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
+import { anotherUser } from "../login/admission.js";
 import { isTemporary } from "./outbox.js";
 
-/** @import { Authenticator } from "../login/authenticator.js" */
+/** @import { Tokens } from "../login/authenticator.js" */
 
 const tokenExpired = "token expired";
 const unauthorized = "unauthorized"; // the default reason of handlers
@@ -14,32 +14,43 @@ const tokenReasons = [
   "login required", anotherUser,
 ];
 
-/** Renewal gives the latest token of a socket to one channel, and asks for a new one when the channel needs it. */
-export class Renewal {
+/** TokenRenewal gives the latest token of a socket to one channel, and asks for a new one when the channel needs it. */
+export class TokenRenewal {
   /** @param {import("./channel.js").ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
-    this.inherits = false; // joins carry no token, because perhaps only the connect handler can verify it
-    this.buffered = false; // the latest join has waited in a buffer of phoenix.js
+    /** Whether joins carry no token, because perhaps only the connect handler can verify it. */
+    this.inherits = false;
+    /** Whether the latest join has waited in a buffer of phoenix.js. */
+    this.buffered = false;
     this.pace = new TokenPace();
-    this.pushes = /** @type {Map<string | null, () => void>} */ (new Map()); // ends the wait for a reply, by the ref
-    this.waiting = false; // for the authenticator
+    /**
+     * For the ref of each pushed token, a function that ends the wait for its reply.
+     * @type {Map<string | null, () => void>}
+     */
+    this.pushes = new Map();
+    /** Whether the channel is waiting for a new token. */
+    this.waiting = false;
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
   }
 
-  /** @returns {Authenticator | null} null if the application renews the token of this channel itself */
-  get authenticator() {
+  /**
+   * It is null without getToken, and if the application renews the token of this channel itself.
+   * @returns {Tokens | null}
+   */
+  get tokens() {
     const { connection, wire } = this.owner;
-    const params = connection.authenticator && guarded(connection.report, () => wire.params());
-    return params?.token || params?.access_token ? null : connection.authenticator;
+    const { tokens } = connection.identity;
+    const params = tokens && guarded(connection.report, () => wire.params());
+    return params?.token || params?.access_token ? null : tokens;
   }
 
   /** @returns {object} */
   params() {
-    const { authenticator } = this;
+    const { tokens } = this;
     this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
-    if (!authenticator || this.inherits || this.buffered) return {};
-    const text = authenticator.joinToken();
+    if (!tokens || this.inherits || this.buffered) return {};
+    const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
   }
 
@@ -71,7 +82,10 @@ export class Renewal {
     if (reason === tokenExpired) this.renewIfDue(reason);
   }
 
-  /** @type {(reply: import("../../phoenix.js").Reply, ref: string | null) => void} follows the reply to any push */
+  /**
+   * replied checks the reply to any push for a reason to renew the token.
+   * @type {(reply: import("../../phoenix.js").Reply, ref: string | null) => void}
+   */
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
     const own = this.pushes.get(ref);
@@ -85,16 +99,22 @@ export class Renewal {
     if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
   }
 
-  /** @type {(reason: unknown) => void} is for a joined channel, whose need the edge may not report again */
+  /**
+   * renewWhenDue waits for the end of the pause, because the edge may not report the need of a joined channel again.
+   * @type {(reason: unknown) => void}
+   */
   renewWhenDue(reason) {
-    if (!this.authenticator || this.waiting || !this.owner.isJoined) return;
+    if (!this.tokens || this.waiting || !this.owner.isJoined) return;
     const wait = this.pace.notBefore - now();
     clearTimeout(this.timer);
     if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
     else this.renewIfDue(reason);
   }
 
-  /** @returns {void} follows the end of a join */
+  /**
+   * cancel ends the timer and the waits of a join that is over.
+   * @returns {void}
+   */
   cancel() {
     clearTimeout(this.timer);
     for (const end of this.pushes.values()) end();
@@ -102,24 +122,27 @@ export class Renewal {
 
   /** @type {(expired: boolean) => Promise<void>} */
   async renew(expired) {
-    const { authenticator } = this;
-    if (!authenticator || this.waiting) return;
+    const { tokens } = this;
+    if (!tokens || this.waiting) return;
     this.waiting = true;
-    const obtained = await authenticator.obtain(expired).finally(() => (this.waiting = false));
+    const obtained = await tokens.obtain(expired).finally(() => (this.waiting = false));
     if (obtained) await this.push();
   }
 
   /** @returns {Promise<void>} */
   async refresh() {
-    if (this.authenticator) this.owner.joinNow();
+    if (this.tokens) this.owner.joinNow();
     await this.push();
   }
 
-  /** @returns {Promise<void>} waits for a reply, or until the token has ended the channel */
+  /**
+   * push sends the token, and waits for the reply or for the end of the channel.
+   * @returns {Promise<void>}
+   */
   async push() {
     const { owner, pushes } = this;
     const { wire } = owner.connection;
-    const token = this.authenticator?.token.text;
+    const token = this.tokens?.currentToken;
     if (!token || !owner.isJoined) return;
     const ref = wire.makeRef();
     await new Promise((resolve) => {

@@ -1,10 +1,13 @@
-import { Cursor } from "./cursor.js";
 import { worthReporting } from "../base/time-limit.js";
+import { Cursor } from "./cursor.js";
 import { PresenceList } from "./presence.js";
 
 /** @import { Screen } from "./screen.js" */
 
-/** SharedTopic is the one channel of all screens of a topic. It stays open while it has screens, or messages without a reply. */
+/**
+ * SharedTopic is the one channel of all screens of a topic. It stays open while it has screens, or messages without a
+ * reply.
+ */
 export class SharedTopic {
   /**
    * @param {import("../connection/wire.js").Wire} wire
@@ -14,10 +17,20 @@ export class SharedTopic {
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
     this.screens = /** @type {Set<Screen>} */ (new Set());
-    this.sources = /** @type {Screen[]} */ ([]); // of the parameters: the first screen, and the hooks
-    this.fresh = true; // a join with the cursor and parameters of a first screen is due
-    this.rejection = /** @type {unknown} */ (undefined); // the latest reason for a rejected join
-    this.planned = false; // a call of reconcile
+    /**
+     * The screens that give the parameters: the first one, and all hooks.
+     * @type {Screen[]}
+     */
+    this.sources = [];
+    /** Whether a join with the cursor and parameters of a first screen is due. */
+    this.fresh = true;
+    /**
+     * The latest reason for a rejected join.
+     * @type {unknown}
+     */
+    this.rejection = undefined;
+    /** Whether a call of reconcile is planned. */
+    this.planned = false;
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
     this.presence = this.channel.presence = new PresenceList();
@@ -25,7 +38,10 @@ export class SharedTopic {
     this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
   }
 
-  /** @type {(sender?: Screen) => (error: unknown) => void} A message can outlast its screen and its page. */
+  /**
+   * reporterOf chooses who receives the errors of a message, which can outlast its screen and its page.
+   * @type {(sender?: Screen) => (error: unknown) => void}
+   */
   reporterOf(sender) {
     const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
     return screen?.report ?? this.channel.connection.report;
@@ -71,7 +87,10 @@ export class SharedTopic {
     for (const screen of [...this.screens]) screen.notify();
   }
 
-  /** @returns {void} tells the application why the messages of a topic without a screen wait */
+  /**
+   * reportRejection tells the application why the messages of a topic without a screen wait.
+   * @returns {void}
+   */
   reportRejection() {
     const { connection, error, failures, outbox, wire } = this.channel;
     if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
@@ -119,7 +138,10 @@ export class SharedTopic {
     channel.join();
   }
 
-  /** @returns {void} leaves the unsent messages in the store */
+  /**
+   * close leaves the channel, and keeps the unsent messages in the store.
+   * @returns {void}
+   */
   close() {
     const { channel } = this;
     channel.store?.close();

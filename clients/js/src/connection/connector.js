@@ -1,12 +1,12 @@
-import { Hold, longestPause } from "../base/backoff.js";
+import { RetryAfter, longestPause } from "../base/backoff.js";
 import { watchDevice } from "../base/device.js";
 import { withoutSecrets } from "../base/secrets.js";
 
 /** @import { ConnectionState } from "../../index.js" */
 
 /**
- * Line is what a Connector keeps open: a socket, or a stream of server-sent events.
- * @typedef {object} Line
+ * Connectable is what a Connector keeps open: a socket, or a stream of server-sent events.
+ * @typedef {object} Connectable
  * @property {() => true | Promise<boolean>} prepare gets a token in a limited time, and reports whether dial may follow
  * @property {() => void} dial begins a connection, which opens or fails in a limited time
  * @property {() => void} redial follows a pause, and leads to attempt
@@ -19,7 +19,7 @@ import { withoutSecrets } from "../base/secrets.js";
 
 /**
  * Connector is the state machine of every connection of the package. Its invariant: between start
- * and stop, the line is open, an attempt runs, or the timer leads to the next attempt.
+ * and stop, the target is open, an attempt runs, or the timer leads to the next attempt.
  *
  *     closed ──start──▶ connecting ──▶ open
  *                         ▲    │        │
@@ -27,15 +27,21 @@ import { withoutSecrets } from "../base/secrets.js";
  *                         waiting ◀─────┘
  */
 export class Connector {
-  /** @param {Line} line */
-  constructor(line) {
-    this.line = line;
+  /** @param {Connectable} target */
+  constructor(target) {
+    this.target = target;
     this.state = /** @type {ConnectionState} */ ("closed");
     this.listeners = /** @type {Set<(state: ConnectionState) => void>} */ (new Set());
-    this.transitions = 0; // a token that arrives after a further one begins no connection
-    this.failures = 0; // in a row
-    this.hold = new Hold();
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // ends with its state
+    /** The number of calls of enter. A token that arrives after a further one begins no connection. */
+    this.transitions = 0;
+    /** The number of failed attempts in a row. */
+    this.failures = 0;
+    this.retryAfter = new RetryAfter();
+    /**
+     * It belongs to the current state, and ends with it.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
     this.unwatch = () => {};
   }
 
@@ -55,13 +61,21 @@ export class Connector {
     this.announce();
   }
 
-  /** @returns {void} A listener may connect or disconnect, so it runs after the transition. */
+  /**
+   * announce calls the listeners after the transition, because they may connect or disconnect.
+   * @returns {void}
+   */
   announce() {
     const { state } = this;
-    for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
+    for (const listener of this.listeners) {
+      void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
+    }
   }
 
-  /** @type {(milliseconds: number, action: () => void) => void} replaces the timer of the current state */
+  /**
+   * after replaces the timer of the current state.
+   * @type {(milliseconds: number, action: () => void) => void}
+   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
     this.timer = setTimeout(action, milliseconds);
@@ -78,33 +92,39 @@ export class Connector {
     this.enter("closed");
   }
 
-  /** @returns {Promise<void>} dials before it returns, if the line needs no token */
+  /**
+   * attempt dials before it returns, if the target needs no token.
+   * @returns {Promise<void>}
+   */
   async attempt() {
     this.enter("connecting");
-    const { line, transitions } = this;
+    const { target, transitions } = this;
     try {
-      const preparing = line.prepare();
+      const preparing = target.prepare();
       const ready = preparing === true || (await preparing);
       if (transitions !== this.transitions) return;
-      if (ready) line.dial();
+      if (ready) target.dial();
       else this.fail();
     } catch (error) {
       this.fail();
-      line.report(withoutSecrets(error));
+      target.report(withoutSecrets(error));
     }
   }
 
-  /** @returns {void} follows the end of an attempt or a connection */
+  /**
+   * fail plans the next attempt after the end of an attempt or a connection.
+   * @returns {void}
+   */
   fail() {
-    if (this.busy) this.wait(this.line.pauseAfter(++this.failures));
+    if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
 
   /** @type {(pause: number) => void} */
   wait(pause) {
     this.enter("waiting");
-    this.after(this.hold.extend(pause), () => {
+    this.after(this.retryAfter.extend(pause), () => {
       this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
-      this.line.redial();
+      this.target.redial();
     });
   }
 
@@ -112,18 +132,21 @@ export class Connector {
   wake(networkChanged) {
     if (networkChanged) this.failures = 0;
     if (this.state === "waiting") this.wait(0);
-    if (this.busy) this.line.probe(networkChanged);
+    if (this.busy) this.target.probe(networkChanged);
   }
 
   /** @returns {void} */
   offline() {
-    this.line.offline?.();
+    this.target.offline?.();
   }
 
-  /** @returns {void} A page in the cache of the back button runs no timers, so the pause lasts until wake. */
+  /**
+   * A page in the cache of the back button runs no timers, so the pause lasts until wake.
+   * @returns {void}
+   */
   suspend() {
     if (this.state === "closed") return;
     this.wait(longestPause);
-    this.line.suspend();
+    this.target.suspend();
   }
 }

@@ -4,61 +4,83 @@ const replayPause = 250;
 const maxRounds = 8; // a busy connection always looks like a long replay
 
 /**
- * Echo follows the heartbeats of a connection by their refs, which grow. The reply to a heartbeat
+ * Heartbeats follows the heartbeats of a connection by their refs, which grow. The reply to a heartbeat
  * proves that the connection works, and that all frames which the edge had queued have arrived. Nothing
  * else marks the end of the messages that follow a resumed join.
  */
-export class Echo {
+export class Heartbeats {
   /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
-    this.sent = 0;
-    this.replied = 0;
-    this.doubted = -1; // the latest heartbeat before the device lost its network or slept
-    this.size = 0; // of the frames since the latest reply
-    this.rounds = 0; // how many further heartbeats may wait for the end of a long replay
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next one
+    this.sentRef = 0;
+    this.repliedRef = 0;
+    /** The ref of the latest heartbeat before the device lost its network or slept. */
+    this.proofAfterRef = -1;
+    /** The size of the frames since the latest reply. */
+    this.size = 0;
+    /** How many further heartbeats may wait for the end of a long replay. */
+    this.rounds = 0;
+    /**
+     * It ends the pause before the next of these heartbeats.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
     this.listeners = /** @type {Set<() => void>} */ (new Set());
   }
 
-  /** @returns {boolean} whether the connection may be dead, although it is open */
-  get inDoubt() {
-    return this.replied <= this.doubted;
+  /**
+   * Whether the connection may be dead, although it is open.
+   * @returns {boolean}
+   */
+  get awaitsProof() {
+    return this.repliedRef <= this.proofAfterRef;
   }
 
   /** @returns {void} */
   opened() {
     clearTimeout(this.timer);
-    [this.replied, this.doubted, this.size, this.rounds] = [this.sent, -1, 0, 0];
+    [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
   }
 
-  /** @returns {void} */
-  doubt() {
-    this.doubted = this.sent;
+  /** @type {(ref: string) => void} */
+  sent(ref) {
+    this.sentRef = Number(ref);
+  }
+
+  /**
+   * requireProof treats the connection as possibly dead until a later heartbeat has its reply.
+   * @returns {void}
+   */
+  requireProof() {
+    this.proofAfterRef = this.sentRef;
     this.announce();
   }
 
   /** @type {(frame: import("./wire.js").Frame, size: number) => void} */
-  heard({ topic, event, ref }, size) {
+  receive({ topic, event, ref }, size) {
     this.size += size;
-    const isAwaited = Number(ref) > this.replied && Number(ref) <= this.sent; // ping of phoenix.js sends heartbeats too
+    // Ping of phoenix.js sends heartbeats too.
+    const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
     if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
     const mayContinue = this.rounds > 0 && this.size >= longReplay;
     [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
     if (mayContinue) {
-      this.timer = setTimeout(() => this.owner.isOpen && this.owner.beat(), replayPause);
+      this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
     } else {
-      this.replied = Number(ref);
+      this.repliedRef = Number(ref);
       this.announce();
     }
   }
 
-  /** @type {(mark: number) => void} asks for a later heartbeat, which channels that resume together share */
+  /**
+   * request asks for a later heartbeat, which channels that resume together share.
+   * @type {(mark: number) => void}
+   */
   request(mark) {
-    if (!this.owner.isOpen || this.replied > mark) return;
-    if (this.replied < this.sent) return; // the listeners ask again after that reply
+    if (!this.owner.isOpen || this.repliedRef > mark) return;
+    if (this.repliedRef < this.sentRef) return; // the listeners ask again after that reply
     this.rounds = maxRounds;
-    this.owner.beat();
+    this.owner.sendHeartbeat();
   }
 
   /** @returns {void} */

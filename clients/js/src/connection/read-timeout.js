@@ -1,56 +1,78 @@
-import { patience } from "../base/callback.js";
+import { usualTimeLimit } from "../base/callback.js";
 import { now } from "../base/clock.js";
-import { Patience, stalledError } from "../base/time-limit.js";
+import { TimeLimit, stalledError } from "../base/time-limit.js";
 
 /**
- * Silence decides how long a connection may be silent. A large message on a slow network looks like a
+ * ReadTimeout decides how long a connection may be silent. A large message on a slow network looks like a
  * dead connection, and the next connection carries it again. So that one has more time until it has
  * caught up: its channels have their replies, and no replay holds up a heartbeat.
  */
-export class Silence {
+export class ReadTimeout {
   /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
-    this.patience = new Patience();
+    this.timeLimit = new TimeLimit();
     this.openedAt = 0;
-    this.check = /** @type {string | null} */ (null); // the ref of that heartbeat, until the next one is due
+    /**
+     * The ref of the heartbeat whose reply shows that the connection has caught up, until the next one is due.
+     * @type {string | null}
+     */
+    this.checkRef = null;
   }
 
   /** @returns {void} */
   opened() {
-    [this.openedAt, this.check] = [now(), null];
+    [this.openedAt, this.checkRef] = [now(), null];
+  }
+
+  /**
+   * cancelCheck gives up the heartbeat that was to show that the connection has caught up, because the next one is due.
+   * @returns {void}
+   */
+  cancelCheck() {
+    this.checkRef = null;
   }
 
   /** @returns {void} */
   timedOut() {
-    if (this.patience.timedOut()) this.report();
+    if (this.timeLimit.timedOut()) this.report();
   }
 
-  /** @returns {void} Edges and proxies have time limits too, and their close frame cannot pass a large message. */
+  /**
+   * broken counts a connection that has broken late. Edges and proxies have time limits too, and their close frame
+   * cannot pass a large message.
+   * @returns {void}
+   */
   broken() {
-    if (now() - this.openedAt >= patience && this.patience.failed()) this.report();
+    if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
   }
 
-  /** @returns {void} The application may disconnect, so it is called after the end of the connection. */
+  /**
+   * report calls the application after the end of the connection, because it may disconnect.
+   * @returns {void}
+   */
   report() {
     void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
   }
 
   /** @type {(frame: import("./wire.js").Frame) => void} */
-  heard({ ref }) {
-    if (this.patience.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+  receive({ ref }) {
+    if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
   }
 
-  /** @type {(ref: string | null) => void} follows a frame, and the pushes that it has caused */
+  /**
+   * handled checks whether the connection has caught up, after a frame and the pushes that it has caused.
+   * @type {(ref: string | null) => void}
+   */
   handled(ref) {
     const { owner } = this;
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
-      this.check = null;
-    } else if (this.check === null) {
-      this.check = owner.beat();
-    } else if (this.check === ref) {
-      this.patience.succeeded();
-      if (owner.wire.polls) owner.beat(); // its reply ends the poll that still has the longer limit
+      this.checkRef = null;
+    } else if (this.checkRef === null) {
+      this.checkRef = owner.sendHeartbeat();
+    } else if (this.checkRef === ref) {
+      this.timeLimit.succeeded();
+      if (owner.wire.polls) owner.sendHeartbeat(); // its reply ends the poll that still has the longer limit
     }
   }
 }

@@ -2,7 +2,7 @@
 /** @import { Outgoing } from "../channel/message.js" */
 
 // A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
-const guilty = 4;
+const suspicionLimit = 4;
 const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
 
 /**
@@ -15,7 +15,8 @@ export class SizeGuard {
   constructor(channels) {
     this.channels = channels;
     this.suspects = /** @type {Set<Outgoing>} */ (new Set());
-    this.largest = { ref: "", size: 0 }; // on this connection, including plain pushes and joins
+    /** The largest frame of this connection, which can also be a plain push or a join. */
+    this.largest = { ref: "", size: 0 };
   }
 
   /** @returns {void} */
@@ -48,11 +49,14 @@ export class SizeGuard {
       if (!message) continue;
       this.suspects.add(message);
       message.suspicion += weight;
-      if (message.suspicion >= guilty) outbox.giveUp(message, "message too large");
+      if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
     }
   }
 
-  /** @type {(message: Outgoing) => boolean} reports whether a message may be written now */
+  /**
+   * admits reports whether a message may be written now.
+   * @type {(message: Outgoing) => boolean}
+   */
   admits(message) {
     if (this.suspects.size === 0) return true;
     const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
@@ -60,7 +64,10 @@ export class SizeGuard {
     return !outboxes.some(({ next }) => next && this.suspects.has(next));
   }
 
-  /** @type {(message?: Outgoing) => void} follows the end of an attempt, for which other channels may have waited */
+  /**
+   * passed clears a suspect whose attempt has ended, and continues the channels that have waited for it.
+   * @type {(message?: Outgoing) => void}
+   */
   passed(message) {
     if (this.suspects.size === 0) return;
     if (message && this.suspects.delete(message)) message.suspicion = 0;

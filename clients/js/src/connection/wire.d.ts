@@ -21,7 +21,7 @@ export interface Timing {
   rejoinAfterMs(tries: number): number;
 }
 
-/** Wire calls opened, heard and closed of its Connection. */
+/** Wire calls opened, receive and closed of its Connection. */
 export interface Wire {
   readonly connection: Connection;
   readonly timing: Timing;

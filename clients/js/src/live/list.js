@@ -1,15 +1,15 @@
-import { anotherUser } from "../login/identity.js";
 import { callListener } from "../base/callback.js";
 import { now } from "../base/clock.js";
+import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
+import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
+import { handleOf, subscribe } from "../channel/screen.js";
+import { anotherUser } from "../login/admission.js";
 import { ListRefetchRules } from "./list-refetch.js";
 import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
-import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { byId, orderOf } from "./order.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
-import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
 import { Rows, rowOf } from "./rows.js";
-import { handleOf, subscribe } from "../channel/screen.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
 
 /** @import * as api from "../../index.js" */
@@ -56,12 +56,23 @@ export class LiveList {
     this.loads = 0;
     this.hasLoaded = false;
     this.hasJoined = false;
-    this.owesLoad = false; // it begins as soon as the list is live
-    this.interrupted = false; // an attempt to connect or join has failed
-    this.badMessage = /** @type {unknown} */ (null); // its error, until a load has made up for it
+    /** Whether a load must begin as soon as the list is live. */
+    this.owesLoad = false;
+    /** Whether an attempt to connect or join has failed. */
+    this.interrupted = false;
+    /**
+     * The error of an invalid message, until a load has made up for it.
+     * @type {unknown}
+     */
+    this.badMessage = null;
     this.badSort = /** @type {unknown} */ (null);
-    this.refusal = /** @type {unknown} */ (null); // the error with which the route has refused, until a load succeeds
-    this.isHeldBack = false; // a message has waited too long for a listener
+    /**
+     * The error with which the route has refused, until a load succeeds.
+     * @type {unknown}
+     */
+    this.refusal = null;
+    /** Whether a message has waited too long for a listener. */
+    this.isHeldBack = false;
     this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
 
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
@@ -90,7 +101,10 @@ export class LiveList {
     });
     this.rules = new ListRefetchRules(this.refetcher);
     const { params, onRestore } = options;
-    /** @type {(signal: AbortSignal) => Promise<void>} The channel learns of a success in the very next microtask. */
+    /**
+     * The channel learns of a success in the very next microtask.
+     * @type {(signal: AbortSignal) => Promise<void>}
+     */
     const onLoad = (signal) => {
       const loading = this.load(signal);
       loading.then(() => (this.hasLoaded = true), () => {});
@@ -105,12 +119,17 @@ export class LiveList {
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
-    this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
+    const { connector, heartbeats } = connection;
+    this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
   }
 
-  /** @returns {boolean} Otherwise the page can have missed another user's login, whose cookie a load would carry. */
+  /**
+   * Whether the list may load. Otherwise the page can have missed another user's login, whose cookie a load would
+   * carry.
+   * @returns {boolean}
+   */
   get isLive() {
-    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.echo.inDoubt;
+    return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
 
   /** @type {(signal: AbortSignal) => Promise<void>} */
@@ -129,7 +148,10 @@ export class LiveList {
     this.notifyLater();
   }
 
-  /** @type {(signal: AbortSignal) => Promise<() => void>} loads in the background */
+  /**
+   * refetch loads in the background.
+   * @type {(signal: AbortSignal) => Promise<() => void>}
+   */
   async refetch(signal) {
     const { puts } = this.rows;
     const began = now();
@@ -149,7 +171,10 @@ export class LiveList {
     };
   }
 
-  /** @type {(items: readonly any[]) => void} puts equal items back, so that an unchanged list does not render */
+  /**
+   * keepItems puts equal items back, so that an unchanged list does not render.
+   * @type {(items: readonly any[]) => void}
+   */
   keepItems(items) {
     this.rows.sorted.forEach((row, i) => (row.item = items[i]));
     this.items = items;
@@ -191,7 +216,10 @@ export class LiveList {
     if (rows.changed) this.notifyLater();
   }
 
-  /** @type {(waiting: import("../channel/reader.js").Incoming[]) => void} notices items that wait behind an async listener */
+  /**
+   * watchHold notices items that wait behind an async listener.
+   * @type {(waiting: import("../channel/reader.js").Incoming[]) => void}
+   */
   watchHold(waiting) {
     if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
       this.holdTimer ??= setTimeout(() => {
@@ -205,7 +233,10 @@ export class LiveList {
     }
   }
 
-  /** @type {(payload: unknown) => import("./rows.js").Row} After an exception, join reports it and loads again. */
+  /**
+   * rowOfMessage throws for an invalid item. The channel then reports the error, and loads again.
+   * @type {(payload: unknown) => import("./rows.js").Row}
+   */
   rowOfMessage(payload) {
     try {
       return rowOf(payload, `"${this.options.event}" in "${this.channel.topic}"`);
@@ -215,7 +246,10 @@ export class LiveList {
     }
   }
 
-  /** @returns {readonly any[]} sorts only when somebody needs the items */
+  /**
+   * currentItems sorts only when somebody needs the items.
+   * @returns {readonly any[]}
+   */
   currentItems() {
     const { rows, options: { sort }, badSort, items } = this;
     const { changed } = rows;
@@ -235,23 +269,29 @@ export class LiveList {
     return this.items;
   }
 
-  /** @returns {unknown} why the items may differ from the backend's; null also during an undisturbed first load */
+  /**
+   * cause returns why the items may differ from the backend's. It is also null during an undisturbed first load.
+   * @returns {unknown}
+   */
   cause() {
     const { channel, connection, hasLoaded } = this;
-    const { connector, echo } = connection;
+    const { connector, heartbeats } = connection;
     const rejection = rejectionOf(connection, [channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
       return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
     }
-    if (echo.inDoubt) return notConnected;
+    if (heartbeats.awaitsProof) return notConnected;
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
-    if (echo.replied <= this.replayMark() || this.isHeldBack) return catchingUp;
+    if (heartbeats.repliedRef <= this.replayMark() || this.isHeldBack) return catchingUp;
     this.currentItems();
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
 
-  /** @returns {void} shows the effect of a hook's new options at once */
+  /**
+   * optionsChanged shows the effect of a hook's new options at once.
+   * @returns {void}
+   */
   optionsChanged() {
     this.refetcher.update();
     this.reporter.notify({ statusOnly: false });
@@ -262,7 +302,10 @@ export class LiveList {
     void Promise.resolve().then(() => this.update());
   }
 
-  /** @returns {void} follows a change of the channel or the connection */
+  /**
+   * update brings the loads and the status in line with the channel and the connection.
+   * @returns {void}
+   */
   update() {
     const { channel, connection, channelState } = this;
     const { state, response } = channel;
@@ -270,17 +313,20 @@ export class LiveList {
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     [this.channelState, this.hasJoined] = [state, response !== null];
-    this.owesLoad ||= connection.admission.refusal === anotherUser; // a dead connection can have seemed open
+    this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
     if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
-    if (state === "joined") connection.echo.request(this.replayMark());
+    if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
-    if (state === "closed" || connection.admission.foreign) this.refetcher.abort();
+    if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
     this.refetcher.update();
     this.reporter.notifySoon();
   }
 
-  /** @returns {void} A channel drops its response when another user has logged in, who must not see these items. */
+  /**
+   * forgetUser drops the items, because another user has logged in. The channel shows that by dropping its response.
+   * @returns {void}
+   */
   forgetUser() {
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
@@ -314,7 +360,10 @@ function arrayIn(text) {
   return Array.isArray(value) ? value : undefined;
 }
 
-/** @type {(list: LiveList) => api.SkeinList} has only closures, like the handle of a channel */
+/**
+ * The handle has only closures, like that of a channel.
+ * @type {(list: LiveList) => api.SkeinList}
+ */
 export function handleOfList(list) {
   return {
     channel: list.channel,

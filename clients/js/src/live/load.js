@@ -57,7 +57,7 @@ export async function runLoad(connection, { load, headers, credentials }, signal
     const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
     return await requestFresh(String(urlIn(load)), options, expected, read);
   } catch (error) {
-    if (Object(error).status === 401) connection.authenticator?.confirmLogin();
+    if (Object(error).status === 401) connection.identity.tokens?.confirmLogin();
     throw error;
   }
 }

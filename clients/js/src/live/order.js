@@ -2,7 +2,10 @@
 
 /** @typedef {number | bigint} Numeric */
 
-/** @type {(value: unknown) => Numeric | undefined} Database drivers return large or all numbers as strings. */
+/**
+ * Database drivers return large or all numbers as strings.
+ * @type {(value: unknown) => Numeric | undefined}
+ */
 export function numericOf(value) {
   if (typeof value === "bigint" || (typeof value === "number" && Number.isFinite(value))) return value;
   if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return undefined;
@@ -12,13 +15,19 @@ export function numericOf(value) {
 /** @type {(a: any, b: any) => number} */
 const ascending = (a, b) => (a < b ? -1 : Number(a > b));
 
-/** @type {(a: import("./rows.js").Row, b: import("./rows.js").Row) => number} puts numbers before other ids */
+/**
+ * byId puts numbers before other ids.
+ * @type {(a: import("./rows.js").Row, b: import("./rows.js").Row) => number}
+ */
 export function byId(a, b) {
   if (a.number !== undefined && b.number !== undefined) return ascending(a.number, b.number) || ascending(a.id, b.id);
   return Number(a.number === undefined) - Number(b.number === undefined) || ascending(a.id, b.id);
 }
 
-/** @type {(a: unknown, b: unknown) => number} Numbers come before text, and a missing value comes last. */
+/**
+ * Numbers come before text, and a missing value comes last.
+ * @type {(a: unknown, b: unknown) => number}
+ */
 function byValue(a, b) {
   const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
   if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
@@ -36,7 +45,10 @@ export function orderOf(sort) {
   return (a, b) => sign * byValue(a.item[field], b.item[field]) || byId(a, b);
 }
 
-/** @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]} never compares two sorted elements */
+/**
+ * merged inserts elements into a sorted array. It never compares two of the sorted ones.
+ * @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]}
+ */
 export function merged(sorted, added, compare) {
   const result = [];
   let next = 0;

@@ -1,17 +1,17 @@
 import { callListener } from "../base/callback.js";
-import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
-import { isBlank } from "../login/logins.js";
-import { checkJSON } from "../channel/message.js";
 import { warnOfSimilarEvent } from "../base/options.js";
+import { failure, jsonIn } from "../base/request.js";
+import { checkJSON } from "../channel/message.js";
+import { handleOf, subscribe } from "../channel/screen.js";
+import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
-import { failure, jsonIn } from "../base/request.js";
-import { handleOf, subscribe } from "../channel/screen.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
 
 /** @import * as api from "../../index.js" */
-/** @import { Connection } from "../connection/connection.js" */
 /** @import { Screen } from "../channel/screen.js" */
+/** @import { Connection } from "../connection/connection.js" */
+/** @import { Login } from "../login/logins.js" */
 
 const changeEvent = "changed";
 const defaultRefresh = 60_000;
@@ -60,7 +60,7 @@ export class LiveQuery {
     /**
      * The latest result that was shown, with the login under which its load began.
      * @private
-     * @type {{ data: unknown, text: string | null, login: import("../login/logins.js").Login, confirmed: boolean } | null}
+     * @type {{ data: unknown, text: string | null, login: Login, confirmed: boolean } | null}
      */
     this.result = null;
     /**
@@ -73,7 +73,7 @@ export class LiveQuery {
      * The login for which the running and the following loads are meant.
      * @private
      */
-    this.login = connection.logins.current;
+    this.login = connection.identity.current;
     /**
      * The number of events, such as gaps, after which the result is stale until a later load has succeeded.
      * @private
@@ -132,7 +132,7 @@ export class LiveQuery {
     /** @private */
     this.subscriptions = [
       subscribe(connection.connector.listeners, () => this.updateSoon()),
-      subscribe(connection.echo.listeners, () => this.updateSoon()),
+      subscribe(connection.heartbeats.listeners, () => this.updateSoon()),
       subscribe(connection.userListeners, () => this.followUser()),
     ];
     this.setTopics(topics);
@@ -206,8 +206,9 @@ export class LiveQuery {
    * @returns {boolean}
    */
   get isConfirmed() {
-    const { admission, echo, isOpen } = this.connection;
-    return isOpen && !echo.inDoubt && !admission.foreign && (admission.greeted || this.joins.size === 0);
+    const { heartbeats, identity, isOpen } = this.connection;
+    const isAdmitted = !identity.hasLostLogin && (identity.hasFirstFrame || this.joins.size === 0);
+    return isOpen && !heartbeats.awaitsProof && isAdmitted;
   }
 
   /**
@@ -216,8 +217,8 @@ export class LiveQuery {
    * @returns {boolean}
    */
   get hasOtherLogin() {
-    const { credentials, foreign, ownCheck } = this.connection.admission;
-    return foreign || (!this.isConfirmed && credentials !== "" && ownCheck?.allows(credentials) === false);
+    const { identity } = this.connection;
+    return identity.hasLostLogin || (!this.isConfirmed && identity.hasTokenOfAnotherUser());
   }
 
   /**
@@ -277,7 +278,7 @@ export class LiveQuery {
    * @type {(screen: Screen) => boolean}
    */
   isReplaying(screen) {
-    return this.connection.echo.replied <= screen.channel.replayMark;
+    return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
   }
 
   /**
@@ -307,11 +308,11 @@ export class LiveQuery {
    * @returns {void}
    */
   followUser() {
-    const { logins } = this.connection;
+    const { identity } = this.connection;
     const { result } = this;
-    if (result && !isBlank(result.login) && logins.compare(result.login) === "other") this.result = null;
-    if (this.login !== logins.current) {
-      this.login = logins.current;
+    if (result && identity.mustForget(result.login)) this.result = null;
+    if (this.login !== identity.current) {
+      this.login = identity.current;
       this.restart();
       this.refetcher.request();
     }
@@ -368,7 +369,7 @@ export class LiveQuery {
   update() {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
-    const { connector, echo } = connection;
+    const { connector, heartbeats } = connection;
     connection.probeIfSlept();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
     if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
@@ -383,7 +384,7 @@ export class LiveQuery {
     }
     this.wasConfirmed = this.isConfirmed;
     for (const { screen, channel } of this.joins.values()) {
-      if (channel.state === "joined") echo.request(screen.channel.replayMark);
+      if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
     refetcher.update();
     this.reporter.notify({ statusOnly: false });
@@ -397,7 +398,7 @@ export class LiveQuery {
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
-    const refusal = connection.admission.refusal ?? this.refusal;
+    const refusal = connection.identity.refusal ?? this.refusal;
     const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {

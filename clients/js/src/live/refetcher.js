@@ -1,7 +1,7 @@
-import { patience, tooSlow } from "../base/callback.js";
+import { usualTimeLimit, tooSlow } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHidden, watchDevice } from "../base/device.js";
-import { Patience } from "../base/time-limit.js";
+import { TimeLimit } from "../base/time-limit.js";
 import { LoadSchedule } from "./schedule.js";
 import { catchingUp } from "./status.js";
 
@@ -60,7 +60,7 @@ export class Refetcher {
      * The time limit of a load, which doubles after each timeout.
      * @private
      */
-    this.timeLimit = new Patience(longestRefetch);
+    this.timeLimit = new TimeLimit(longestRefetch);
     /**
      * The duration of the latest successful load. A route that is always slow gets more time from the start.
      * @private
@@ -236,7 +236,7 @@ export class Refetcher {
     const running = {
       controller: globalThis.AbortController && new AbortController(),
       began,
-      limit: this.timeLimit.limit(Math.max(patience, 2 * this.duration)),
+      limit: this.timeLimit.limit(Math.max(usualTimeLimit, 2 * this.duration)),
       outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
     };
     this.running = running;

@@ -1,6 +1,9 @@
 // A page hides its data when the route refuses it, so no later problem may take that status out of its error.
 
-/** @type {(error: unknown) => boolean} is true for a status such as 404, which says nothing about the app's health */
+/**
+ * isRefusal is true for a status such as 404, which says nothing about the app's health.
+ * @type {(error: unknown) => boolean}
+ */
 export function isRefusal(error) {
   const { status } = Object(error);
   return Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;

@@ -1,5 +1,5 @@
-import { merged, numericOf } from "./order.js";
 import { failure } from "../base/request.js";
+import { merged, numericOf } from "./order.js";
 
 /**
  * @typedef {object} Row what a list knows about one id
@@ -15,10 +15,16 @@ import { failure } from "../base/request.js";
 const maxDeletions = 10_000; // that outlast a load which lacks them
 const minGrowth = 10_000; // rows that messages can add to those of a load
 
-/** @type {unknown[]} how database drivers write false */
+/**
+ * Database drivers write false in these ways.
+ * @type {unknown[]}
+ */
 const falseTexts = ["0", "f", "false"];
 
-/** @type {(item: any, source: string) => Row} throws for an item that the list cannot place */
+/**
+ * rowOf throws for an item that the list cannot place.
+ * @type {(item: any, source: string) => Row}
+ */
 export function rowOf(item, source) {
   const { id, version = null, deleted } = Object(item);
   if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
@@ -38,27 +44,47 @@ export function rowOf(item, source) {
 /** Rows are the items of a list, and its deletions, which keep a late message from bringing an item back. */
 export class Rows {
   constructor() {
-    this.all = /** @type {Map<string, Row>} */ (new Map()); // the latest change is last
+    /**
+     * The rows by their ids. The latest change is last.
+     * @type {Map<string, Row>}
+     */
+    this.all = new Map();
     this.capacity = minGrowth;
     this.sorted = /** @type {Row[]} */ ([]);
-    this.added = /** @type {Set<Row>} */ (new Set()); // since the latest sort
-    this.changed = false; // since then
-    this.count = 0; // of the rows that are not deleted
-    this.puts = 0; // numbers the changes
+    /**
+     * The rows that were added since the latest sort.
+     * @type {Set<Row>}
+     */
+    this.added = new Set();
+    /** Whether an item has changed since the latest sort. */
+    this.changed = false;
+    /** The number of rows that are not deleted. */
+    this.count = 0;
+    /** The number of changes so far. */
+    this.puts = 0;
   }
 
-  /** @returns {boolean} whether a load should decide which rows are still needed */
+  /**
+   * Whether a load should decide which rows are still needed.
+   * @returns {boolean}
+   */
   get isFull() {
     return this.all.size > this.capacity;
   }
 
-  /** @type {(row: Row) => boolean} reports whether only the backend knows if the row is older than a deletion */
+  /**
+   * isAmbiguous reports whether only the backend knows if the row is older than a deletion.
+   * @type {(row: Row) => boolean}
+   */
   isAmbiguous(row) {
     const known = this.all.get(row.id);
     return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
   }
 
-  /** @type {(row: Row) => boolean} reports whether put ignores the row, because its item has a higher version */
+  /**
+   * isOverruled reports whether put ignores the row, because its item has a higher version.
+   * @type {(row: Row) => boolean}
+   */
   isOverruled(row) {
     const known = this.all.get(row.id);
     return Boolean(known?.item && isOutdated(row, known));
@@ -110,12 +136,18 @@ export class Rows {
     return changes;
   }
 
-  /** @type {(changes: Row[]) => void} puts those rows on top of the load; a deletion without a version still wins */
+  /**
+   * restore puts those rows on top of the load. A deletion without a version still wins.
+   * @type {(changes: Row[]) => void}
+   */
   restore(changes) {
     for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
   }
 
-  /** @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void} compare may throw */
+  /**
+   * sort throws if compare does.
+   * @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void}
+   */
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
     this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
@@ -123,7 +155,10 @@ export class Rows {
   }
 }
 
-/** @type {(row: Row, known: Row) => boolean} With equal versions, a deletion wins, and otherwise the later row. */
+/**
+ * With equal versions, a deletion wins, and otherwise the later row.
+ * @type {(row: Row, known: Row) => boolean}
+ */
 function isOutdated({ version }, known) {
   if (version === undefined || known.version === undefined) return false;
   return known.item ? version < known.version : version <= known.version;

@@ -16,7 +16,7 @@ export const catchingUp = "catching up";
 export function rejectionOf(connection, channels) {
   const closed = channels.find(({ state }) => state === "closed");
   if (closed) return closed.error?.reason ? closed.error : "channel closed";
-  if (connection.admission.refusal !== null) return connection.admission.refusal;
+  if (connection.identity.refusal !== null) return connection.identity.refusal;
   const rejected = connection.isOpen && channels.find(({ error }) => error);
   if (!rejected) return null;
   return rejected.error?.reason ? rejected.error : "rejected";

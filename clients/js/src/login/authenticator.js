@@ -4,73 +4,153 @@ import { now } from "../base/clock.js";
 import { TokenSource } from "./token-source.js";
 import { Token } from "./token.js";
 
+/**
+ * Tokens is the part of an Authenticator that other folders may use.
+ * @typedef {Pick<Authenticator, "currentToken" | "joinToken" | "obtain" | "refresh" | "confirmLogin">} Tokens
+ */
+
+/**
+ * @typedef {object} LoginLink
+ * @property {() => boolean} isLoggedIn
+ * @property {(token: string, about: { mayBeOfAnotherLogin: boolean }) => void} onToken
+ * @property {() => void} onLoggedOut
+ */
+
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
 /** Authenticator requests the tokens of a socket, and gives them to its connections. */
 export class Authenticator {
   /**
-   * @param {import("../connection/connection.js").Connection} owner
+   * @param {import("./identity.js").Owner} owner
    * @param {import("../../index.js").GetToken} getToken
    * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
+   * @param {LoginLink} login
    */
-  constructor(owner, getToken, { caller, param, report }) {
+  constructor(owner, getToken, { caller, param, report }, login) {
+    /** @private */
     this.owner = owner;
+    /** @private */
+    this.login = login;
     const onLoggedOut = () => {
       this.forget();
-      owner.admission.loginEnded(report);
+      login.onLoggedOut();
     };
+    /** @private */
     this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    /** @private */
     this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
-    this.unconfirmed = false; // the login may have ended since the latest token
-    this.inherited = ""; // the token of the connection, which a join without a token uses
-    this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
-    this.obtained = -Infinity; // when a channel last caused a new token
-    this.obtaining = /** @type {Promise<boolean> | null} */ (null);
-    this.wake = () => {}; // ends the pause between two requests
+    /**
+     * Whether the login may have ended since the latest token arrived.
+     * @private
+     */
+    this.loginNeedsCheck = false;
+    /**
+     * The token of the connection, which a join without a token uses.
+     * @private
+     */
+    this.inherited = "";
+    /**
+     * Whether that token seemed valid. If the clock of the device is far ahead, even a new token seems expired.
+     * @private
+     */
+    this.validAtDial = false;
+    /**
+     * When a channel last caused a new token.
+     * @private
+     */
+    this.obtainedAt = -Infinity;
+    /**
+     * @private
+     * @type {Promise<boolean> | null}
+     */
+    this.obtaining = null;
+    /**
+     * Ends the pause between two requests.
+     * @private
+     */
+    this.endPause = () => {};
     owner.wire.useToken(() => this.token.text, param);
   }
 
-  /** @returns {void} */
+  /**
+   * The latest token, or an empty string.
+   * @returns {string}
+   */
+  get currentToken() {
+    return this.token.text;
+  }
+
+  /**
+   * forget drops the token, and the result of a request that is under way.
+   * @returns {void}
+   */
   forget() {
     this.token.forget();
-    this.wake();
+    this.endPause();
   }
 
-  /** @type {(text: string) => void} */
-  renewed(text) {
-    const { owner, unconfirmed } = this;
-    this.unconfirmed = false;
-    owner.admission.obtained(text);
-    if (unconfirmed && owner.isOpen) owner.admission.doubtToken(); // another login may have replaced that of the connection
+  /** @returns {void} */
+  renewBeforeNextUse() {
+    this.token.renewBeforeNextUse();
   }
 
-  /** @returns {void} A client without a connection misses the disconnect of a logout. Only a URL can tell it later. */
-  doubtLogin() {
+  /** @returns {void} */
+  keepForNextUse() {
+    this.token.keepForNextUse();
+  }
+
+  /** @returns {void} */
+  hurry() {
+    this.endPause();
+    this.source.timeLimit.shorten();
+  }
+
+  /**
+   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
+   * @returns {void}
+   */
+  recheckLoginLater() {
     if (!this.source.url) return;
-    this.unconfirmed = true;
-    this.token.doubt();
+    this.loginNeedsCheck = true;
+    this.token.renewBeforeNextUse();
   }
 
-  /** @returns {void} asks the URL until it responds, while the connection continues */
+  /**
+   * confirmLogin requests the URL until it responds, while the connection continues.
+   * @returns {void}
+   */
   confirmLogin() {
     if (this.source.url) void this.obtain(false);
   }
 
-  /** @returns {void} */
-  opened() {
-    this.token.trust();
-    if (this.unconfirmed) this.confirmLogin();
+  /**
+   * prepare gets a token if one is needed, and reports whether a connection may begin.
+   * @returns {Promise<boolean>}
+   */
+  prepare() {
+    return this.token.prepare();
   }
 
-  /** @returns {void} */
+  /**
+   * dialed notes and returns the token with which a connection begins.
+   * @returns {string}
+   */
   dialed() {
     const { token } = this;
-    [this.inherited, this.validAtDial] = [token.text, !token.expired];
-    this.owner.admission.credentials = token.text;
-    token.doubt(); // until the socket opens, because browsers do not reveal why a handshake has failed
+    this.inherited = token.text;
+    this.validAtDial = !token.expired;
+    // Browsers do not reveal why a handshake has failed, so any failure could be the token's.
+    token.renewBeforeNextUse();
+    return token.text;
   }
 
-  /** @returns {boolean} whether the token has expired since the dial, so that the edge may have admitted the socket without a user */
+  /** @returns {void} */
+  opened() {
+    this.token.keepForNextUse();
+    if (this.loginNeedsCheck) this.confirmLogin();
+  }
+
+  /** @returns {boolean} */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
   }
@@ -85,22 +165,51 @@ export class Authenticator {
     return text === this.inherited && this.validAtDial ? "" : text;
   }
 
-  /** @type {(expired: boolean) => Promise<boolean>} gets a new token for a channel, and gives up only with the connection */
+  /**
+   * obtain gets a new token for a channel, and gives up only when the connection ends.
+   * @type {(expired: boolean) => Promise<boolean>}
+   */
   async obtain(expired) {
     const { token } = this;
-    if (now() - this.obtained < sharedFor && !token.renewal && !token.expired) return true;
+    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired) return true;
     if (expired) token.expire();
-    this.obtaining ??= this.persevere().finally(() => (this.obtaining = null));
+    this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
     return this.obtaining;
   }
 
-  /** @returns {Promise<boolean>} */
-  async persevere() {
+  /**
+   * refresh gets a new token and gives it to all channels, because the application asks for that.
+   * @returns {Promise<boolean>}
+   */
+  async refresh() {
+    const wasLoggedIn = this.login.isLoggedIn();
+    await this.token.renewal; // it may have begun before the change that the caller knows of
+    if (wasLoggedIn && !this.login.isLoggedIn()) return false;
+    if (!(await this.token.renew())) return false;
+    await this.owner.pushToken();
+    return true;
+  }
+
+  /**
+   * @private
+   * @type {(text: string) => void}
+   */
+  renewed(text) {
+    const mayBeOfAnotherLogin = this.loginNeedsCheck;
+    this.loginNeedsCheck = false;
+    this.login.onToken(text, { mayBeOfAnotherLogin });
+  }
+
+  /**
+   * @private
+   * @returns {Promise<boolean>}
+   */
+  async retryUntilRenewed() {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
       if ((token.text !== old && !token.expired) || (await token.renew())) {
-        this.obtained = now();
+        this.obtainedAt = now();
         return true;
       }
       if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
@@ -108,22 +217,14 @@ export class Authenticator {
     return false;
   }
 
-  /** @type {(milliseconds: number) => Promise<void>} */
+  /**
+   * @private
+   * @type {(milliseconds: number) => Promise<void>}
+   */
   pause(milliseconds) {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, milliseconds);
-      this.wake = () => resolve(clearTimeout(timer));
+      this.endPause = () => resolve(clearTimeout(timer));
     });
-  }
-
-  /** @returns {Promise<boolean>} */
-  async refresh() {
-    const { logins } = this.owner;
-    const wasActive = logins.active;
-    await this.token.renewal; // it may have begun before the change that the caller knows of
-    if (wasActive && !logins.active) return false;
-    if (!(await this.token.renew())) return false;
-    await Promise.all(Array.from(this.owner.channels, ({ renewal }) => renewal.refresh()));
-    return true;
   }
 }

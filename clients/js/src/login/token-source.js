@@ -1,5 +1,5 @@
-import { Patience, longestRequest } from "../base/time-limit.js";
 import { jsonIn, requestFresh, urlIn } from "../base/request.js";
+import { TimeLimit, longestRequest } from "../base/time-limit.js";
 
 /**
  * @typedef {object} SourceOptions
@@ -26,18 +26,25 @@ export class TokenSource {
     this.getToken = getToken;
     this.options = options;
     this.usual = options.usual;
-    this.patience = new Patience(longestRequest);
-    this.controller = /** @type {AbortController | null} */ (null); // of the latest request for the URL
+    this.timeLimit = new TimeLimit(longestRequest);
+    /**
+     * It aborts the latest request for the URL.
+     * @type {AbortController | null}
+     */
+    this.controller = null;
   }
 
-  /** @returns {Promise<string>} returns an empty string after an error */
+  /**
+   * request returns an empty string after an error.
+   * @returns {Promise<string>}
+   */
   async request() {
     const { caller, onLoggedOut, onRequest, report } = this.options;
     const controller = this.url ? new AbortController() : null;
     this.controller = controller;
     onRequest?.();
     try {
-      const text = await this.patience.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const text = await this.timeLimit.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
       const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
       if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
       return token;
@@ -51,7 +58,10 @@ export class TokenSource {
     }
   }
 
-  /** @type {(signal?: AbortSignal) => string | Promise<string>} A login library would take a signal for options. */
+  /**
+   * ask passes no signal to a function, because a login library would take it for options.
+   * @type {(signal?: AbortSignal) => string | Promise<string>}
+   */
   ask(signal) {
     const { getToken, options: { credentials } } = this;
     if (typeof getToken === "function") return getToken();

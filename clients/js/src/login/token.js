@@ -1,9 +1,12 @@
 import { fromBase64 } from "../base/base64.js";
 import { within } from "../base/callback.js";
 import { now } from "../base/clock.js";
-import { textOf } from "../transport/frame.js";
+import { textOf } from "../base/utf8.js";
 
-/** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
+/**
+ * claimsOf returns null for a token that is not a JWT.
+ * @type {(token: string) => Record<string, unknown> | null}
+ */
 export function claimsOf(token) {
   try {
     const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
@@ -23,54 +26,73 @@ export class Token {
     this.source = source;
     this.onNew = onNew;
     this.text = "";
-    this.expires = 0; // a time of now
-    this.doubted = false; // the next connection asks for a new token, and uses this one only if that fails
+    /** When the token expires, on the clock of now. */
+    this.expires = 0;
+    /** Whether the next connection asks for a new token, and uses this one only if that fails. */
+    this.isRenewalDue = false;
     this.renewal = /** @type {Promise<boolean> | null} */ (null);
   }
 
-  /** @returns {boolean} whether there is no token, or one that has expired */
+  /**
+   * Whether there is no token, or one that has expired.
+   * @returns {boolean}
+   */
   get expired() {
     return this.expires <= now();
   }
 
-  /** @returns {void} notes that the edge, whose clock counts, has called the token expired */
+  /**
+   * expire notes that the edge, whose clock counts, has called the token expired.
+   * @returns {void}
+   */
   expire() {
     this.expires = 0;
   }
 
   /** @returns {void} */
-  doubt() {
-    this.doubted = true;
+  renewBeforeNextUse() {
+    this.isRenewalDue = true;
   }
 
   /** @returns {void} */
-  trust() {
-    this.doubted = false;
+  keepForNextUse() {
+    this.isRenewalDue = false;
   }
 
-  /** @returns {Promise<boolean>} whether a connection may begin; without a valid token, the edge could admit it without a user */
+  /**
+   * prepare renews the token if needed, and reports whether a connection may begin. Without a valid token, the edge
+   * could admit it without a user.
+   * @returns {Promise<boolean>}
+   */
   async prepare() {
-    if (!this.doubted && !this.expired) return true;
+    if (!this.isRenewalDue && !this.expired) return true;
     const renewal = this.renew();
     // A valid token waits only for the usual time. The request continues, because it may have more.
-    const renewed = this.expired ? renewal : within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    const renewed = this.expired ? renewal : waitBriefly();
     return (await renewed) || !this.expired;
   }
 
-  /** @returns {void} also drops the result of a request that is under way */
+  /**
+   * forget drops the token, and the result of a request that is under way.
+   * @returns {void}
+   */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
     this.source.abort();
   }
 
-  /** @returns {Promise<boolean>} whether there is a new token; concurrent calls share one request */
+  /**
+   * renew reports whether it has got a new token. Concurrent calls share one request.
+   * @returns {Promise<boolean>}
+   */
   renew() {
     /** @type {Promise<boolean>} */
     const renewal = (this.renewal ??= this.source.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
       if (text === "") return false;
-      [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
+      [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
       this.onNew?.(text);
       return this.text === text;
     }));

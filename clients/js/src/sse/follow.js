@@ -1,15 +1,17 @@
-import { anotherUser, checkedUser, loggedOut, userEvent } from "../login/identity.js";
 import { TokenPace, backoff, retryTime } from "../base/backoff.js";
-import { callListener, patience, reporter } from "../base/callback.js";
+import { callListener, usualTimeLimit, reporter } from "../base/callback.js";
 import { now } from "../base/clock.js";
-import { Connector } from "../connection/connector.js";
-import { OwnCheck, hintsOf } from "../login/hints.js";
 import { warnOfUnknown } from "../base/options.js";
 import { worthReporting } from "../base/time-limit.js";
-import { StreamTopic, entriesOf } from "./stream-topic.js";
-import { readStream, streamHeartbeat } from "./stream.js";
+import { Connector } from "../connection/connector.js";
+import { anotherUser, loggedOut } from "../login/admission.js";
+import { FallbackUserCheck } from "../login/fallback-check.js";
+import { hintsOf } from "../login/hints.js";
+import { checkedUser, userEvent } from "../login/identity.js";
 import { TokenSource } from "../login/token-source.js";
 import { Token } from "../login/token.js";
+import { StreamTopic, entriesOf } from "./stream-topic.js";
+import { readStream, streamHeartbeat } from "./stream.js";
 
 /** @import * as api from "../../index.js" */
 /** @import { Ending } from "./stream.js" */
@@ -39,7 +41,7 @@ export function follow(url, getToken, listeners, options = {}) {
 }
 
 /**
- * Follower is the line of a stream. An edge rejects a whole stream for one topic, so the follower
+ * Follower is the target of a stream's Connector. An edge rejects a whole stream for one topic, so the follower
  * continues without that topic, and tries it in a separate request from time to time.
  */
 class Follower {
@@ -52,26 +54,41 @@ class Follower {
   constructor(url, getToken, listeners, options) {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
-    if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    if (!query.has("topic")) {
+      throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    }
     warnOfUnknown("follow", options);
-    if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
+    if (typeof listeners !== "object" || !listeners) {
+      throw new TypeError("follow: listeners must be an object with a function for each event");
+    }
     this.listeners = listeners;
     this.options = options;
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
     this.token = getToken ? this.tokenOf(getToken) : null;
-    this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
-    this.seemsOpen = false; // this client has ended the stream, and has told no listener, because the next one is due
+    /** Whether a stream has opened since the latest request for a token, so a new one may differ. */
+    this.tokenHasWorked = false;
+    /** Whether this client has ended the stream, and has told no listener, because the next one is due. */
+    this.seemsOpen = false;
     this.pace = new TokenPace();
-    this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
-    this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
-    if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
+    /**
+     * The user of the latest stream, if its token names one.
+     * @type {unknown}
+     */
+    this.user = undefined;
+    const expected = "expectedUser" in options ? checkedUser("follow", options.expectedUser) : null;
+    this.fallbackCheck = expected === null ? null : new FallbackUserCheck(expected);
+    if (this.fallbackCheck) query.set("_skein_user", this.fallbackCheck.expected);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
-    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks, () => this.foreign));
-    this.foreign = false; // another user was refused, and no stream has opened since
-    this.heard = 0; // when the stream last had data
+    const names = new Set(query.getAll("topic"));
+    this.topics = Array.from(names, (name) => new StreamTopic(name, callbacks, () => this.hasLostLogin));
+    /** Whether another user or a logout was found, and no stream has opened since. */
+    this.hasLostLogin = false;
+    /** When the stream last had data. */
+    this.lastDataAt = 0;
     this.closed = false;
-    this.connection = new AbortController(); // ends the latest request, and the work beside it
+    /** It aborts the latest request, and the work beside it. */
+    this.connection = new AbortController();
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
   }
@@ -87,20 +104,21 @@ class Follower {
   /** @type {(getToken: api.GetToken) => Token} */
   tokenOf(getToken) {
     const { report, options: { credentials } } = this;
-    const onRequest = () => (this.proven = false);
+    const onRequest = () => (this.tokenHasWorked = false);
     /** @type {(status: number) => void} */
     const onLoggedOut = (status) => {
       this.suspend();
-      this.foreign = true;
+      this.hasLostLogin = true;
       this.tellRejection(null, { reason: loggedOut, status });
     };
-    return new Token(new TokenSource(getToken, { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => patience }));
+    const options = { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => usualTimeLimit };
+    return new Token(new TokenSource(getToken, options));
   }
 
   /** @returns {true | Promise<boolean>} */
   prepare() {
     return this.token?.prepare().then((ready) => {
-      const mustTell = this.seemsOpen && !ready && !this.foreign;
+      const mustTell = this.seemsOpen && !ready && !this.hasLostLogin;
       this.seemsOpen = false;
       if (mustTell) this.emit({ topic: null, event: "skein:disconnected", payload: { reason: "connection lost" } });
       return ready;
@@ -109,7 +127,7 @@ class Follower {
 
   /** @returns {Promise<void>} */
   async dial() {
-    const user = this.ownCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
+    const user = this.fallbackCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
     if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
     this.user = user;
     const connection = new AbortController();
@@ -128,10 +146,13 @@ class Follower {
     return backoff.rejoinAfterMs(failures);
   }
 
-  /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
+  /**
+   * A stream cannot send a heartbeat, so probe replaces it if it may be dead.
+   * @type {(networkChanged: boolean) => void}
+   */
   probe(networkChanged) {
-    this.token?.source.patience.hurry();
-    if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+    this.token?.source.timeLimit.shorten();
+    if (networkChanged || now() - this.lastDataAt > streamHeartbeat + usualTimeLimit) this.connection.abort();
   }
 
   /** @returns {void} */
@@ -140,52 +161,68 @@ class Follower {
     this.connection.abort();
   }
 
-  /** @type {(connection: AbortController) => Promise<number>} returns the pause after the request has ended */
+  /**
+   * read runs one request, and returns the pause after its end.
+   * @type {(connection: AbortController) => Promise<number>}
+   */
   async read(connection) {
     if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
     const topics = this.topics.filter(({ rejection }) => !rejection);
     const { connector, token } = this;
     const [used, wasValid] = [token?.text, !token?.expired];
-    let [open, renewing, foreign] = [false, false, false];
-    const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
-      const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
-      if (told) this.ownCheck?.confirm(used ?? "");
-      foreign = !open && !told && !this.allows(used ?? "");
-      if (foreign) return connection.abort();
+    let [open, renewing, isAnotherUser] = [false, false, false];
+    const url = this.urlOf(topics, idOf(topics));
+    const ending = await readStream(url, this.options, connection.signal, (event, fields) => {
+      const namesUser = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
+      const told = namesUser && this.fallbackCheck !== null;
+      if (told) this.fallbackCheck?.confirm(used ?? "");
+      isAnotherUser = !open && !told && !this.allows(used ?? "");
+      if (isAnotherUser) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       if (!told) this.receive(topics, event, fields);
-    }, () => (this.heard = now()));
-    if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    }, () => (this.lastDataAt = now()));
+    if (isAnotherUser) {
+      return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    }
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
-    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
+    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
+      token.renewBeforeNextUse();
+    }
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
-    if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
+    if (ending.kind === "rejected") this.fallbackCheck?.refused(ending.payload.reason);
     if (ending.kind === "rejected") return this.rejected(topics, ending);
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
-    else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
-    connector.hold.refused(ending.payload);
+    else if (ending.kind === "dismissed") this.renewAfter(ending.payload.reason);
+    connector.retryAfter.refused(ending.payload);
     const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
     if (++connector.failures === worthReporting && !hasListener) {
-      this.report(new Error(`follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`, { cause: ending.payload }));
+      const text = `follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`;
+      this.report(new Error(text, { cause: ending.payload }));
     }
     return backoff.reconnectAfterMs(connector.failures);
   }
 
-  /** @type {(token: string) => boolean} judges the token of a stream whose edge has not named its user */
+  /**
+   * allows judges the token of a stream whose edge has not named its user.
+   * @type {(token: string) => boolean}
+   */
   allows(token) {
-    this.ownCheck?.warn(this.report);
-    return this.ownCheck?.allows(token) ?? true;
+    this.fallbackCheck?.warn(this.report);
+    return this.fallbackCheck?.allows(token) ?? true;
   }
 
-  /** @type {(reason: unknown) => void} asks for a new token before the next request */
-  doubt(reason) {
-    this.token?.doubt();
+  /**
+   * renewAfter asks for a new token before the next request.
+   * @type {(reason: unknown) => void}
+   */
+  renewAfter(reason) {
+    this.token?.renewBeforeNextUse();
     if (reason === "token expired") this.token?.expire();
   }
 
@@ -200,10 +237,10 @@ class Follower {
 
   /** @type {(connection: AbortController) => void} */
   opened(connection) {
-    this.foreign = false;
+    this.hasLostLogin = false;
     this.connector.enter("open");
     this.connector.failures = 0;
-    this.proven = this.token !== null;
+    this.tokenHasWorked = this.token !== null;
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
@@ -222,12 +259,15 @@ class Follower {
     if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
   }
 
-  /** @type {(topics: StreamTopic[], ending: Ending) => number} returns the pause before the next request */
+  /**
+   * rejected handles the rejection of a stream or a topic, and returns the pause before the next request.
+   * @type {(topics: StreamTopic[], ending: Ending) => number}
+   */
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
-    this.foreign ||= reason === anotherUser;
-    if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
-      this.doubt(reason);
+    this.hasLostLogin ||= reason === anotherUser;
+    if (isAboutRights(status) && this.tokenHasWorked) { // a new token may be all that is needed
+      this.renewAfter(reason);
       return 0;
     }
     this.tellRejection(name, payload);
@@ -236,7 +276,7 @@ class Follower {
       topic.rejection = status;
       return 0;
     }
-    if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
+    if (isAboutRights(status) && (!topic || this.pace.take())) this.renewAfter(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
   }
@@ -244,22 +284,29 @@ class Follower {
   /** @type {(topic: string | null, payload: Ending["payload"]) => void} */
   tellRejection(topic, payload) {
     if (this.emit({ topic, event: "skein:rejected", payload })) return;
-    this.report(new Error(`follow: ${topic === null ? "the stream" : `topic "${topic}"`} was rejected: ${payload.reason}`, { cause: payload }));
+    const subject = topic === null ? "the stream" : `topic "${topic}"`;
+    this.report(new Error(`follow: ${subject} was rejected: ${payload.reason}`, { cause: payload }));
   }
 
-  /** @type {(last: StreamTopic, status: number) => void} lets the next rejected topic try, after all were rejected */
+  /**
+   * takeTurns lets the next rejected topic try, after all were rejected.
+   * @type {(last: StreamTopic, status: number) => void}
+   */
   takeTurns(last, status) {
     last.rejection = status;
     this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
   }
 
-  /** @type {(connection: AbortController) => Promise<void>} tries one rejected topic at a time, and reconnects if it is allowed */
+  /**
+   * tryRejected tries one rejected topic at a time, and reconnects if it is allowed.
+   * @type {(connection: AbortController) => Promise<void>}
+   */
   async tryRejected(connection) {
     const { signal } = connection;
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
       const waiting = this.topics.filter(({ rejection }) => rejection);
       const topic = waiting[tries % waiting.length];
-      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.doubt();
+      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.renewBeforeNextUse();
       if (!(await this.prepare())) continue;
       const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
         this.includeAll(); // they may have had the same cause
@@ -269,7 +316,10 @@ class Follower {
     }
   }
 
-  /** @type {(connection: AbortController, used?: string) => Promise<void>} reconnects with a new token; the stream continues until there is one */
+  /**
+   * renew reconnects with a new token. The stream continues until there is one.
+   * @type {(connection: AbortController, used?: string) => Promise<void>}
+   */
   async renew(connection, used) {
     const { token } = this;
     if (!token) return;
@@ -296,10 +346,14 @@ class Follower {
     for (const topic of this.topics) topic.rejection = 0;
   }
 
-  /** @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean} reports whether the event has a listener */
+  /**
+   * emit calls the listener of an event, and reports whether there is one.
+   * @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean}
+   */
   emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
-    const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
+    const found = names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name));
+    const listener = this.listeners[found ?? ""];
     if (!listener) return false;
     /** @type {(error: unknown) => void} */
     const fail = (error) => {
@@ -333,12 +387,19 @@ function absoluteURL(url) {
 /** @type {(status: number) => boolean} */
 const isAboutRights = (status) => status === 401 || status === 403;
 
-/** @type {(topics: StreamTopic[]) => string} returns the id of the next request; with any id, the edge reports the topics that it cannot continue */
+/**
+ * idOf returns the id of the next request. With any id, the edge reports the topics that it cannot continue.
+ * @type {(topics: StreamTopic[]) => string}
+ */
 function idOf(topics) {
-  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
+  const positions = topics.map(({ position }) => position).filter(Boolean);
+  return positions.join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
 }
 
-/** @type {(milliseconds: number, signal: AbortSignal) => Promise<boolean>} returns false if the signal has ended the pause */
+/**
+ * sleep returns false if the signal has ended the pause.
+ * @type {(milliseconds: number, signal: AbortSignal) => Promise<boolean>}
+ */
 function sleep(milliseconds, signal) {
   return new Promise((resolve) => {
     const end = () => {

@@ -6,16 +6,24 @@ import { Reader } from "../channel/reader.js";
 export class StreamTopic {
   /**
    * @param {string} name
-   * @param {{ onLoad?: (topic: string) => unknown, onGap?: (event: StreamEvent) => unknown, onError: (error: unknown) => void }} callbacks
-   * @param {() => boolean} foreign a load would carry the credentials of another user
+   * @param {object} callbacks
+   * @param {(topic: string) => unknown} [callbacks.onLoad]
+   * @param {(event: StreamEvent) => unknown} [callbacks.onGap]
+   * @param {(error: unknown) => void} callbacks.onError
+   * @param {() => boolean} hasLostLogin a load would carry the credentials of another user
    */
-  constructor(name, { onLoad, onGap, onError }, foreign) {
+  constructor(name, { onLoad, onGap, onError }, hasLostLogin) {
     this.name = name;
     this.key = topicKey(name);
-    this.position = ""; // its entry in an id; empty for none
-    this.rejection = 0; // the status, while the stream continues without the topic
-    const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
-    this.reader = new Reader(name, app, { report: onError, foreign });
+    /** The topic's entry in the id of an event, or an empty string. */
+    this.position = "";
+    /** The status of the topic's rejection while the stream continues without it, or 0. */
+    this.rejection = 0;
+    const app = {
+      onLoad: onLoad && (() => onLoad(name)),
+      onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })),
+    };
+    this.reader = new Reader(name, app, { report: onError, hasLostLogin });
   }
 
   /** @type {(entries: Map<string, string>) => void} */
@@ -25,7 +33,10 @@ export class StreamTopic {
     this.reader.placed = true;
   }
 
-  /** @type {(entries: Map<string, string> | null, event?: string) => void} follows each block of the stream; event is set if it is one of this topic */
+  /**
+   * advance takes the position from a block of the stream. The event is set if it belongs to this topic.
+   * @type {(entries: Map<string, string> | null, event?: string) => void}
+   */
   advance(entries, event) {
     const { reader } = this;
     if (entries) this.position = entries.get(this.key) ?? "";
@@ -34,19 +45,29 @@ export class StreamTopic {
     else reader.receive({ position: this.position });
   }
 
-  /** @returns {void} drops the position of the previous user */
+  /**
+   * forget drops the position of the previous user.
+   * @returns {void}
+   */
   forget() {
     this.position = "";
     this.reader.forget();
   }
 }
 
-/** @type {(id: string) => Map<string, string>} returns the entries of an id that have a position, by their keys */
+/**
+ * entriesOf returns the entries of an id that have a position, by their keys.
+ * @type {(id: string) => Map<string, string>}
+ */
 export function entriesOf(id) {
-  return new Map(id.split(",").filter((entry) => entry.split(":").length === 3).map((entry) => [entry.split(":")[0], entry]));
+  const entries = id.split(",").filter((entry) => entry.split(":").length === 3);
+  return new Map(entries.map((entry) => [entry.split(":")[0], entry]));
 }
 
-/** @type {(topic: string) => string} returns the CRC-32 by which an id names a topic */
+/**
+ * topicKey returns the CRC-32 by which an id names a topic.
+ * @type {(topic: string) => string}
+ */
 function topicKey(topic) {
   let sum = -1;
   for (const byte of new TextEncoder().encode(topic)) {

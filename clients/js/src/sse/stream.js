@@ -8,12 +8,16 @@ import { withoutSecrets } from "../base/secrets.js";
 /**
  * Ending says why a request has ended.
  * @typedef {object} Ending
- * @property {"rejected" | "dismissed" | "interrupted"} kind the last two are temporary, but a client that was dismissed may have other rights now
+ * @property {"rejected" | "dismissed" | "interrupted"} kind the last two are temporary, but a client that was dismissed
+ *   may have other rights now
  * @property {string | null} topic
  * @property {{ reason: string, status?: number, retry_after_ms?: number, error?: unknown }} payload
  */
 
-/** @typedef {(event: StreamEvent | null, fields: Record<string, string>) => void} Receiver gets null for an id without an event */
+/**
+ * A Receiver gets null for an id without an event.
+ * @typedef {(event: StreamEvent | null, fields: Record<string, string>) => void} Receiver
+ */
 
 const streamType = "text/event-stream";
 export const streamHeartbeat = 15_000; // the interval of the edge
@@ -21,7 +25,8 @@ const silenceLimit = 3 * streamHeartbeat;
 
 /**
  * readStream passes on the events of one response. After the signal, it passes on nothing more.
- * @type {(url: string, options: FollowOptions, signal: AbortSignal, receive: Receiver, onData?: () => void) => Promise<Ending>}
+ * @type {(url: string, options: FollowOptions, signal: AbortSignal, receive: Receiver, onData?: () => void)
+ *   => Promise<Ending>}
  */
 export async function readStream(url, options, signal, receive, onData) {
   const request = new AbortController();
@@ -31,15 +36,19 @@ export async function readStream(url, options, signal, receive, onData) {
   const watch = () => {
     onData?.();
     clearTimeout(timer);
-    timer = setTimeout(() => request.abort(new Error(`follow: the edge was silent for ${silenceLimit} ms`)), silenceLimit);
+    const text = `follow: the edge was silent for ${silenceLimit} ms`;
+    timer = setTimeout(() => request.abort(new Error(text)), silenceLimit);
   };
   signal.addEventListener("abort", abort);
   try {
     if (signal.aborted) return lostConnection();
     watch();
-    const init = { headers: { accept: streamType }, cache: /** @type {const} */ ("no-store"), credentials: options.credentials, signal: request.signal };
+    const cache = /** @type {const} */ ("no-store");
+    const init = { headers: { accept: streamType }, cache, credentials: options.credentials, signal: request.signal };
     const response = await (options.fetch ?? fetch)(url, init);
-    if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) return await refusalIn(response);
+    if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) {
+      return await refusalIn(response);
+    }
     for await (const fields of blocksOf(response.body, watch)) {
       if (signal.aborted) break;
       const event = fields.data ? JSON.parse(fields.data) : null;
@@ -76,7 +85,8 @@ async function refusalIn(response) {
   const reason = String(body.reason ?? (status === 200 ? "the response is no stream" : `status ${status}`));
   const wait = body.retry_after_ms ?? 1000 * Number(headers.get("retry-after"));
   const topic = status === 400 ? null : body.topic ?? null; // with too many topics, the named one is not at fault
-  return { kind: temporary ? "interrupted" : "rejected", topic, payload: { reason, status, ...(wait > 0 && { retry_after_ms: wait }) } };
+  const payload = { reason, status, ...(wait > 0 && { retry_after_ms: wait }) };
+  return { kind: temporary ? "interrupted" : "rejected", topic, payload };
 }
 
 /**

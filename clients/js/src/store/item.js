@@ -3,22 +3,36 @@ import { currentVisit, lockWritesOf } from "./locks.js";
 
 /** @import { Store } from "../../index.js" */
 
-/** @type {WeakMap<Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
+/**
+ * The latest task for each key that has one.
+ * @type {WeakMap<Store, Map<string, Promise<unknown>>>}
+ */
 const latestTasks = new WeakMap();
-/** @type {WeakMap<(error: unknown) => void, Promise<unknown>[]>} the writes that have just begun */
+/**
+ * The writes that have just begun.
+ * @type {WeakMap<(error: unknown) => void, Promise<unknown>[]>}
+ */
 const bursts = new WeakMap();
 
 /** @type {(caller: string, store: Store) => void} */
 export function checkStore(caller, store) {
-  if (typeof store?.getItem !== "function") throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+  if (typeof store?.getItem !== "function") {
+    throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+  }
 }
 
-/** @type {(store: Store, start?: string) => Promise<unknown>} waits for the planned writes of keys that begin so */
+/**
+ * writesOf waits for the planned writes of all keys with a given beginning.
+ * @type {(store: Store, start?: string) => Promise<unknown>}
+ */
 export function writesOf(store, start = "") {
   return Promise.all(Array.from(latestTasks.get(store) ?? [], ([key, task]) => key.startsWith(start) && task));
 }
 
-/** @type {(report: (error: unknown) => void, write: Promise<unknown>) => void} reports a slow burst only once */
+/**
+ * watchWrite reports a slow burst only once.
+ * @type {(report: (error: unknown) => void, write: Promise<unknown>) => void}
+ */
 function watchWrite(report, write) {
   const burst = bursts.get(report) ?? [];
   if (burst.push(write) > 1) return;
@@ -32,7 +46,10 @@ function watchWrite(report, write) {
 /** @type {(key: string) => Error} */
 export const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
 
-/** @type {(key: string, text: string) => any} The error of JSON.parse would quote the text, which can have a token. */
+/**
+ * The error of JSON.parse would quote the text, which can have a token.
+ * @type {(key: string, text: string) => any}
+ */
 export function parseStored(key, text) {
   try {
     return JSON.parse(text);
@@ -55,12 +72,19 @@ export class Item {
     this.next = /** @type {(() => unknown) | null} */ (null);
   }
 
-  /** @returns {boolean} whether a task for this key has yet to end */
+  /**
+   * Whether a task for this key has yet to end.
+   * @returns {boolean}
+   */
   get isBusy() {
     return latestTasks.get(this.store)?.has(this.key) ?? false;
   }
 
-  /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
+  /**
+   * read returns null if the item is missing or damaged. An error of the store rejects, so that no write replaces an
+   * unread value.
+   * @returns {Promise<unknown>}
+   */
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
@@ -75,7 +99,10 @@ export class Item {
     }
   }
 
-  /** @type {(value: unknown) => Promise<void>} a value of null removes the item */
+  /**
+   * A value of null removes the item.
+   * @type {(value: unknown) => Promise<void>}
+   */
   async write(value) {
     const { key, report, store } = this;
     const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
@@ -85,7 +112,11 @@ export class Item {
     await written;
   }
 
-  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */
+  /**
+   * load reads the value after the writes that have begun, such as those of a channel that was just left. It returns
+   * undefined after an error.
+   * @returns {Promise<unknown>}
+   */
   load() {
     return this.inTurn(() => this.read());
   }
@@ -95,7 +126,10 @@ export class Item {
     this.plan(() => this.write(value));
   }
 
-  /** @type {(task: () => unknown) => void} runs a task in turn, unless a later one replaces it while it waits */
+  /**
+   * plan runs a task in turn, unless a later one replaces it while it waits.
+   * @type {(task: () => unknown) => void}
+   */
   plan(task) {
     if (!this.next) {
       void this.inTurn(async () => {
@@ -107,12 +141,18 @@ export class Item {
     this.next = task;
   }
 
-  /** @type {<T>(task: () => Promise<T>) => Promise<T | void>} is like run, but never begins at once, and reports errors */
+  /**
+   * inTurn is like run, but never begins at once, and reports errors.
+   * @type {<T>(task: () => Promise<T>) => Promise<T | void>}
+   */
   inTurn(task) {
     return this.run(() => Promise.resolve().then(task)).catch(this.report);
   }
 
-  /** @type {<T>(task: () => Promise<T>) => Promise<T>} runs a task after the earlier ones of all channels for this key */
+  /**
+   * run runs a task after the earlier ones of all channels for this key.
+   * @type {<T>(task: () => Promise<T>) => Promise<T>}
+   */
   run(task) {
     const { store, key } = this;
     const tasks = latestTasks.get(store) ?? new Map();

@@ -3,55 +3,82 @@ import { listerOf } from "./key-scan.js";
 import { withLock } from "./locks.js";
 
 /** @import { Store } from "../../index.js" */
-/** @typedef {[run: string, length: number][]} Runs A run is the common beginning of keys that a writer numbers. */
+/**
+ * A run is the common beginning of keys that a writer numbers.
+ * @typedef {[run: string, length: number][]} Runs
+ */
 
 export const runLength = 36 ** 2;
 const step = 8; // the index lists a few keys in advance, so that most messages do not change it
 const checks = 3; // of the index, after the latest message
 const checkInterval = 500; // milliseconds, on average
 
-/** @type {WeakMap<Store, Map<string, number>>} the runs of all channels that are on their way to an index */
+/**
+ * The runs of all channels that are on their way to an index.
+ * @type {WeakMap<Store, Map<string, number>>}
+ */
 const unindexedRuns = new WeakMap();
 
 /** @type {(run: string, number: number) => string} */
 export const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
 
-/** @type {(start: string, key: string) => string | undefined} A topic can contain any character. */
+/**
+ * A topic can contain any character.
+ * @type {(start: string, key: string) => string | undefined}
+ */
 export const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
 
 /** @type {(run: Runs[0]) => string[]} */
 const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
 
 /**
- * KeyList keeps an index of the keys of stored messages, which is the only value that several tabs change. They can
- * erase each other's entries, and a page can end before its entry is written, so a Listing looks for further keys.
+ * KeyIndex keeps an index of the keys of stored messages, which is the only value that several tabs change. They can
+ * erase each other's entries, and a page can end before its entry is written, so a KeyScan looks for further keys.
  */
-export class KeyList {
+export class KeyIndex {
   /**
    * @param {Store} store
    * @param {string} prefix
    * @param {(error: unknown) => void} report
-   * @param {import("./key-scan.js").Listing} [listing]
+   * @param {import("./key-scan.js").KeyScan} [keyScan]
    */
-  constructor(store, prefix, report, listing) {
-    this.listing = listing;
+  constructor(store, prefix, report, keyScan) {
+    this.keyScan = keyScan;
     this.store = store;
     this.report = report;
     this.start = `${prefix}:m:`;
     this.index = new Item(store, `${prefix}:runs`, report);
-    this.latest = new Item(store, `${prefix}:run`, report); // for a page that ends before it gets to the index
+    /** It has the newest runs, for a page that ends before it gets to the index. */
+    this.latest = new Item(store, `${prefix}:run`, report);
     this.unindexed = unindexedRuns.get(store) ?? new Map();
     unindexedRuns.set(store, this.unindexed);
-    this.added = /** @type {Runs} */ ([]); // for the next change of the index
+    /**
+     * The runs for the next change of the index.
+     * @type {Runs}
+     */
+    this.added = [];
     this.nextChange = /** @type {Promise<void> | null} */ (null);
-    this.indexed = false; // the index may have a run to remove
-    this.recent = /** @type {Map<string, Runs[0]>} */ (new Map()); // the entries that new messages need, by their keys
-    this.entry = ""; // of the latest stored message
+    /** Whether the index may have a run to remove. */
+    this.indexed = false;
+    /**
+     * The entries that new messages need, by their keys.
+     * @type {Map<string, Runs[0]>}
+     */
+    this.recent = new Map();
+    /** The entry of the latest stored message. */
+    this.entry = "";
     this.checksLeft = 0;
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the next check
+    /**
+     * It begins the next check.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
   }
 
-  /** @type {(start: string, after?: unknown) => Promise<string[]>} returns keys that begin so; some have no value */
+  /**
+   * read returns the indexed keys with a given beginning. Some of them have no value.
+   * @type {(start: string, after?: unknown) => Promise<string[]>}
+   */
   async read(start, after) {
     const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
     const indexed = await this.runsIn(this.index);
@@ -73,16 +100,16 @@ export class KeyList {
    * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
    */
   async add(run, number, write) {
-    const { listing, store, unindexed } = this;
+    const { keyScan, store, unindexed } = this;
     const [key, length] = [keyOf(run, number), number - (number % step) + step];
     const isNew = number % step === 0 && !listerOf(store);
     const entry = `${run} ${length}`;
-    // Another tab can remove an entry at any time. Where a listing finds the message, the index only saves time.
-    const needsIndex = !listerOf(store) || (!listing?.listsKeys && entry !== this.entry);
+    // Another tab can remove an entry at any time. Where a scan finds the message, the index only saves time.
+    const needsIndex = !listerOf(store) || (!keyScan?.listsKeys && entry !== this.entry);
     this.recent.set(key, [run, length]);
     this.checksLeft = checks;
     this.planCheck();
-    listing?.expect(key);
+    keyScan?.expect(key);
     // This comes first, so that the page can end after either write. The index must not depend on its success.
     const announced = isNew ? this.writeLatest(run, length) : null;
     announced?.catch(() => {}); // reported below, unless the message fails too
@@ -99,7 +126,10 @@ export class KeyList {
     }
   }
 
-  /** @returns {void} The time is random, because tabs that write at the same moment erase each other's entries. */
+  /**
+   * The time is random, because tabs that write at the same moment erase each other's entries.
+   * @returns {void}
+   */
   planCheck() {
     this.timer ??= setTimeout(() => {
       this.timer = undefined;
@@ -107,7 +137,10 @@ export class KeyList {
     }, checkInterval * (0.5 + Math.random()));
   }
 
-  /** @type {(isLast: boolean) => void} gives the index the recent messages that it lacks */
+  /**
+   * check gives the index the recent messages that it lacks.
+   * @type {(isLast: boolean) => void}
+   */
   check(isLast) {
     if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
     if (!isLast) return this.planCheck();
@@ -116,7 +149,10 @@ export class KeyList {
     this.timer = undefined;
   }
 
-  /** @type {(run: string, length: number) => Promise<void>} keeps the runs of other topics that the index lacks */
+  /**
+   * writeLatest keeps the runs of other topics that the index lacks.
+   * @type {(run: string, length: number) => Promise<void>}
+   */
   writeLatest(run, length) {
     const runs = [...this.unindexed.set(run, length)];
     this.indexed = true;
@@ -133,7 +169,10 @@ export class KeyList {
     }));
   }
 
-  /** @type {(start: string) => void} removes the empty runs with this beginning. A later message adds its run again. */
+  /**
+   * tidy removes the empty runs with this beginning. A later message adds its run again.
+   * @type {(start: string) => void}
+   */
   tidy(start) {
     const { latest, store } = this;
     /** @type {(keys: string[]) => Promise<boolean>} */

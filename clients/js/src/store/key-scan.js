@@ -1,13 +1,14 @@
-import { patience, reportIfSlow, within } from "../base/callback.js";
+import { usualTimeLimit, reportIfSlow, within } from "../base/callback.js";
 import { now } from "../base/clock.js";
 
 /** @import { Store } from "../../index.js" */
+/** @import { Connection } from "../connection/connection.js" */
 
-const slowListing = 100; // milliseconds from which a connection has only one listing
-const rest = 100; // the pause after a slow listing, as a multiple of its time
-const lullLength = 1000; // milliseconds without a join before a listing that may be slow
-const longestLull = 5; // such periods
-const longestHold = 500; // milliseconds for which messages wait for a listing, to follow those that it finds
+const slowScan = 100; // milliseconds from which a connection has only one scan
+const pauseFactor = 100; // the pause after a slow scan, as a multiple of its time
+const quietPeriod = 1000; // milliseconds without a join before a scan that may be slow
+const maxQuietWaits = 5; // such periods
+const longestSendDelay = 500; // milliseconds for which messages wait for a scan, to follow those that it finds
 
 /** @type {(store: Store) => (() => Iterable<unknown> | Promise<Iterable<unknown>>) | undefined} */
 export function listerOf(store) {
@@ -17,14 +18,29 @@ export function listerOf(store) {
   return method?.bind(store) ?? (typeof key === "function" ? byPosition : undefined);
 }
 
+/** @type {WeakMap<Connection, WeakMap<Store, KeyScan>>} */
+const keyScans = new WeakMap();
+
 /**
- * Listing finds the messages that the index lacks, by listing all keys of a store. That can take seconds, because the
+ * keyScanOf returns the scan that all channels of a connection share for a store.
+ * @type {(connection: Connection, store: Store, report: (error: unknown) => void) => KeyScan}
+ */
+export function keyScanOf(connection, store, report) {
+  const scans = keyScans.get(connection) ?? new WeakMap();
+  keyScans.set(connection, scans);
+  const scan = scans.get(store) ?? new KeyScan(connection, store, report);
+  scans.set(store, scan);
+  return scan;
+}
+
+/**
+ * KeyScan finds the messages that the index lacks, by listing all keys of a store. That can take seconds, because the
  * store may hold the app's cache too, and many stores serve no other call meanwhile. So the channels of a connection
  * share it, and it lets joins go first unless a message waits.
  */
-export class Listing {
+export class KeyScan {
   /**
-   * @param {import("../connection/connection.js").Connection} connection
+   * @param {Connection} connection
    * @param {Store} store
    * @param {(error: unknown) => void} report
    */
@@ -32,21 +48,54 @@ export class Listing {
     this.connection = connection;
     this.store = store;
     this.report = report;
-    this.keys = /** @type {string[]} */ ([]); // of the latest listing, until a channel takes them
-    this.reads = /** @type {Set<Promise<unknown>>} */ (new Set()); // of channels
-    this.joins = 0; // the reads so far
-    this.readTime = 0; // of these; a store in memory needs none
-    this.isFast = typeof Object(store).length === "number"; // as in localStorage; otherwise a listing shows it
-    this.slow = { opens: -1, until: 0 }; // the next listing needs another connection, and this time
-    this.began = /** @type {number | null} */ (null); // while the store is listing
-    this.ended = /** @type {Promise<void> | null} */ (null); // of the listing that is planned or running
-    this.overdue = Promise.resolve(); // resolves when that one has ended, or messages have waited enough
-    this.hurry = /** @type {(() => void) | null} */ (null); // ends the wait for a lull
-    this.sample = ""; // the key of the latest message
-    this.listsKeys = /** @type {boolean | undefined} */ (undefined); // whether a listing has had such a key
+    /**
+     * The keys of the latest scan, until a channel takes them.
+     * @type {string[]}
+     */
+    this.keys = [];
+    /**
+     * The running reads of channels.
+     * @type {Set<Promise<unknown>>}
+     */
+    this.reads = new Set();
+    /** The number of reads so far. Each join begins with one. */
+    this.joins = 0;
+    /** The time that these reads have taken. A store in memory needs none. */
+    this.readTime = 0;
+    /** Whether the store lists its keys quickly, as localStorage does. For other stores, a scan shows it. */
+    this.isFast = typeof Object(store).length === "number";
+    /** After a slow scan, the next one waits for another connection, and until this time. */
+    this.slow = { opens: -1, until: 0 };
+    /**
+     * When the running scan began, or null.
+     * @type {number | null}
+     */
+    this.began = null;
+    /**
+     * The end of the scan that is planned or running.
+     * @type {Promise<void> | null}
+     */
+    this.ended = null;
+    /** It resolves when that scan has ended, or messages have waited long enough. */
+    this.overdue = Promise.resolve();
+    /**
+     * It ends the wait for the joins to stop.
+     * @type {(() => void) | null}
+     */
+    this.hurry = null;
+    /** The key of the latest message. */
+    this.sample = "";
+    /**
+     * Whether a scan has had such a key.
+     * @type {boolean | undefined}
+     */
+    this.listsKeys = undefined;
   }
 
-  /** @type {(read: Promise<unknown>) => void} lets a read end before the next listing begins */
+  /**
+   * follow lets a read end before the next scan begins.
+   * @type {(read: Promise<unknown>) => void}
+   */
   follow(read) {
     const began = now();
     this.joins++;
@@ -57,42 +106,52 @@ export class Listing {
     });
   }
 
-  /** @type {(key: string) => void} A wrapper can change the keys, and still list those of the store below it. */
+  /**
+   * expect notes a key that the next scan must find. A wrapper can change the keys, and still list those of the store
+   * below it.
+   * @type {(key: string) => void}
+   */
   expect(key) {
     this.sample = key;
     if (this.listsKeys === undefined) void this.update();
     this.hurry?.();
   }
 
-  /** @returns {Promise<void>} resolves when keys is up to date */
+  /**
+   * update scans if a scan is due, and resolves when keys is up to date.
+   * @returns {Promise<void>}
+   */
   async update() {
     const { connection, slow } = this;
-    const isDue = this.ended ? this.began !== null && now() - this.began >= patience : now() >= slow.until;
+    const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
     if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
       [slow.opens, this.began] = [connection.opens, null];
-      const wanted = this.lull();
+      const wanted = this.waitForJoinsToStop();
       /** @type {Promise<void>} */
       const ended = wanted.then((yes) => (yes ? this.list() : undefined)).catch(this.report).then(() => {
         if (this.ended !== ended) return;
         const time = now() - (this.began ?? now());
-        if (this.began !== null) this.isFast = time < slowListing;
-        [slow.opens, slow.until] = time < slowListing ? [-1, 0] : [connection.opens, now() + rest * time];
+        if (this.began !== null) this.isFast = time < slowScan;
+        [slow.opens, slow.until] = time < slowScan ? [-1, 0] : [connection.opens, now() + pauseFactor * time];
         [this.began, this.ended] = [null, null];
       });
       this.ended = ended;
-      this.overdue = wanted.then(() => within(longestHold, "", ended)).catch(() => {});
+      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {});
     }
     await this.ended;
   }
 
-  /** @returns {Promise<boolean>} waits until joins have stopped arriving, and is false if the client has closed */
-  async lull() {
+  /**
+   * waitForJoinsToStop waits until joins have stopped arriving, and is false if the client has closed.
+   * @returns {Promise<boolean>}
+   */
+  async waitForJoinsToStop() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
-    for (let round = 0, joins = -1; round < longestLull && joins !== this.joins; round++) {
+    for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {
       joins = this.joins;
       const hurried = new Promise((resolve) => (this.hurry = () => resolve(true)));
-      const isUrgent = await within(lullLength, "", hurried).catch(() => false);
+      const isUrgent = await within(quietPeriod, "", hurried).catch(() => false);
       this.hurry = null;
       if (isUrgent) break;
       if (connection.channels.size === 0 && !connection.isOpen) return false;

@@ -1,19 +1,28 @@
 // Messages need no lock. Two things that tabs read, change and write do: the index, and the pages of older clients.
 
-import { patience, tooSlow } from "../base/callback.js";
+import { usualTimeLimit, tooSlow } from "../base/callback.js";
 
 /** @import { Store } from "../../index.js" */
 /** @import { Item } from "./item.js" */
 
 /** @type {WeakSet<Store>} */
 const locked = new WeakSet();
-/** @type {AbortController | null} aborts when the page is left */
+/**
+ * It aborts when the page is left.
+ * @type {AbortController | null}
+ */
 let visit = null;
 
-/** @returns {unknown} a value that changes when the page returns from the browser's cache, without its locks */
+/**
+ * currentVisit returns a value that changes when the page returns from the browser's cache, without its locks.
+ * @returns {unknown}
+ */
 export const currentVisit = () => visit;
 
-/** @type {(store: Store) => void} A store needs locks if it is asynchronous. */
+/**
+ * A store needs locks if it is asynchronous.
+ * @type {(store: Store) => void}
+ */
 export function lockWritesOf(store) {
   if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
   locked.add(store);
@@ -23,15 +32,18 @@ export function lockWritesOf(store) {
   addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
 }
 
-/** @type {<T>(item: Item, task: () => Promise<T>) => Promise<T>} runs a task in one tab at a time */
+/**
+ * withLock runs a task in one tab at a time.
+ * @type {<T>(item: Item, task: () => Promise<T>) => Promise<T>}
+ */
 export async function withLock({ store, key, report }, task) {
   if (!locked.has(store) || visit?.signal.aborted) return task();
   const name = `skein ${key}`;
   const timer = setTimeout(() => {
-    report(tooSlow("another tab's write to the store", patience));
+    report(tooSlow("another tab's write to the store", usualTimeLimit));
     // The lock passes on to the tabs that wait for it.
     navigator.locks.request(name, { steal: true }, () => {}).catch(report);
-  }, patience);
+  }, usualTimeLimit);
   /** @type {ReturnType<typeof task> | undefined} */
   let result;
   const run = () => {

@@ -1,12 +1,16 @@
 import { Item } from "./item.js";
 import { withLock } from "./locks.js";
 
-/** @import { Author, Slot, StoredMessage } from "./store.js" */
+/** @import { Author } from "../login/stored-author.js" */
+/** @import { Slot, StoredMessage } from "./store.js" */
 
 const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
 const maxPages = 100_000; // a longer range is damaged
 
-/** @type {(item: Item) => Promise<Map<string, import("../../phoenix.js").Params>>} reads the topics that 0.6.0 lists */
+/**
+ * oldTopics reads the topics that 0.6.0 lists.
+ * @type {(item: Item) => Promise<Map<string, import("../../phoenix.js").Params>>}
+ */
 export async function oldTopics(item) {
   const list = await item.read();
   const entries = Array.isArray(list) ? list.filter((entry) => Array.isArray(entry) && entry[0]) : [];
@@ -22,18 +26,25 @@ export class OldPages {
    * @param {import("../../index.js").Store} store
    * @param {string} prefix
    * @param {string} topic
-   * @param {{ report(error: unknown): void, mayTake(stored: Author): boolean }} owner
+   * @param {(error: unknown) => void} report
+   * @param {import("../login/identity.js").Identity} identity
    */
-  constructor(store, prefix, topic, owner) {
+  constructor(store, prefix, topic, report, identity) {
     this.topic = topic;
-    this.owner = owner;
+    this.identity = identity;
     /** @type {(name: string) => Item} */
-    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, owner.report);
-    this.head = this.item("unsent"); // page 0; its lock, which 0.6.0 takes too, covers all pages
-    this.topics = new Item(store, `${prefix}:topics`, owner.report);
-    this.pages = /** @type {Map<string, Set<string>>} */ (new Map()); // the push keys that each page had at the load
+    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, report);
+    /** This is page 0. Its lock, which 0.6.0 takes too, covers all pages. */
+    this.head = this.item("unsent");
+    this.topics = new Item(store, `${prefix}:topics`, report);
+    /**
+     * The push keys that each page had at the load.
+     * @type {Map<string, Set<string>>}
+     */
+    this.pages = new Map();
     this.edits = /** @type {Set<{ page: string, key: string, next: Author | null, replied?: boolean }>} */ (new Set());
-    this.exists = false; // the store may have keys to remove
+    /** Whether the store may have keys to remove. */
+    this.exists = false;
   }
 
   /** @type {(page: string) => Promise<StoredMessage[]>} */
@@ -50,7 +61,10 @@ export class OldPages {
     return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
   }
 
-  /** @returns {Promise<Slot[]>} the messages in their order, which is before that of all newer ones */
+  /**
+   * load returns the messages in their order, which is before that of all newer ones.
+   * @returns {Promise<Slot[]>}
+   */
   async load() {
     const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
     this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
@@ -77,7 +91,10 @@ export class OldPages {
     if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
   }
 
-  /** @returns {Promise<void>} After an error, the next save repeats the work. */
+  /**
+   * After an error, the next save repeats the work.
+   * @returns {Promise<void>}
+   */
   async applyEdits() {
     for (const page of new Set([...this.edits].map(({ page }) => page))) {
       const list = await this.readPage(page);
@@ -86,7 +103,7 @@ export class OldPages {
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
       for (const { key, next } of edits) {
-        const i = list.findIndex((stored) => stored.key === key && this.owner.mayTake(stored));
+        const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
         if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
       }
       await this.item(page).write(list.length > 0 ? list : null);
@@ -94,7 +111,10 @@ export class OldPages {
     }
   }
 
-  /** @returns {void} removes the remaining keys if no message is left */
+  /**
+   * tidy removes the remaining keys if no message is left.
+   * @returns {void}
+   */
   tidy() {
     const { head, topics } = this;
     if (!this.exists) return;

@@ -1,19 +1,19 @@
-import { Archive } from "./stored-messages.js";
 import { fromBase64, toBase64 } from "../base/base64.js";
 import { callListener, guarded, within } from "../base/callback.js";
-import { labelOf } from "../login/hints.js";
-import { Item } from "./item.js";
-import { isBlank, storedGuest } from "../login/logins.js";
 import { SendError, checkedMessage, outgoing } from "../channel/message.js";
+import { labelOf } from "../login/logins.js";
+import { authorOfLogin, loginOfAuthor, nobody } from "../login/stored-author.js";
+import { Item } from "./item.js";
+import { keyScanOf } from "./key-scan.js";
 import { OldPages } from "./old-pages.js";
+import { StoredMessages } from "./stored-messages.js";
 import { Tabs } from "./tabs.js";
 
-/** @import { Login } from "../login/logins.js" */
 /** @import { Outgoing } from "../channel/message.js" */
+/** @import { Login } from "../login/logins.js" */
+/** @import { Author, StoredUser } from "../login/stored-author.js" */
 
 /**
- * @typedef {string | null | false} StoredUser data with null belongs to the next user, and data with false to none
- * @typedef {{ user: StoredUser, known?: string }} Author the label of a login, and the user that the edge has named
  * @typedef {Author & { cursor: string | null, connections: string[] }} StoredCursor
  * @typedef {{ key: string, event: string, payload?: unknown, bytes?: string, params?: object }} StoredContent
  * @typedef {Author & StoredContent & { time: number }} StoredMessage
@@ -27,16 +27,23 @@ import { Tabs } from "./tabs.js";
  * @property {(error: unknown) => void} report
  * @property {string} [prefix]
  * @property {boolean} [cursor]
- * @property {(message: import("../../index.js").RestoredMessage) => void} [onOrphan] gets each failed message of nobody, without its payload
+ * @property {(message: import("../../index.js").RestoredMessage) => void} [onOrphan] gets each failed message of
+ *   nobody, without its payload
  */
 
-/** @type {Login} of stored data whose user nobody can tell; it stays unknown */
-const nobody = {};
+/**
+ * For each login, the stores that have had it as their last user, by the key of that item.
+ * @type {WeakMap<Login, Map<string, object>>}
+ */
+const storesOfLogins = new WeakMap();
 
-/** @type {(prefix: string, user: string) => string} returns the beginning of the keys that only this user has */
+/**
+ * prefixOfUser returns the beginning of the keys that only this user has.
+ * @type {(prefix: string, user: string) => string}
+ */
 export const prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
 
-/** ChannelStore gives a channel the unsent messages and the cursor of an earlier page, and decides whose they are. */
+/** ChannelStore gives a channel the unsent messages and the cursor of an earlier page. */
 export class ChannelStore {
   /**
    * @param {import("../channel/channel.js").ChannelState} owner
@@ -45,64 +52,102 @@ export class ChannelStore {
    */
   constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
     this.owner = owner;
-    this.logins = owner.connection.logins;
+    this.identity = owner.connection.identity;
     this.report = report;
     this.onOrphan = onOrphan;
-    const { expected } = this.logins;
+    const expected = this.identity.expectedUser;
     const { topic } = owner.wire;
     // A client with an expected user also reads the keys that all users of other clients share.
     const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
-    this.listing = owner.connection.listingOf(store, report);
-    this.archives = prefixes.map((start, i) => {
-      return new Archive(store, start, topic, report, i === 0 ? expected : null, this.listing);
+    this.keyScan = keyScanOf(owner.connection, store, report);
+    this.messageSets = prefixes.map((start, i) => {
+      return new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan);
     });
-    this.sources = [...prefixes.map((start) => new OldPages(store, start, topic, this)).reverse(), ...this.archives];
+    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, this.identity));
+    this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
     this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
-    this.sharedCursor = /** @type {Item | null} */ (null); // it has the user's cursor until the first write
+    /**
+     * The item that all users share, if it has this user's cursor. The first write removes it.
+     * @type {Item | null}
+     */
+    this.sharedCursor = null;
     this.slots = /** @type {Map<Outgoing, Slot>} */ (new Map());
-    this.seen = /** @type {Set<string>} */ (new Set()); // the ids of the slots that the latest read has found
-    this.time = 0; // of the latest message; it never goes back
-    this.ready = false; // the first read has ended
+    /**
+     * The ids of the slots that the latest read has found.
+     * @type {Set<string>}
+     */
+    this.seen = new Set();
+    /** The time of the latest message. It never goes back. */
+    this.time = 0;
+    /** Whether the first read has ended. */
+    this.ready = false;
     this.reading = /** @type {Promise<void> | null} */ (null);
-    this.holds = 0; // the tasks for which the queue waits, because they can find earlier or cancelled messages
-    this.closed = false; // messages stay in the store, although they leave the queue
-    this.discarded = false; // the messages that are being read are not wanted
-    this.discardTime = -Infinity; // nor are those from before this time that only a listing finds
-    this.lastUser = /** @type {StoredUser} */ (false); // stands in until the user is known, as after a start without a network
-    this.replaced = /** @type {Login | null} */ (null); // another tab has given the store a later user than this one
-    this.laterUser = /** @type {string | undefined} */ (undefined); // whose messages then stay untouched
+    /** The number of tasks for which the queue waits, because they can find earlier or cancelled messages. */
+    this.blockingTasks = 0;
+    /** Whether the client has closed, so that messages stay in the store although they leave the queue. */
+    this.closed = false;
+    /** Whether the messages that are being read are unwanted. */
+    this.discarded = false;
+    /** The messages from before this time that only a scan finds are unwanted too. */
+    this.discardTime = -Infinity;
+    /**
+     * The store's last user, who stands in until the user is known, as after a start without a network.
+     * @type {StoredUser}
+     */
+    this.lastUser = false;
+    /**
+     * The login of this page, if another tab has given the store a later user.
+     * @type {Login | null}
+     */
+    this.replaced = null;
+    /**
+     * That later user, whose messages then stay untouched.
+     * @type {string | undefined}
+     */
+    this.laterUser = undefined;
     this.cursor = /** @type {StoredCursor | null} */ (null);
     this.cursorUsed = false;
     this.loading = this.read(() => this.load());
-    void this.hold(this.search());
+    void this.blockSendingDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
   }
 
-  /** @returns {boolean} whether the channel must stay open for the messages that are being read */
-  get mayAdd() {
-    return !this.userItem && this.holds > 0 && (this.reading !== null || !this.listing.hurry);
+  /** @returns {boolean} */
+  get blocksSending() {
+    return this.blockingTasks > 0;
   }
 
-  /** @returns {boolean} whether further messages would neither be sent nor discarded */
+  /**
+   * Whether the channel must stay open for the messages that are being read.
+   * @returns {boolean}
+   */
+  get mayAdd() {
+    return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
+  }
+
+  /**
+   * Whether further messages would neither be sent nor discarded.
+   * @returns {boolean}
+   */
   get isOver() {
     return this.owner.ended && this.discardTime < 0;
   }
 
   /** @returns {Promise<void>} */
   async load() {
-    const { cursorItems, logins, sources, userItem } = this;
-    const login = logins.current;
-    const wasLast = userItem && login.stores?.get(userItem.key) === userItem.store;
+    const { cursorItems, identity, sources, userItem } = this;
+    const login = identity.current;
+    const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
     const reads = /** @type {const} */ ([userItem?.load(), loadAll(sources), loadAll(cursorItems)]);
     const [user, lists, cursors = []] = (await this.inTime(Promise.all(reads))) ?? [];
     const found = lists?.flat() ?? [];
     this.lastUser = typeof user === "string" || user === null ? user : false;
-    if (wasLast && login === logins.current && typeof user === "string" && user !== labelOf(login)) {
+    if (wasLast && login === identity.current && typeof user === "string" && user !== labelOf(login)) {
       [this.replaced, this.laterUser] = [login, user];
     }
-    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.mayTake(stored)) ?? null;
+    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.identity.mayTake(stored)) ?? null;
     if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
     // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
     const next = timeAfter(found);
@@ -112,26 +157,32 @@ export class ChannelStore {
     this.adopt(found);
   }
 
-  /** @returns {void} follows what other tabs have done to the store since the latest read */
+  /**
+   * reload reads what other tabs have done to the store since the latest read.
+   * @returns {void}
+   */
   reload() {
     if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
-    void this.hold(this.search());
+    void this.blockSendingDuring(this.search());
   }
 
-  /** @returns {Promise<void>} looks for messages that the index lacks. With a slow listing, it resolves earlier. */
+  /**
+   * search looks for messages that the index lacks. With a slow scan, it resolves earlier.
+   * @returns {Promise<void>}
+   */
   async search() {
     await this.reading;
     if (this.isOver) return;
-    const { listing } = this;
-    const listed = listing.update().then(() => void this.hold(this.readListed()));
-    if (this.slots.size > 0 || this.discardTime >= 0) listing.hurry?.();
-    await (listing.ended ? Promise.race([listed, listing.overdue]) : listed);
+    const { keyScan } = this;
+    const listed = keyScan.update().then(() => void this.blockSendingDuring(this.readListed()));
+    if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
+    await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
 
   /** @returns {Promise<void>} */
   async readListed() {
     if (this.isOver) return;
-    const listed = this.listing.take((key) => this.archives.some((archive) => archive.isOfOthers(key)));
+    const listed = this.keyScan.take((key) => this.messageSets.some((messages) => messages.isOfOthers(key)));
     while (this.reading) await this.reading;
     if (listed.every((key) => this.seen.has(key))) return;
     await this.read(async () => {
@@ -142,7 +193,7 @@ export class ChannelStore {
         if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
       }
       this.time = Math.max(this.time, next);
-      if (this.isOver) this.listing.keys.push(...listed); // for the next channel of the topic
+      if (this.isOver) this.keyScan.keys.push(...listed); // for the next channel of the topic
       this.adopt(found, this.discardTime);
     });
   }
@@ -152,22 +203,25 @@ export class ChannelStore {
     this.discarded = false;
     const reading = task().finally(() => (this.reading = null));
     this.reading = reading;
-    this.listing.follow(reading);
-    void this.hold(reading);
+    this.keyScan.follow(reading);
+    void this.blockSendingDuring(reading);
     return reading;
   }
 
   /** @type {(task: Promise<void>) => Promise<void>} */
-  async hold(task) {
-    this.holds++;
+  async blockSendingDuring(task) {
+    this.blockingTasks++;
     await task.catch(this.report);
-    this.holds--;
+    this.blockingTasks--;
     if (!this.owner.ended) this.owner.restored();
   }
 
-  /** @type {<T>(read: Promise<T>) => Promise<T | void>} waits while reads succeed. Later messages stay in the store. */
+  /**
+   * inTime waits for as long as reads succeed. After a timeout, the unread messages stay in the store.
+   * @type {<T>(read: Promise<T>) => Promise<T | void>}
+   */
   async inTime(read) {
-    const progress = () => this.archives.reduce((sum, { reads }) => sum + reads, 0);
+    const progress = () => this.messageSets.reduce((sum, { reads }) => sum + reads, 0);
     for (;;) {
       const before = progress();
       try {
@@ -178,11 +232,14 @@ export class ChannelStore {
     }
   }
 
-  /** @type {(found?: Slot[], discardTime?: number) => void} removes the new messages up to that time instead */
+  /**
+   * adopt queues the messages that a read has found, but removes those up to discardTime.
+   * @type {(found?: Slot[], discardTime?: number) => void}
+   */
   adopt(found, discardTime = -Infinity) {
     const { owner, seen, slots } = this;
     const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
-    const own = news.filter(({ stored }) => this.mayTake(stored));
+    const own = news.filter(({ stored }) => this.identity.mayTake(stored));
     /** @type {(slot: Slot) => boolean} */
     const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
     for (const slot of own) if (!isWanted(slot)) slot.change(null);
@@ -195,7 +252,7 @@ export class ChannelStore {
     const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
     owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
     if (slots.size === 0) this.tidy();
-    if (news.some(({ stored }) => stored.known === undefined && !this.mayTake(stored))) {
+    if (news.some(({ stored }) => stored.known === undefined && !this.identity.mayTake(stored))) {
       const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
       this.report(new Error(text));
     }
@@ -216,7 +273,10 @@ export class ChannelStore {
     return [message];
   }
 
-  /** @type {(message: Outgoing, error: SendError) => void} reports the end of a stored message for which nobody waits */
+  /**
+   * failedUnseen reports the end of a stored message for which nobody waits.
+   * @type {(message: Outgoing, error: SendError) => void}
+   */
   failedUnseen({ login, event, key, reply }, error) {
     const { onOrphan, report } = this;
     const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {} };
@@ -225,10 +285,13 @@ export class ChannelStore {
     else if (!this.closed) report(error);
   }
 
-  /** @returns {void} also removes the messages that have yet to be read */
+  /**
+   * discard tells other tabs that the messages are cancelled, and removes those that have yet to be read.
+   * @returns {void}
+   */
   discard() {
     [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
-    this.listing.hurry?.();
+    this.keyScan.hurry?.();
     for (const message of this.slots.keys()) this.tellCancelled(message);
   }
 
@@ -238,13 +301,16 @@ export class ChannelStore {
     if (slot) this.tabs.tell({ id: slot.id, sent: false });
   }
 
-  /** @type {(message: Outgoing, response: unknown) => void} is for restored messages, whose writer may wait */
+  /**
+   * tellSent gives the response of a restored message to the tab that wrote it, which may be waiting.
+   * @type {(message: Outgoing, response: unknown) => void}
+   */
   tellSent(message, response) {
     const slot = this.slots.get(message);
     if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
   }
 
-  /** @type {(ending: import("./tabs.js").Ending) => void} */
+  /** @type {(ending: import("../channel/persistence.js").Ending) => void} */
   endedElsewhere(ending) {
     if (this.reading) this.seen.add(ending.id); // the read may have found it
     for (const [message, { id }] of this.slots) {
@@ -257,24 +323,30 @@ export class ChannelStore {
   /** @type {(message: Outgoing) => void} */
   add(message) {
     const { event, key, login, payload, stored } = message;
-    const [archive] = this.archives;
+    const [messages] = this.messageSets;
     // Messages of the same time are sorted by their keys, which have an order only within a run.
-    this.time = Math.max(Date.now(), this.time + Number(archive.isFull));
+    this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
     const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
-    const { slot, written } = archive.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
+    const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
   }
 
-  /** @returns {object | undefined} what a page without a screen of the topic needs to join it */
+  /**
+   * joinParams returns what a page without a screen of the topic needs to join it.
+   * @returns {object | undefined}
+   */
   joinParams() {
     const params = Object.entries(guarded(this.report, () => this.owner.wire.params()) ?? {});
     const kept = params.filter(([name]) => name !== "token" && name !== "access_token");
     return kept.length > 0 ? Object.fromEntries(kept) : undefined;
   }
 
-  /** @type {(message: Outgoing, slot: Slot, earliest?: number) => void} follows news about a message's user or time */
+  /**
+   * correct stores a message again if its author has become known, or its time is too early.
+   * @type {(message: Outgoing, slot: Slot, earliest?: number) => void}
+   */
   correct({ login }, slot, earliest = -1) {
     const { stored } = slot;
     const { user, known } = this.userItem ? this.authorOf(login) : stored;
@@ -296,17 +368,18 @@ export class ChannelStore {
     for (const source of this.sources) source.tidy();
   }
 
-  /** @returns {void} leaves the messages in the store */
+  /**
+   * close leaves the messages in the store.
+   * @returns {void}
+   */
   close() {
     this.closed = true;
     this.tidy();
   }
 
-  /** @type {(stored: Author) => boolean} A client with an expected user touches only what is that user's. */
-  mayTake({ user, known }) {
-    const { expected, name } = this.logins;
-    if (expected === null) return true;
-    return known === undefined ? user === expected || (name !== null && user === name) : known === expected;
+  /** @returns {void} */
+  channelClosed() {
+    this.tabs.close();
   }
 
   /** @type {(stored: Author) => boolean} */
@@ -315,25 +388,22 @@ export class ChannelStore {
   }
 
   /** @type {(stored: Author) => Login} */
-  loginOf({ user, known }) {
-    if (!this.userItem || (known === undefined && typeof user !== "string" && user !== false)) return this.logins.current;
-    if (user === null && known === "") return storedGuest;
-    return user === false ? nobody : { name: user ?? undefined, known };
+  loginOf(stored) {
+    return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
   }
 
-  /** @type {(login: Login) => Author} */
+  /**
+   * authorOf lets the store's last user stand in for a blank login, but not after a disconnect, which may be a logout.
+   * @type {(login: Login) => Author}
+   */
   authorOf(login) {
-    const { current, first } = this.logins;
-    const user = labelOf(login) ?? null;
-    if (!isBlank(login)) return { user, known: login.known || (login.guest && user === null ? "" : undefined) };
-    // A disconnect may have been a logout.
-    return { user: login !== nobody && current === first ? this.lastUser : false };
+    return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
   }
 
   /** @returns {void} */
   identified() {
     if (!this.ready || !this.userItem) return;
-    if (this.logins.current !== this.replaced) this.saveUser(this.logins.current, this.userItem);
+    if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
     for (const [message, slot] of this.slots) this.correct(message, slot);
   }
 
@@ -343,31 +413,39 @@ export class ChannelStore {
     const { user } = this.authorOf(login);
     if (user !== this.lastUser) userItem.save(user);
     this.lastUser = user;
-    if (labelOf(login) === undefined || login.stores?.has(key)) return;
+    if (labelOf(login) === undefined || storesOfLogins.get(login)?.has(key)) return;
     // The write can fail, so only a read shows that the store has the user.
-    void userItem.load().then((last) => last === user && (login.stores ??= new Map()).set(key, store));
+    void userItem.load().then((last) => {
+      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? new Map()).set(key, store));
+    });
   }
 
-  /** @returns {void} lets the next join begin at the stored cursor again */
+  /**
+   * rewind lets the next join begin at the stored cursor again.
+   * @returns {void}
+   */
   rewind() {
     this.cursorUsed = false;
   }
 
-  /** @returns {boolean} whether the channel can join, after its first reader has got the stored cursor */
+  /**
+   * restoreCursor gives the stored cursor to the first reader, and reports whether the channel can join.
+   * @returns {boolean}
+   */
   restoreCursor() {
     const { connection, cursor, readers: [reader] } = this.owner;
     const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
-    // The reads of this channel may be waiting behind a listing, so the join waits only if it needs the cursor.
-    if (!this.ready) return this.listing.began !== null && !(reader?.stored && this.cursorItems.length > 0);
+    // The reads of this channel may be waiting behind a scan, so the join waits only if it needs the cursor.
+    if (!this.ready) return this.keyScan.began !== null && !(reader?.stored && this.cursorItems.length > 0);
     if (stored && !connection.isOpen) return false;
-    const verdict = stored && this.logins.compare(this.loginOf(stored));
+    const verdict = stored && this.identity.compare(this.loginOf(stored));
     if (verdict === "undecided") {
       connection.probe(); // the first frame decides, and an older edge sends none by itself
       return false;
     }
     this.cursorUsed = true;
     if (!stored || !cursor || verdict !== "same") return true;
-    this.owner.login = this.logins.current;
+    this.owner.login = this.identity.current;
     if (cursor.connections.length === 0) cursor.connections = stored.connections;
     if (!reader.started) {
       cursor.position = stored.cursor;
@@ -376,14 +454,19 @@ export class ChannelStore {
     return true;
   }
 
-  /** @returns {void} writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js */
+  /**
+   * saveCursor writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js.
+   * @returns {void}
+   */
   saveCursor() {
     const { cursor, login, readers } = this.owner;
-    const positions = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens()).map((reader) => reader.cursor);
+    const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
+    const positions = storing.map((reader) => reader.cursor);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
     const next = { ...this.authorOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
     const hasHistory = next.cursor !== null || next.connections.length > 0;
-    if (hasHistory ? next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections : !this.cursor) return;
+    const isSame = next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections;
+    if (hasHistory ? isSame : !this.cursor) return;
     this.cursor = hasHistory ? next : null;
     this.cursorItems[0].save(this.cursor);
     this.sharedCursor?.save(null);

@@ -1,55 +1,78 @@
 import { guarded } from "../base/callback.js";
+import { randomKey } from "../base/random.js";
 import { Item, damaged, parseStored, writesOf } from "./item.js";
-import { KeyList, keyOf, runLength, topicOf } from "./key-index.js";
-import { randomKey } from "../channel/message.js";
+import { KeyIndex, keyOf, runLength, topicOf } from "./key-index.js";
 
 /** @import { Params } from "../../phoenix.js" */
 /** @import { Slot, StoredMessage } from "./store.js" */
-/** @typedef {string | null | undefined} Text the value of a key, if it has one */
+/**
+ * Text is the value of a key, if it has one.
+ * @typedef {string | null | undefined} Text
+ */
 
 /**
- * Archive keeps each unsent message of a topic under a key of its own, so tabs cannot erase each other's messages.
- * docs/reference/stored-formats.md describes the keys and their values.
+ * StoredMessages keeps each unsent message of a topic under a key of its own, so tabs cannot erase each other's
+ * messages.
+ * docs/decisions/stored-formats.md describes the keys and their values.
  */
-export class Archive {
+export class StoredMessages {
   /**
    * @param {import("../../index.js").Store} store
    * @param {string} prefix
    * @param {string} topic
    * @param {(error: unknown) => void} report
    * @param {string | null} user of all messages, if the prefix names one
-   * @param {import("./key-scan.js").Listing} [listing]
+   * @param {import("./key-scan.js").KeyScan} [keyScan]
    */
-  constructor(store, prefix, topic, report, user, listing) {
+  constructor(store, prefix, topic, report, user, keyScan) {
     this.store = store;
     this.user = user;
     this.topic = topic;
     this.report = report;
-    this.keyList = new KeyList(store, prefix, report, listing);
-    this.start = `${this.keyList.start}${topic}:`;
-    this.writer = this.start + randomKey().slice(-9); // the beginning of the keys that this archive creates
+    this.keyIndex = new KeyIndex(store, prefix, report, keyScan);
+    this.start = `${this.keyIndex.start}${topic}:`;
+    /** The beginning of the keys that this object creates. */
+    this.writer = this.start + randomKey().slice(-9);
     this.run = 0;
-    this.length = 0; // of that run
-    this.found = /** @type {string[]} */ ([]); // the keys of the latest load
+    /** The number of messages in the current run. */
+    this.length = 0;
+    /**
+     * The keys of the latest load.
+     * @type {string[]}
+     */
+    this.found = [];
     this.reads = 0;
-    this.failed = /** @type {Map<string, () => Promise<void>>} */ (new Map()); // the writes to retry, by their key
+    /**
+     * The writes to retry, by their key.
+     * @type {Map<string, () => Promise<void>>}
+     */
+    this.failed = new Map();
   }
 
-  /** @returns {boolean} whether the next message begins another run */
+  /**
+   * Whether the next message begins another run.
+   * @returns {boolean}
+   */
   get isFull() {
     return this.length === runLength;
   }
 
-  /** @type {(key: string) => boolean} reports whether another writer has a message of the topic under this key */
+  /**
+   * isOfOthers reports whether another writer has a message of the topic under this key.
+   * @type {(key: string) => boolean}
+   */
   isOfOthers(key) {
-    const { keyList, start, topic, writer } = this;
-    return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyList.start, key) === topic;
+    const { keyIndex, start, topic, writer } = this;
+    return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyIndex.start, key) === topic;
   }
 
-  /** @type {(listed?: string[]) => Promise<Slot[]>} returns the messages of other writers, each writer's in order */
+  /**
+   * load returns the messages of other writers, each writer's in order.
+   * @type {(listed?: string[]) => Promise<Slot[]>}
+   */
   async load(listed = []) {
-    const { keyList, start, store } = this;
-    const indexed = await keyList.read(start, writesOf(store, start)); // an earlier channel may still be writing
+    const { keyIndex, start, store } = this;
+    const indexed = await keyIndex.read(start, writesOf(store, start)); // an earlier channel may still be writing
     const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
     // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
     keys.sort().reverse();
@@ -60,7 +83,10 @@ export class Archive {
     return slots;
   }
 
-  /** @type {(keys: string[]) => Promise<Map<string, Text> | undefined>} returns nothing unless multiGet works */
+  /**
+   * readTogether returns nothing unless multiGet works.
+   * @type {(keys: string[]) => Promise<Map<string, Text> | undefined>}
+   */
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
     if (typeof multiGet !== "function" || keys.length < 2) return undefined;
@@ -84,7 +110,10 @@ export class Archive {
     return text;
   }
 
-  /** @type {(key: string, text: Text) => Slot | undefined} Only getItem can show that a message is damaged. */
+  /**
+   * Only getItem can show that a message is damaged.
+   * @type {(key: string, text: Text) => Slot | undefined}
+   */
   bulkSlot(key, text) {
     /** @type {(text: Text) => StoredMessage | undefined} */
     const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
@@ -98,7 +127,10 @@ export class Archive {
     return { id: key, stored, change: (next) => this.change(key, next, verify) };
   }
 
-  /** @type {(key: string) => Promise<Slot | null>} removes a damaged message */
+  /**
+   * readSlot reads one message, and removes it if it is damaged.
+   * @type {(key: string) => Promise<Slot | null>}
+   */
   async readSlot(key) {
     const text = await this.read(key);
     if (text === null || text === undefined) return null;
@@ -123,14 +155,14 @@ export class Archive {
       if (latest?.user === false) await ready;
       const first = latest;
       if (!first) return;
-      await this.keyList.add(run, number, () => item.write(encodeMessage(first)));
+      await this.keyIndex.add(run, number, () => item.write(encodeMessage(first)));
       await ready;
       if (latest && latest !== first) await item.write(encodeMessage(latest));
     });
     /** @type {Slot["change"]} */
     const change = (next, replied) => {
       latest = next;
-      if (!next) this.keyList.recent.delete(item.key);
+      if (!next) this.keyIndex.recent.delete(item.key);
       // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
       if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
       this.change(item.key, next);
@@ -161,7 +193,10 @@ export class Archive {
     return result;
   }
 
-  /** @type {(written: string) => void} follows a write that has succeeded. Each failed one gets one more attempt. */
+  /**
+   * retry gives each failed write one more attempt, after another write has succeeded.
+   * @type {(written: string) => void}
+   */
   retry(written) {
     this.failed.delete(written);
     const [oldest] = this.failed;
@@ -171,21 +206,30 @@ export class Archive {
     new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
   }
 
-  /** @returns {void} ends the current run, and lets the index forget the runs without messages */
+  /**
+   * tidy ends the current run, and lets the index forget the runs without messages.
+   * @returns {void}
+   */
   tidy() {
     if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
-    this.keyList.tidy(this.start);
+    this.keyIndex.tidy(this.start);
   }
 }
 
-/** @type {(stored: StoredMessage) => unknown[]} A list needs less of the store's quota than an object. */
+/**
+ * A list needs less of the store's quota than an object.
+ * @type {(stored: StoredMessage) => unknown[]}
+ */
 function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
   const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
   while ((fields[fields.length - 1] ?? null) === null) fields.pop();
   return fields;
 }
 
-/** @type {(stored?: StoredMessage) => string} leaves out the time and the author, which other tabs can correct */
+/**
+ * contentOf leaves out the time and the author, which other tabs can correct.
+ * @type {(stored?: StoredMessage) => string}
+ */
 const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
 
 /** @type {(name: string, text: string, owner: string | null) => StoredMessage} */
@@ -204,11 +248,11 @@ function decodeMessage(name, text, owner) {
  * @returns {Promise<Map<string, Params>>}
  */
 export async function storedTopics(store, prefix, report, listed) {
-  const keyList = new KeyList(store, prefix, report);
+  const keyIndex = new KeyIndex(store, prefix, report);
   const latest = /** @type {Map<string, { topic: string, time: number, params?: object }>} */ (new Map()); // by run
-  const keys = [...(await keyList.read(keyList.start)), ...listed.filter((key) => key.startsWith(keyList.start))];
+  const keys = [...(await keyIndex.read(keyIndex.start)), ...listed.filter((key) => key.startsWith(keyIndex.start))];
   for (const key of [...new Set(keys)].sort().reverse()) {
-    const [run, topic] = [key.slice(0, -2), topicOf(keyList.start, key)];
+    const [run, topic] = [key.slice(0, -2), topicOf(keyIndex.start, key)];
     if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
     const text = (await store.getItem(key)) ?? "";
     // The channel of the topic reports a damaged message, and removes what is left of an empty run.

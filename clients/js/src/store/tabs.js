@@ -1,11 +1,6 @@
 import { guarded } from "../base/callback.js";
 
-/**
- * @typedef {object} Ending of a stored message. Its key is removed either way, so the store cannot tell them apart.
- * @property {string} id of its slot
- * @property {boolean} sent otherwise it was cancelled
- * @property {unknown} [response]
- */
+/** @import { Ending } from "../channel/persistence.js" */
 
 /** Tabs exchanges the endings of stored messages with the other tabs that have a topic open, and may hold a copy. */
 export class Tabs {

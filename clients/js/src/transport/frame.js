@@ -1,27 +1,19 @@
 // The frames of version 2 of the Phoenix protocol.
 
+import { bytesOf, textOf } from "../base/utf8.js";
+
 /** @import { Frame } from "../connection/wire.js" */
 
 // The first byte of a binary frame from the edge selects its fields: a push, a reply or a broadcast.
 const binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
 
-/**
- * utf8 returns one character for each byte. Older versions of React Native have no TextEncoder.
- * @type {(text: string) => string}
- */
-export const utf8 = (text) => encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-
-/** @type {(text: string) => Uint8Array} */
-export const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
-
-/** @type {(bytes: Uint8Array) => string} */
-export const textOf = (bytes) => decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
-
 /** @type {(frame: Frame) => string | ArrayBuffer} */
 export function encodeFrame({ join_ref, ref, topic, event, payload }) {
   if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
   const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
-  if (fields.some(({ length }) => length > 255)) throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
+  if (fields.some(({ length }) => length > 255)) {
+    throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
+  }
   const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
   const bytes = new Uint8Array(header.length + payload.byteLength);
   bytes.set(header);

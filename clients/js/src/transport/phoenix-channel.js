@@ -11,9 +11,15 @@ export class PhoenixChannel {
    */
   constructor(connection, channel) {
     this.channel = channel;
-    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
-    this.exceptions = 0; // of its listeners
-    this.reader = /** @type {import("../channel/reader.js").Reader | null} */ (null); // with resume, it stands for the listeners
+    /** Whether the channel has ended. phoenix.js also calls a channel closed that has yet to join. */
+    this.wasClosed = false;
+    /** The number of exceptions that its listeners have thrown. */
+    this.exceptions = 0;
+    /**
+     * With resume, this reader stands for the listeners.
+     * @type {import("../channel/reader.js").Reader | null}
+     */
+    this.reader = null;
     /** @type {ChannelState} */
     this.state = new ChannelState(connection, this);
     this.state.wanted = channel.joinedOnce;
@@ -50,7 +56,7 @@ export class PhoenixChannel {
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
     channel.rejoin = (timeout = channel.timeout) => {
       channel.rejoinTimer.reset(); // it can run from before the takeover
-      if (state.beginJoin()) rejoin.call(channel, state.patience.limit(timeout));
+      if (state.beginJoin()) rejoin.call(channel, state.timeLimit.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
     };
     channel.onClose((payload) => {
@@ -82,7 +88,10 @@ export class PhoenixChannel {
     };
   }
 
-  /** @type {(listener: Listener) => Listener} After a listener that throws, phoenix.js would skip the others, and its own work. */
+  /**
+   * After a listener that throws, phoenix.js would skip the others, and its own work.
+   * @type {(listener: Listener) => Listener}
+   */
   guard(listener) {
     /** @type {(error: unknown) => void} */
     const report = (error) => {

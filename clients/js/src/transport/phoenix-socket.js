@@ -1,8 +1,8 @@
 import { guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
-import { Connection, closeForbidden, closeNormal, closeSessionGone } from "../connection/connection.js";
 import { pageIsHiding } from "../base/device.js";
-import { utf8 } from "./frame.js";
+import { utf8 } from "../base/utf8.js";
+import { Connection, closeForbidden, closeNormal, closeSessionGone } from "../connection/connection.js";
 import { credentialsIn } from "../login/hints.js";
 import { PhoenixChannel } from "./phoenix-channel.js";
 import { closeQuietly, queryOf } from "./websocket.js";
@@ -50,8 +50,16 @@ class PhoenixSocket {
     this.timing = socket;
     this.stock = { connect, onConnClose, replaceTransport };
     this.primary = socket.transport;
-    this.watched = /** @type {Transport | null} */ (null); // the latest long-poll connection
-    this.announced = /** @type {Transport | null} */ (null); // the latest connection whose end the listeners know
+    /**
+     * The latest long-poll connection.
+     * @type {Transport | null}
+     */
+    this.watched = null;
+    /**
+     * The latest connection whose end the listeners know.
+     * @type {Transport | null}
+     */
+    this.announced = null;
     /** @type {Connection} */
     this.connection = new Connection(this);
 
@@ -66,23 +74,25 @@ class PhoenixSocket {
     return Boolean(this.socket.conn?.skipHeartbeat);
   }
 
-  /** @returns {void} continues what the socket has begun on its own */
+  /**
+   * takeOver continues what the socket has begun on its own.
+   * @returns {void}
+   */
   takeOver() {
     const { socket, connection } = this;
-    const { logins } = connection;
+    const { identity } = connection;
     const used = socket.conn || socket.establishedConnections > 0;
     socket.clearHeartbeats();
     this.watchPolls(socket.conn);
     if (used) {
-      logins.begin();
-      connection.admission.credentials = this.credentials();
-      connection.admission.obtained(connection.admission.credentials);
+      identity.begin();
+      void identity.prepare(); // without getToken, it only reads the credentials of the socket
     }
     if (socket.connectClock > 1 && !socket.closeWasClean) {
       connection.expectOpen();
       if (socket.isConnected()) connection.opened();
     } else {
-      logins.end();
+      identity.end();
     }
     for (const channel of socket.channels) this.adopt(channel);
   }
@@ -118,7 +128,7 @@ class PhoenixSocket {
       socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
     };
     socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
-    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.admission.params())].join("&");
+    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
     socket.reconnectTimer.scheduleTimeout = () => {};
     socket.resetHeartbeat = () => {};
   }
@@ -134,10 +144,14 @@ class PhoenixSocket {
       this.watchPolls(socket.conn);
     };
     socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame, data) && callback(frame));
+    socket.decode = (data, callback) => {
+      return decode.call(socket, data, (frame) => connection.receive(frame, data) && callback(frame));
+    };
     socket.onConnClose = (event) => {
       // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
-      if (event?.code === closeForbidden) for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
+      if (event?.code === closeForbidden) {
+        for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
+      }
       this.announced = socket.conn;
       socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
       clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
@@ -150,7 +164,10 @@ class PhoenixSocket {
     });
   }
 
-  /** @returns {void} After a listener that throws, phoenix.js would skip the others, and its own work. */
+  /**
+   * After a listener that throws, phoenix.js would skip the others, and its own work.
+   * @returns {void}
+   */
   guardListeners() {
     const { socket, connection } = this;
     /** @type {(listener: Listener) => Listener} */
@@ -208,7 +225,10 @@ class PhoenixSocket {
     this.watchPolls(socket.conn); // the first versions of 1.7 have no transportConnect
   }
 
-  /** @returns {void} calls connect as phoenix.js does, because applications wrap that method */
+  /**
+   * redial calls connect as phoenix.js does, because applications wrap that method.
+   * @returns {void}
+   */
   redial() {
     const { socket } = this;
     this.hangUp();
@@ -220,7 +240,8 @@ class PhoenixSocket {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
     if (conn) closeQuietly(conn, code, reason);
-    stock.replaceTransport.call(socket, socket.transport); // forgets the connection and its timers at once, in every version
+    // This forgets the connection and its timers at once, in every version.
+    stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait
     if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
   }
@@ -234,26 +255,33 @@ class PhoenixSocket {
   write(frame) {
     const { socket } = this;
     if (!socket.isConnected()) return; // from the buffer of phoenix.js, the frame would reach the next connection
-    if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
-    else socket.push(frame);
+    if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) {
+      socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
+    } else {
+      socket.push(frame);
+    }
   }
 
-  /** @type {(conn: Transport | null) => void} reads the parts of long-poll responses that phoenix.js drops */
+  /**
+   * watchPolls reads the parts of long-poll responses that phoenix.js drops.
+   * @type {(conn: Transport | null) => void}
+   */
   watchPolls(conn) {
     const ajax = conn?.ajax;
     if (!conn || !ajax || conn === this.watched) return;
     this.watched = conn;
     const current = () => conn === this.socket.conn;
     conn.ajax = (method, headers, body, onTimeout, callback) => {
-      const { isOpen, silence } = this.connection;
+      const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
-      conn.timeout = isOpen ? silence.patience.limit(usual) : usual;
+      conn.timeout = isOpen ? readTimeout.timeLimit.limit(usual) : usual;
       const due = now() + timerPrecision * conn.timeout;
       const timedOut = () => {
         if (!current()) return;
-        if (this.connection.isOpen) silence.timedOut();
+        if (this.connection.isOpen) readTimeout.timedOut();
         onTimeout();
-        if (current()) this.connection.drop({ reason: "timeout" }); // older versions never send again after the timeout of a POST
+        // Older versions never send again after the timeout of a POST.
+        if (current()) this.connection.drop({ reason: "timeout" });
       };
       /** @type {(response: PollResponse | null) => void} */
       const responded = (response) => {
@@ -263,7 +291,7 @@ class PhoenixSocket {
         if (!current()) return;
         callback(response);
         // phoenix.js has closed the connection, and keeps the reason to itself.
-        if (response?.status === 403 && response.reason) this.connection.admission.refused(response.reason);
+        if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
       try {
         ajax.call(conn, method, headers, body, timedOut, responded);
@@ -282,21 +310,32 @@ class PhoenixSocket {
     const postponed = method === "GET" && response?.retry_after_ms !== undefined;
     if (postponed) connection.refused(response);
     if (method === "POST" && response?.status === 413) connection.sizes.refused();
-    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused(); // the error page of a proxy, or no network
-    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the old token.
+    // A response without a status is the error page of a proxy, or means that there is no network.
+    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused();
+    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the
+    // old token.
     const handshake = postponed || response?.status === 410 || response?.status === 403;
     if (handshake && connection.isOpen) connection.drop({ code: closeSessionGone, reason: "session_gone" });
   }
 }
 
-/** @type {(socket: Socket) => boolean} In binary frames, older versions of phoenix.js write one byte for each character. */
+/**
+ * In binary frames, older versions of phoenix.js write one byte for each character.
+ * @type {(socket: Socket) => boolean}
+ */
 function writesUTF8(socket) {
   /** @type {(ref: string) => number} */
-  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (data) => data.byteLength);
+  const size = (ref) => {
+    const frame = { join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) };
+    return socket.defaultEncoder(frame, (data) => data.byteLength);
+  };
   return size("\u00e9") > size("e");
 }
 
-/** @type {(conn: Transport | null, callback: () => unknown) => void} lets a closing connection send its last frames */
+/**
+ * whenClosed lets a closing connection send its last frames.
+ * @type {(conn: Transport | null, callback: () => unknown) => void}
+ */
 function whenClosed(conn, callback) {
   const closing = 2;
   if (conn?.readyState !== closing) return void callback();

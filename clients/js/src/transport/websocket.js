@@ -1,22 +1,24 @@
 import { backoff } from "../base/backoff.js";
 import { toBase64 } from "../base/base64.js";
-import { guarded, patience } from "../base/callback.js";
+import { guarded, usualTimeLimit } from "../base/callback.js";
+import { currentParams } from "../base/options.js";
+import { bytesOf } from "../base/utf8.js";
 import { ChannelState, namesUser } from "../channel/channel.js";
 import { Connection, closeNormal } from "../connection/connection.js";
-import { bytesOf, decodeFrame, encodeFrame } from "./frame.js";
 import { credentialsIn } from "../login/hints.js";
+import { decodeFrame, encodeFrame } from "./frame.js";
 
 /** @import { Params, Transport } from "../../phoenix.js" */
 /** @import { Frame } from "../connection/wire.js" */
 
-/** @type {(conn: Transport, code: number, reason: string) => void} closes a connection, and ignores its later events */
+/**
+ * closeQuietly closes a connection, and ignores its later events.
+ * @type {(conn: Transport, code: number, reason: string) => void}
+ */
 export function closeQuietly(conn, code, reason) {
   conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
   conn.close(code, reason);
 }
-
-/** @type {(params: import("../../index.js").Params | undefined) => Params} */
-export const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
 
 /** WebSocketWire is the wire of a client without phoenix.js. */
 export class WebSocketWire {
@@ -25,13 +27,16 @@ export class WebSocketWire {
    * @param {import("../../index.js").ClientOptions} options
    */
   constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
-    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) throw new TypeError("SkeinClient: the URL must be that of a mount, such as wss://example.com/socket or /socket; put a query into params");
+    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
+      const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
+      throw new TypeError(`SkeinClient: ${rule}; put a query into params`);
+    }
     if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
     this.url = url;
     this.params = () => currentParams(params);
     this.protocols = /** @type {() => string[] | undefined} */ (() => undefined);
     this.transport = transport;
-    this.timing = { ...backoff, timeout: patience, heartbeatIntervalMs };
+    this.timing = { ...backoff, timeout: usualTimeLimit, heartbeatIntervalMs };
     this.polls = false;
     this.conn = /** @type {Transport | null} */ (null);
     this.refs = 0;
@@ -55,9 +60,13 @@ export class WebSocketWire {
   /** @returns {void} */
   dial() {
     const { connection, url, transport = globalThis.WebSocket } = this;
-    if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
-    const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
-    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.admission.params() }).join("&");
+    if (!transport) {
+      const advice = 'pass the class of the package "ws" as the option transport';
+      throw new TypeError(`SkeinClient: this platform has no WebSocket; ${advice}`);
+    }
+    const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
+    const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
     const conn = /** @type {Transport} */ (new transport(`${mount}/websocket?${query}`, this.protocols()));
     this.conn = conn;
     conn.binaryType = "arraybuffer";
@@ -66,7 +75,7 @@ export class WebSocketWire {
     conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
     conn.onmessage = ({ data }) => {
       const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame && connection.heard(frame, data)) this.channels.get(frame.topic)?.receive(frame);
+      if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
     };
   }
 
@@ -103,12 +112,16 @@ export class WebSocketWire {
   }
 }
 
-/** @type {(params: object, parent?: string) => string[]} writes nested values as Phoenix reads them: a[b]=c */
+/**
+ * queryOf writes nested values as Phoenix reads them, such as a[b]=c.
+ * @type {(params: object, parent?: string) => string[]}
+ */
 export function queryOf(params, parent) {
   return Object.entries(params).flatMap(([key, value]) => {
     const name = parent ? `${parent}[${key}]` : key;
     if (value === undefined || value === null) return [];
-    return typeof value === "object" ? queryOf(value, name) : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+    if (typeof value === "object") return queryOf(value, name);
+    return `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
   });
 }
 
@@ -135,7 +148,7 @@ class WebSocketChannel {
     if (!state.beginJoin() || !socket.connection.isOpen) return;
     this.status = "joining";
     this.joinRef = socket.makeRef();
-    state.after(state.patience.limit(), () => {
+    state.after(state.timeLimit.limit(), () => {
       state.write("phx_leave", {});
       this.abandon("timeout");
       state.joinTimedOut();

@@ -1,0 +1,14 @@
+/**
+ * A call of getRandomValues costs about as much for 256 words as for four.
+ * @type {number[]}
+ */
+const randomWords = [];
+
+/** @returns {string} */
+export function randomKey() {
+  if (randomWords.length === 0) {
+    const words = new Uint32Array(256);
+    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+  }
+  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+}

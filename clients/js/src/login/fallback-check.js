@@ -1,0 +1,85 @@
+import { anotherUser } from "./admission.js";
+import { hintsOf } from "./hints.js";
+import { claimsOf } from "./token.js";
+
+/**
+ * FallbackUserCheck judges from a token whether it can be the expected user's. That counts only until an edge has
+ * checked the user, and on an edge that does not check it.
+ */
+export class FallbackUserCheck {
+  /** @param {string} expected */
+  constructor(expected) {
+    /** @readonly */
+    this.expected = expected;
+    /** @private */
+    this.hasWarned = false;
+    /**
+     * Whether a token has had the expected name in a claim. Then each token of the user has it.
+     * @private
+     */
+    this.tokensHaveName = false;
+    /**
+     * Whether that claim was sub. Other claims then have the name only by chance.
+     * @private
+     */
+    this.nameIsInSub = false;
+    /**
+     * The hints of the latest JWT that an edge has confirmed, or else of the first one.
+     * @private
+     * @type {import("./hints.js").Hints | null}
+     */
+    this.reference = null;
+    /**
+     * Whether the latest edge that checks users has found another user, or none.
+     * @private
+     */
+    this.wasRefused = false;
+  }
+
+  /**
+   * confirm notes that an edge has found the expected user behind credentials.
+   * @type {(credentials: string) => void}
+   */
+  confirm(credentials) {
+    this.wasRefused = false;
+    this.reference = null;
+    this.allows(credentials);
+  }
+
+  /**
+   * refused notes why an edge has refused a connection.
+   * @type {(reason: unknown) => void}
+   */
+  refused(reason) {
+    this.wasRefused ||= reason === anotherUser || reason === "login required";
+  }
+
+  /**
+   * warn tells the application once that the edge checks nothing.
+   * @type {(report: (error: unknown) => void) => void}
+   */
+  warn(report) {
+    if (this.hasWarned) return;
+    this.hasWarned = true;
+    const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
+    report(Object.assign(new Error(text), { name: "UncheckedError" }));
+  }
+
+  /**
+   * allows judges credentials, and learns from them where tokens have the name. A connect handler may translate
+   * names, so a token need not have it at all.
+   * @type {(credentials: string) => boolean}
+   */
+  allows(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims) return !this.wasRefused;
+    if (this.expected === "") return !this.wasRefused && !claims.sub;
+    const hints = hintsOf(credentials);
+    this.nameIsInSub ||= hints.subject === this.expected;
+    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
+    const hasName = candidates.some((value) => String(value) === this.expected);
+    this.tokensHaveName ||= hasName;
+    this.reference ??= hints;
+    return this.tokensHaveName ? hasName : !this.wasRefused && hints.subject === this.reference.subject;
+  }
+}
