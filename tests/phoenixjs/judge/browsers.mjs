@@ -1,9 +1,8 @@
 // One browser serves all seeds. Its function session returns the way to open the tabs of one seed.
 
-import { Browser } from "../browser.mjs";
 import { addresses } from "../fleet.mjs";
-import { timeout } from "../wait.mjs";
 import { WebDriver } from "../webdriver.mjs";
+import { DevTools } from "./devtools.mjs";
 
 /**
  * @import { Page } from "./tab.mjs"
@@ -13,24 +12,15 @@ import { WebDriver } from "../webdriver.mjs";
 
 /** @type {Record<string, () => Promise<Engine>>} */
 export const browsers = {
-  // Playwright turns off the cache that keeps whole pages, so Chromium rebuilds each one. Firefox keeps some.
+  // This Chromium rebuilds each page to which a tab returns. Firefox keeps some of them in memory.
   async chromium() {
-    // This build has the same engine and caches, but no window around each tab, which would need most of the CPU time.
-    const { browser } = await new Browser().start({ executablePath: "/usr/bin/chromium-headless-shell" });
+    const browser = new DevTools();
     async function session() {
-      const context = await browser.newContext({ viewport: { width: 200, height: 100 } });
-      context.setDefaultTimeout(timeout);
-      async function open() {
-        const page = await context.newPage();
-        return {
-          visit: (url) => page.goto(url, { waitUntil: "commit" }),
-          run: (action, ...args) => page.evaluate(`(${action})(...${JSON.stringify(args)})`),
-          close: () => page.close(),
-        };
-      }
-      return { open, close: () => context.close() };
+      const { browserContextId } = await browser.call("Target.createBrowserContext");
+      const close = () => browser.call("Target.disposeBrowserContext", { browserContextId });
+      return { open: () => browser.tab(browserContextId), close };
     }
-    return { session, stop: () => browser.close(), concurrency: 4 };
+    return { session, stop: () => browser.stop(), concurrency: 4 };
   },
 
   // The driver serves one tab at a time, and all tabs share their cookies.

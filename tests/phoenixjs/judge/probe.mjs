@@ -1,7 +1,7 @@
 // The judge's own scripts in the browser. A tab keeps their settings in sessionStorage, which outlasts its documents.
 
 /**
- * probe runs before the app's script. Playwright keeps all tabs visible, so it can pretend that one is hidden.
+ * probe runs before the app's script. A headless browser keeps all tabs visible, so it can pretend that one is hidden.
  * @returns {void}
  */
 export function probe() {

@@ -23,8 +23,27 @@ GRANT ALL ON ALL TABLES IN SCHEMA public TO app;
 GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO app;
 `;
 
-/** The second select stands for the deployment that accompanies a renamed column. */
+/**
+ * The manual connects for each statement, which would be a quarter of the judge's CPU time, so it gets a pool. The
+ * second select stands for the deployment that accompanies a renamed column.
+ */
 const moreRoutes = `
+idle, connect_anew = [], psycopg2.connect
+
+class Pooled(psycopg2.extensions.connection):
+    def close(self):
+        if self.closed or len(idle) >= 6:
+            return super().close()
+        self.rollback()
+        idle.append(self)
+
+def connect(url):
+    try:
+        return idle.pop()
+    except IndexError:
+        return connect_anew(url, connection_factory=Pooled)
+
+psycopg2.connect = connect
 select_of_the_manual = select
 
 def select(sql, *values):
@@ -36,7 +55,7 @@ def select(sql, *values):
 @app.post("/judge/announce")
 def judge_announce():
     with contextlib.closing(psycopg2.connect(os.environ["DATABASE_URL"])) as db, db:
-        db.cursor().execute("SET session_replication_role = %s", [ROLE_OF_ANNOUNCED_WRITES])
+        db.cursor().execute("SET LOCAL session_replication_role = %s", [ROLE_OF_ANNOUNCED_WRITES])
         db.cursor().execute("UPDATE projects SET name = %s WHERE id = 1", [request.json["text"]])
     if request.json["crash"]:
         os._exit(1)
@@ -62,6 +81,7 @@ export class Tracker extends Guide {
   writes = Object.keys(writes);
   surprises = Object.keys(surprises);
   loadsWhileHidden = false;
+  loadsWithoutConnection = true;
   remove = undefined; // that command is for the guide's rooms
   /** @type {Database | undefined} */
   db;
