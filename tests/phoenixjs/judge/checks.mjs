@@ -7,12 +7,22 @@ import { isDeepStrictEqual } from "node:util";
  * @typedef {(tab: Tab) => Promise<string[] | undefined>} Check
  */
 
+/** @type {(view: View, lines: string[]) => string[]} leaves out the lines of the screens that are stale */
+function current({ stale = {} }, lines) {
+  return lines.filter((line) => !Object.keys(stale).some((name) => line.startsWith(name)));
+}
+
 /** @type {(tab: Tab) => Promise<View>} also reports what a page must never do */
 async function viewOf(tab) {
   const { world, page, user } = tab;
   const { app, ledger } = world;
   const [view, hiddenRequests] = await page.run(`() => [(${app.view})(), window.hiddenRequests]`);
-  const [text] = ledger.forbidden(view.lines.join(), tab.login);
+  // Until it has connected, a query cannot know whose cookie it has. A stale screen can show that user's data.
+  const cookie = app.loadsWithoutConnection ? ledger.logins.findLast(({ device }) => device === tab.device) : tab.login;
+  const [text] = [
+    ...ledger.forbidden(view.lines.join(), cookie),
+    ...ledger.forbidden(current(view, view.lines).join(), tab.login),
+  ];
   if (text) world.report("access has ended, but a page shows a later item", tab, text);
   const load = app.loads(user).find((path) => hiddenRequests.includes(path));
   if (load && !app.loadsWhileHidden) world.report("a hidden page loads", tab, load);
@@ -52,15 +62,21 @@ export async function admitsWhatItLacks(tab) {
 export async function isRightOrStale(tab) {
   if (!tab.refreshes || tab.isHidden || !hasAccess(tab)) return undefined;
   const [view, rows] = [await viewOf(tab), await tab.world.app.rows(tab.world, tab.user)];
-  const current = (lines) => lines.filter((line) => !Object.keys(view.stale).some((name) => line.startsWith(name)));
-  if (rows === null || isDeepStrictEqual(current(view.lines), current(rows))) return undefined;
+  if (rows === null || isDeepStrictEqual(current(view, view.lines), current(view, rows))) return undefined;
   return ["a page is wrong, but says that it is current", details(view, rows)];
+}
+
+/** @type {Check} holds after the faults, when a page can find out whose cookie it has */
+async function dropsForeignData(tab) {
+  const [text] = tab.world.ledger.forbidden((await viewOf(tab)).lines.join(), tab.login);
+  return text ? ["access has ended, but a page keeps a later item", text] : undefined;
 }
 
 /** @type {Check} holds after the faults, so a page cannot pass by staying stale. */
 export async function equalsDatabase(tab) {
   const { world } = tab;
-  if (tab.isHidden || !hasAccess(tab)) return admitsWhatItLacks(tab);
+  if (!hasAccess(tab)) return (await dropsForeignData(tab)) ?? admitsWhatItLacks(tab);
+  if (tab.isHidden) return admitsWhatItLacks(tab);
   const [view, rows] = [await viewOf(tab), await world.app.rows(world, tab.user)];
   const { lines, isComplete } = view;
   if (!isComplete) return ["a page stays incomplete", details(view, rows)];

@@ -41,6 +41,7 @@ export class Guide {
   /** the members that make a change whose message is lost or late */
   surprises = ["crash"];
   loadsWhileHidden = true;
+  loadsWithoutConnection = false;
   /** @type {Record<string, string>} */
   files = {};
   /** @type {Map<string, string>} of each user's phone, which edits and deletes, and never logs out */

@@ -57,6 +57,7 @@ function screens(client, user, limit) {
 
 export class OldTracker extends Tracker {
   loadsWhileHidden = true;
+  loadsWithoutConnection = false;
   #recipe = lists.map((list) => this.#adapt(...list)).join("\n");
 
   /** @type {Guide["read"]} */
