@@ -1,8 +1,6 @@
 // The chat of docs/chat.md in three browser engines. tests/clients runs this file in make check.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:net";
 import { after, before, beforeEach, describe, test } from "node:test";
 import { ChatApp } from "./chat-app.mjs";
 import { TabsApp, testSharedStore } from "./shared-store.mjs";
@@ -13,14 +11,6 @@ const chat = new ChatApp();
 const tabsApp = new TabsApp();
 before(() => Promise.all([chat.start(), tabsApp.start()]));
 after(() => Promise.all([chat.stop(), tabsApp.stop()]));
-
-async function freePort() {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address();
-  await once(server.close(), "close");
-  return port;
-}
 
 const until = (tab, check, ...args) => eventually(`${check} for [${args}]`, () => tab.run(check, ...args));
 const has = (tab, status) => until(tab, (expected) => window.seen?.status === expected, status);
@@ -47,7 +37,7 @@ for (const engine of Object.keys(engines)) {
     const browser = new WebDriver(engine);
     let first, second;
     before(async () => {
-      await browser.start(await freePort());
+      await browser.start();
       [first, second] = [await browser.tab(), await browser.tab()];
     });
     after(() => browser.stop());

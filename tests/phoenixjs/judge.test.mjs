@@ -25,10 +25,14 @@ const seeds = Array.from({ length: Number(SKEIN_SEEDS) }, (_, i) => Number(SKEIN
 const refresh = process.env.SKEIN_REFRESH ? ` SKEIN_REFRESH=${process.env.SKEIN_REFRESH}` : "";
 const names = SKEIN_APP.split(",");
 const tearDowns = await Promise.all(names.map((name) => apps[name].setUp?.()));
-const browser = await browsers[SKEIN_BROWSER]();
+const tearDown = () => Promise.all(tearDowns.map((stop) => stop?.()));
+const browser = await browsers[SKEIN_BROWSER]().catch(async (error) => {
+  await tearDown();
+  throw error;
+});
 
 describe(SKEIN_BROWSER, { concurrency: browser.concurrency }, () => {
-  after(() => Promise.all([browser.stop(), ...tearDowns.map((tearDown) => tearDown?.())]));
+  after(() => Promise.all([browser.stop(), tearDown()]));
 
   for (const [name, seed] of names.flatMap((name) => seeds.map((seed) => [name, seed]))) {
     test(`${name}, seed ${seed}`, async (t) => {

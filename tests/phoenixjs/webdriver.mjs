@@ -4,6 +4,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
 import { machine, tmpdir } from "node:os";
 import path from "node:path";
 import { eventually } from "./wait.mjs";
@@ -39,6 +40,14 @@ export const engines = {
   ],
 };
 
+async function freePort() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return port;
+}
+
 /** WebDriver is one browser, whose tabs share their cookies and their storage. */
 export class WebDriver {
   #home = mkdtempSync(path.join(tmpdir(), "skein-browser-"));
@@ -53,7 +62,8 @@ export class WebDriver {
   }
 
   /** start lets the driver listen on a free port of 127.0.0.1. more has further capabilities. */
-  async start(port, more = {}) {
+  async start(more = {}) {
+    const port = await freePort();
     const [[program, ...args], capabilities] = engines[this.engine](port, this.#home);
     this.#child = spawn(program, args, { detached: true }); // its group contains the browser
     this.#exited = once(this.#child, "exit");

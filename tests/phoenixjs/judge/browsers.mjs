@@ -1,6 +1,5 @@
 // One browser serves all seeds. Its function session returns the way to open the tabs of one seed.
 
-import { addresses } from "../fleet.mjs";
 import { WebDriver } from "../webdriver.mjs";
 import { DevTools } from "./devtools.mjs";
 
@@ -26,8 +25,7 @@ export const browsers = {
   // The driver serves one tab at a time, and all tabs share their cookies.
   async firefox() {
     const driver = new WebDriver("firefox");
-    const [address] = await addresses(1);
-    await driver.start(address.split(":")[1], { pageLoadStrategy: "none" });
+    await driver.start({ pageLoadStrategy: "none" });
     const session = async () => ({ open: () => driver.tab(), close: async () => {} });
     return { session, stop: () => driver.stop(), concurrency: 1 };
   },
