@@ -42,8 +42,27 @@ func (s *Serf) announce(ctx context.Context, agent *gossip.Serf) {
 		if agent.State() != gossip.SerfAlive { // serf forgets a member that has left, even its own
 			return
 		}
+		s.repeatLostChange(agent)
 		peers = s.visit(agent, peers, turn)
 	}
+}
+
+// repeatLostChange sets the tags again if memberlist has dropped them. It numbers an update before it takes its
+// lock, and discards the update if it has refuted a suspicion in between. Even the exchange of the full state
+// would then carry the old tags until the next change.
+func (s *Serf) repeatLostChange(agent *gossip.Serf) {
+	if !s.tags.TryLock() { // a change is being sent, and visit must not wait for it
+		return
+	}
+	defer s.tags.Unlock()
+	s.mu.Lock()
+	self, leaving := s.self, s.leaving != nil
+	s.mu.Unlock()
+	if leaving || maps.Equal(agent.LocalMember().Tags, encodeTags(self)) {
+		return
+	}
+	s.config.Log.Warn("gossip: new state was lost, sending it again", "state", self.State)
+	s.sendTags(agent, self)
 }
 
 // visit pings the members that have news or have lost a ping, and one of the others in turn. It

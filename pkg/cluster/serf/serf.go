@@ -243,10 +243,15 @@ func (s *Serf) change(apply func(*cluster.Member)) error {
 	if agent == nil || leaving != nil {
 		return nil
 	}
-	if err := agent.SetTags(encodeTags(next)); err != nil {
-		s.config.Log.Warn("gossip: new state is sent late", "state", next.State, "error", err)
-	}
+	s.sendTags(agent, next)
 	return nil
+}
+
+// sendTags gossips the state of this member. The caller holds the lock tags.
+func (s *Serf) sendTags(agent *gossip.Serf, self cluster.Member) {
+	if err := agent.SetTags(encodeTags(self)); err != nil {
+		s.config.Log.Warn("gossip: new state is sent late", "state", self.State, "error", err)
+	}
 }
 
 // Leave announces that this member leaves, and waits until the announcement is sent or

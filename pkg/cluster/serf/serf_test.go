@@ -363,3 +363,17 @@ func TestMembersWithoutUDPLearnChangesAtOnceAndReportIt(t *testing.T) {
 		clustertest.Eventually(t, 2*time.Second, "the report ends", func() bool { return nodes[0].Gossip().OnlyTCP == "" })
 	})
 }
+
+func TestAChangeThatMemberlistDropsIsSentAgain(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		f := newFleet(t, clustertest.Options{Delay: time.Millisecond})
+		nodes := f.three()
+		defer stopAll(nodes)
+		nodes[2].SetStateUnnoticed(cluster.StateLeaving)
+		for _, n := range nodes {
+			clustertest.Eventually(t, f.within, "the state arrives", func() bool {
+				return n.Members()[2].State == cluster.StateLeaving
+			})
+		}
+	})
+}
