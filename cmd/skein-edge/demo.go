@@ -31,10 +31,11 @@ func demoPage(id string, running func() edge.Config) http.Handler {
 }
 
 // tracingDemo returns settings that record each message in the demo's own topics, so that a visitor finds its
-// trace. A ratio that the operator has set for these topics comes later in the list, and so takes precedence.
+// trace, unless the operator has turned tracing off. A ratio that the operator has set for these topics comes
+// later in the list, and so takes precedence.
 func tracingDemo(cfg edge.Config) telemetry.Config {
 	settings := cfg.Config
-	if hasDemoRooms(cfg) {
+	if hasDemoRooms(cfg) && settings.EffectiveTraceRatio() > 0 {
 		settings.TraceTopics = slices.Concat([]string{demoRooms + "*=1"}, settings.TraceTopics)
 	}
 	return settings

@@ -44,6 +44,9 @@ type environment struct {
 // Warnings returns the variables of OpenTelemetry that have no effect.
 func (c Config) Warnings() []conf.Warning { return readEnvironment(c).warnings }
 
+// EffectiveTraceRatio returns TraceRatio, or the ratio of OTEL_TRACES_SAMPLER if that applies.
+func (c Config) EffectiveTraceRatio() float64 { return readEnvironment(c).ratio }
+
 func readEnvironment(cfg Config) *environment {
 	e := &environment{ratio: cfg.TraceRatio}
 	switch {
@@ -146,9 +149,12 @@ func (e *environment) checkOtherEndpoints() {
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(entry, "=")
 		if value != "" && anyEndpoint.MatchString(name) && !knownEndpoint.MatchString(name) {
-			e.warn(name, "is not read, so no traces are exported",
-				"Set OTEL_EXPORTER_OTLP_ENDPOINT, such as http://collector:4317; Jaeger takes OTLP at that port too. "+
-					"If you want no traces, set OTEL_TRACES_EXPORTER=none.")
+			e.warnings = append(e.warnings, conf.Warning{
+				Option: name, Text: "is not read, so no traces are exported",
+				Fix: "Set OTEL_EXPORTER_OTLP_ENDPOINT, such as http://collector:4317; " +
+					"Jaeger takes OTLP at that port too. If you want no traces, set OTEL_TRACES_EXPORTER=none.",
+				Minor: !strings.HasPrefix(name, "OTEL_"), // a backend in the same environment may read it
+			})
 		}
 	}
 }

@@ -17,6 +17,8 @@ const (
 	idleInterval = 10 * time.Second
 	// lossTime is how long a loss is reported if no check explains it, and no later export succeeds.
 	lossTime = 30 * time.Second
+	// usedTime is how long a process that begins no traces still checks its collector after an export.
+	usedTime = 10 * time.Minute
 	// probeTime limits a check, and operatorTime one for which an operator waits.
 	probeTime    = 10 * time.Second
 	operatorTime = 2 * time.Second
@@ -30,6 +32,7 @@ type exportStatus struct {
 	signal   string
 	to       target
 	optional *optional
+	sampling *Sampling // nil for metrics
 	probe    func(context.Context) error
 	log      *slog.Logger
 	changed  chan struct{} // a problem has begun
@@ -76,9 +79,24 @@ func (s *exportStatus) record(err error) {
 	}
 }
 
-// check probes the collector once.
+// unused reports whether tracing is off. Even then, a process may continue the traces of clients and backends.
+// The caller holds mu.
+func (s *exportStatus) unused() bool {
+	return s.sampling != nil && s.sampling.off() && time.Since(s.exported) >= usedTime
+}
+
+// check probes the collector once. A collector that gets no spans cannot lose any, so it is left alone.
 func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 	if s == nil || s.optional.absent() {
+		return
+	}
+	s.mu.Lock()
+	unused := s.unused()
+	if unused {
+		s.failure = nil
+	}
+	s.mu.Unlock()
+	if unused {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)

@@ -247,6 +247,53 @@ func TestAProblemEndsWithItsCause(t *testing.T) {
 	})
 }
 
+func TestACollectorIsNotProbedWhileTracingIsOff(t *testing.T) {
+	var requests atomic.Int64
+	onlyMetrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		http.NotFound(w, r)
+	}))
+	defer onlyMetrics.Close()
+	for sampler, tracesTopics := range map[string]bool{
+		"always_off": false, "traceidratio TRACES_SAMPLER_ARG=0": false, "parentbased_always_off": true,
+	} {
+		tel := newWithVariables(t, "_ENDPOINT="+onlyMetrics.URL+"/prom TRACES_SAMPLER="+sampler, io.Discard)
+		expect := func(when string, want bool) {
+			t.Helper()
+			requests.Store(0)
+			tel.spanStatus.check(t.Context(), time.Minute)
+			if got := findingsOf(tel); (got != "") != want || (requests.Load() > 0) != want {
+				t.Errorf("%s, %s: got %d probes and %q, want any: %t", sampler, when, requests.Load(), got, want)
+			}
+		}
+		expect("at the start", false)
+		if err := tel.Sampling.Set("room:a", 1, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		expect("with a ratio for a topic", tracesTopics)
+		tel.Sampling.Reset("room:a")
+		expect("after its end", false)
+	}
+}
+
+func TestTheCollectorOfContinuedTracesIsProbedForAWhile(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		refused := errors.New("refused")
+		s := newExportStatus(traces, target{}, func(context.Context) error { return refused }, Nop().Log)
+		s.sampling = &Sampling{}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go s.watch(ctx)
+		s.record(refused)
+		time.Sleep(usedTime - time.Second) // virtual time
+		during := s.problem()
+		time.Sleep(idleInterval) // virtual time
+		if after := s.problem(); during == nil || after != nil {
+			t.Errorf("got %v and then %v, want a problem and then none", during, after)
+		}
+	})
+}
+
 func TestAnOperatorDoesNotWaitForASilentCollector(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		tel, began := Nop(), time.Now()
@@ -311,6 +358,20 @@ func TestVariablesWithoutEffectAreNamed(t *testing.T) {
 		if got := Default().Warnings(); (got == nil) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("%s: got %v, want %q", variables, got, want)
 		}
+	}
+}
+
+func TestTheCollectorOfABackendIsNoFinding(t *testing.T) {
+	for name, minor := range map[string]bool{
+		"JAEGER_AGENT_HOST": true, "JAEGER_ENDPOINT": true, "OTEL_EXPORTER_ENDPOINT": false,
+	} {
+		t.Run(name, func(t *testing.T) {
+			setVariables(t, "")
+			t.Setenv(name, "jaeger")
+			if got := Default().Warnings(); len(got) != 1 || got[0].Minor != minor {
+				t.Errorf("got %#v, want one warning that is minor: %t", got, minor)
+			}
+		})
 	}
 }
 

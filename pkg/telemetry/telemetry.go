@@ -225,6 +225,7 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 		}
 		t.Sampling.collector = t.seek(traces, env.traces)
 		t.spanStatus = newExportStatus(traces, env.traces, env.traces.probeSpans, t.Log)
+		t.spanStatus.sampling = t.Sampling
 		t.spanStatus.optional, otlp.status = t.Sampling.collector, t.spanStatus
 		sampler = t.Sampling.sampler()
 		size := cmp.Or(env.queueSize, defaultQueueSize(resources.MemoryLimit()))
