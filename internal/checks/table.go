@@ -153,6 +153,9 @@ var (
 	// The file may also serve another fleet, or skein serve.
 	IgnoredKey = note("ignored-key", notice, 15*time.Second, ignoredSettings, asUnevenOptions)
 
+	// The environment may also serve skein serve, or a reader that has yet to start.
+	OutboxUnread = note("outbox-unread", notice, 15*time.Second, ignoredSettings, asUnevenOptions)
+
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second,
 		"reload.md#while-processes-have-different-settings", since080)

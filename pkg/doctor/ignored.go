@@ -53,9 +53,18 @@ func ignoredSettings(f Fleet) []Finding {
 		setting := settings[name]
 		used := slices.ContainsFunc(f.sources, func(s sources) bool { return s.mayUse(setting) })
 		// The command line reads SKEIN_OUTPUT, and [weaknesses] says what a missing connect allows.
-		if !used && !f.shares(setting) && setting.GetKey() != "output" && name != "connect" {
-			slices.Sort(ids[name])
-			all = append(all, ignoredFinding(setting, ids[name]))
+		if used || setting.GetKey() == "output" || name == "connect" {
+			continue
+		}
+		slices.Sort(ids[name])
+		switch shared := f.shares(setting); {
+		case shared && setting.GetKey() == "database": // unlike other options, it leaves rows waiting
+			all = append(all, ignoredFinding(checks.OutboxUnread, setting, ids[name]))
+		case shared:
+		case setting.GetVariable() == "":
+			all = append(all, ignoredFinding(checks.IgnoredKey, setting, ids[name]))
+		default:
+			all = append(all, ignoredFinding(checks.IgnoredVariable, setting, ids[name]))
 		}
 	}
 	return all
@@ -78,10 +87,10 @@ func (f Fleet) shares(setting *adminv1.IgnoredSetting) bool {
 	return len(services) > 1
 }
 
-func ignoredFinding(setting *adminv1.IgnoredSetting, ids []string) Finding {
-	check, name, subject := checks.IgnoredVariable, setting.GetVariable(), setting.GetVariable()
+func ignoredFinding(check checks.Row, setting *adminv1.IgnoredSetting, ids []string) Finding {
+	name, subject := setting.GetVariable(), setting.GetVariable()
 	if name == "" {
-		check, name, subject = checks.IgnoredKey, "the key "+setting.GetKey()+" in the file", setting.GetKey()
+		name, subject = "the key "+setting.GetKey()+" in the file", setting.GetKey()
 	}
 	names := map[string]string{"edge": "edges", "router": "routers", "presence": "presence instances"}
 	var services []string
