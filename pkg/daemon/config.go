@@ -12,7 +12,7 @@ import (
 
 // Config contains the options that routers and presence instances have in common.
 type Config struct {
-	ID            string `conf:"id" usage:"name of this process, unique in the fleet (default: the host's name and a random suffix)"`
+	ID            string `conf:"id" usage:"name of this process, unique in the fleet (default: the host's name, or in Docker Compose a name such as router-2, and a random suffix)"`
 	GRPC          string `conf:"grpc" usage:"address that the gRPC services listen on, host:port"`
 	GRPCAdvertise string `conf:"grpc-advertise" usage:"address at which other processes reach the gRPC services, host:port (default: the listen address; if that is 0.0.0.0 or ::, the first private address, or the one that leads to the seeds if other machines reach only that one)"`
 	Admin         string `conf:"admin" usage:"address of the admin port with health checks, metrics and profiles, host:port"`

@@ -26,7 +26,7 @@ import (
 
 // Config configures an edge.
 type Config struct {
-	ID                string        `conf:"id" usage:"id of this edge, unique in the fleet; empty uses the host name and a random suffix"`
+	ID                string        `conf:"id" usage:"id of this edge, unique in the fleet; empty uses the host name, or in Docker Compose a name such as edge-2, and a random suffix"`
 	Listen            string        `conf:"listen" usage:"host:port where clients connect; $PORT decides the port if nothing else does"`
 	Admin             string        `conf:"admin" usage:"host:port of /healthz, /readyz, /metrics and /debug/pprof; empty turns it off"`
 	Agent             string        `conf:"agent" usage:"host:port for HAProxy's agent-check; empty turns it off"`
