@@ -47,6 +47,10 @@ services:
         - {name: backend, file: /run/secrets/backend_key, scopes: [publish, subscribe, disconnect, inspect]}
     secrets: [fleet, backend_key]
 
+  # The keys above take the place of those in .env, so presence must not accept these either.
+  presence:
+    environment: {SKEIN_API_KEYS: ""}
+
   # Edges verify the tokens of your clients. With SKEIN_CONNECT: token, every
   # client needs one.
   edge:
