@@ -67,6 +67,7 @@ func replaceWithNames(t *testing.T, program string) {
 	for name, text := range map[string]string{
 		"own services.yaml": ownServices,
 		"next.yaml":         nextRelease,
+		"debug.yaml":        "services: {debug: {image: shell, profiles: [debug], env_file: missing.env}}",
 		"tuning.yaml":       "services: {edge: {environment: {SKEIN_DRAIN_SPREAD: 1s}}}",
 		"successor.yaml":    "services: {edge: {environment: {SKEIN_DRAIN_SPREAD: 2s}}}",
 	} {
@@ -104,7 +105,10 @@ func replaceWithNames(t *testing.T, program string) {
 		},
 		{"a backend that exits", `BROKEN=1 replace "${all[@]}" plain`, true, "no database(?s:.*)others still run", ""},
 		{"an unhealthy backend", `SICK=1 SKEIN_REPLACE_TIMEOUT=3 replace "${all[@]}" checked`, true, "not healthy", ""},
-		{"no health check, and settings of another service", `replace "${base[@]}" plain`, false, "is replaced", "plain"},
+		{
+			"no health check, and settings of another service", `replace "${base[@]}" plain`,
+			false, "(?s)is replaced.*left alone.*: edge\n", "plain",
+		},
 		{
 			"a health check, and other spellings",
 			`replace --project-name=shop --file="$PWD/deploy/compose/compose.yaml" --file own* \
@@ -117,7 +121,12 @@ func replaceWithNames(t *testing.T, program string) {
 		},
 		{"one of them exits", `BROKEN=1 replace "${all[@]}" named`, true, "no database(?s:.*)no old container", "named"},
 		{"a stopped service", `replace "${all[@]}" named`, false, "named has the new container", "named"},
-		{"a service of a profile", `replace "${all[@]}" optional`, false, "is replaced", "optional"},
+		{
+			// Compose 1 loads the files of all profiles for each command.
+			"a service of a profile, beside a profile that lacks its env_file",
+			`[ "$COMPOSE" = docker-compose ] || all+=(-f debug.yaml); replace "${all[@]}" optional`,
+			false, "(?s)is replaced.*up to date: optional\n$", "optional",
+		},
 		{
 			"a forgotten file beside a new one",
 			`replace "${base[@]}" -f successor.yaml edge`, true, "edge runs with settings from .*tuning.yaml", "",
