@@ -66,8 +66,11 @@ func (m *machine) importObservability(t *testing.T) {
 		i.folder("/usr/share/prometheus", "/usr/share/prometheus")
 		i.header(&tar.Header{Typeflag: tar.TypeDir, Name: "prometheus/", Mode: 0o755, Uid: 65534})
 	})
-	waits := []string{`ENTRYPOINT ["/bin/sleep", "1d"]`, "STOPSIGNAL SIGKILL"}
-	m.importImage(t, "grafana/grafana:12.2.1", waits, func(i image) { i.program("/bin/sleep") })
+	waits := []string{`ENTRYPOINT ["/bin/sh", "-c", "trap 'exit 0' TERM; /bin/sleep 1d & wait"]`}
+	m.importImage(t, "grafana/grafana:12.2.1", waits, func(i image) {
+		i.program("/bin/sh")
+		i.program("/bin/sleep")
+	})
 }
 
 // TestOtherFilesServeTheirPages opens the pages of the Compose files that the README does not start.

@@ -50,6 +50,7 @@ func TestReadme(t *testing.T) {
 		}
 	}
 	m.run(t, say)
+	m.doctorIsQuiet(t, start)
 
 	const listFleet = "docker ps -q --filter name=edge --filter name=balancer"
 	before := m.run(t, listFleet)
@@ -62,6 +63,7 @@ func TestReadme(t *testing.T) {
 
 	m.run(t, "export COMPOSE=docker-compose; "+update)
 	m.browse(t, twoTabs, "calm="+dashboardPage)
+	m.doctorIsQuiet(t, trace)
 	if after := m.run(t, listFleet); after != before {
 		t.Errorf("the edges and the balancer were %q, and are now %q", before, after)
 	}
@@ -72,6 +74,13 @@ func TestReadme(t *testing.T) {
 
 	m.run(t, trace) // as the first command
 	m.chatIsTraced(t)
+}
+
+// doctorIsQuiet waits until doctor exits with 0 in the fleet that a command has started.
+func (m *machine) doctorIsQuiet(t *testing.T, up string) {
+	t.Helper()
+	compose, _, _ := strings.Cut(up, " up ")
+	t.Log(m.until(t, compose+" run --rm -T skein doctor"))
 }
 
 // chatIsTraced chats in two tabs, and searches Jaeger as the README does. It must find these two messages and
