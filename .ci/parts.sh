@@ -193,7 +193,8 @@ part_arm64() {
 }
 
 # All containers together can have the share of one busy thread, so other parts would starve them.
-part_compose() { suite ./tests/compose; }
+# Its tests run one after the other, and need more than the usual timeout on a busy machine.
+part_compose() { suite -timeout 110m ./tests/compose; }
 
 # The guest has an emulated CPU, but the real timeouts of the units.
 part_package() { suite ./tests/debian; }
