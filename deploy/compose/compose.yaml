@@ -162,6 +162,7 @@ services:
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
+      router: {condition: service_healthy}   # as the edges do, or the dashboard would first record that none runs
     stop_grace_period: 30s
     cpus: 1
     mem_limit: 512m
