@@ -55,7 +55,8 @@ func (p *pod) prepare() (*container, error) {
 		return nil, fmt.Errorf("only pods with one container are supported, got %d", n)
 	}
 	spec := p.created.Spec.Containers[0]
-	c := &container{spec: spec, pod: p, root: filepath.Join(p.node.dir, "pods", p.created.Name)}
+	folder := p.created.Name + "-" + string(p.created.UID) // a later pod can have the same name
+	c := &container{spec: spec, pod: p, root: filepath.Join(p.node.dir, "pods", folder)}
 	security := p.created.Spec.SecurityContext
 	c.user = fmt.Sprintf("+%d:+%d", *security.RunAsUser, *security.RunAsGroup)
 	if program, _, _ := strings.Cut(filepath.Base(spec.Image), ":"); strings.HasPrefix(program, "skein") {
