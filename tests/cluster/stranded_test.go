@@ -106,6 +106,13 @@ func TestSplitStaysLoudWhileAnEdgeIsStranded(t *testing.T) {
 				}
 				s.expectViews(map[string]string{"e1": "r1", "e2": "x1"})
 
+				production.point("down")
+				s.play("30s")
+				if s.logged("this edge no longer serves") || s.reported("x1") == "" {
+					s.t.Error("the edge took an address that is down for the end of its trouble")
+				}
+				production.point("r1", "r2")
+
 				s.play("stop e2")
 				production.addEdge("e2")
 				s.play("12s")

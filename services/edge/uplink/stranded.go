@@ -43,6 +43,9 @@ type stranding struct {
 	lastOwn map[string]time.Time
 	// since is when the edge became stranded, and is zero while it is not.
 	since time.Time
+	// serves and others are the two groups since then. An address that is down does not show that the edge is no longer
+	// stranded, so others stays until an address leads to the edge's own routers, or none of serves is left.
+	serves, others []string
 	// logged is when the log last said so, and is zero while there is no finding.
 	logged time.Time
 }
@@ -61,16 +64,21 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	}
 	maps.DeleteFunc(lastOwn, func(_ string, last time.Time) bool { return now.Sub(last) > leadTime })
 	s.lastOwn = lastOwn
+	served := sortedIDs(serves)
+	stays := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
+	if s.serves = served; len(others) > 0 || !stays || s.logged.IsZero() {
+		s.others = sortedIDs(others)
+	}
 	switch {
-	case len(lastOwn) > 0 || len(others) == 0 || len(serves) == 0:
-		s.since = time.Time{}
+	case len(lastOwn) > 0 || len(s.others) == 0 || len(serves) == 0:
+		s.since, s.others = time.Time{}, nil
 	case s.since.IsZero():
 		s.since = now
 	case now.Sub(s.since) >= strandedTime:
 		return checks.FleetSplit.Finding(checks.Details{
 			Subject: edge,
 			Text: fmt.Sprintf("edge %s serves the routers %v, but its option routers leads only to the separate group %v; "+
-				"restart this edge", edge, sortedIDs(serves), sortedIDs(others)),
+				"restart this edge", edge, served, s.others),
 			Meaning: "Its clients receive the messages of the first group, and miss those of the second.",
 			Advice:  strandedAdvice,
 		})
