@@ -132,9 +132,7 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
 		c.Live, c.Behind = push.GetKey() == "", r.edge.Behind
 		c.Timeout = r.timeout // its broadcasts are published even if the edge has less time
-		if c.Live {
-			c.Channel = schedule.Channel{Connection: push.GetCaller().GetConnectionId(), Topic: push.GetCaller().GetTopic()}
-		}
+		c.Channel = schedule.Channel{Connection: push.GetCaller().GetConnectionId(), Topic: push.GetCaller().GetTopic()}
 	}
 	return c
 }

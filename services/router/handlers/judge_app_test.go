@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,8 +34,11 @@ type incident struct {
 	duplicate codes.Code    // is the immediate response while another call has the message; OK lets the call wait
 
 	others   time.Duration // between the pushes of other users; 0 if there are none
-	trouble  string        // "slow", "locked", "stuck" or "lost"
-	lasts    time.Duration // the work of a slow message, or the time for which a row is locked or requests are lost
+	typing   time.Duration // between events that need nothing of the pool; 0 if there are none
+	warm     bool          // the application has answered a message before its trouble, even if nobody else pushes
+	trouble  string        // "slow", "locked", "stuck", "lost" or "stall", which holds up all requests
+	lasts    time.Duration // the work of a slow message, or the time for which the other troubles last
+	oneRoom  bool          // the messages that meet the trouble have the same topic
 	messages int           // that meet the trouble, each from another user
 	spacing  time.Duration // between these
 	plain    bool          // they are plain pushes; unless they are only slow, their users go on pushing
@@ -62,19 +66,32 @@ func newIncident(seed uint64) incident {
 	case 1:
 		c.limit, c.failure = time.Duration(6+r.IntN(10))*second, codes.Internal
 	}
+	c.typing, c.warm, c.oneRoom = oneOf(r, 0, 0, second, second/5), r.IntN(3) > 0, r.IntN(2) == 0
+	if r.IntN(8) == 0 {
+		c.trouble, c.lasts, c.plain = "stall", time.Duration(6+r.IntN(8))*second, r.IntN(4) > 0
+	}
+	if c.plain && r.IntN(2) == 0 { // only these keep late plain pushes in numbers
+		c.over, c.calls = "http", DefaultCalls
+	}
 	return c
 }
 
 func (c incident) String() string {
 	return fmt.Sprintf("seed %d: %s, %d routers of %d calls, pool %d, cancels %t, limit %s, duplicates %s, "+
-		"others every %s, %d messages %s apart, plain %t, %s for %s", c.seed, c.over, c.routers, c.calls, c.pool,
-		c.cancels, c.limit, c.duplicate, c.others, c.messages, c.spacing, c.plain, c.trouble, c.lasts)
+		"others every %s, typing every %s, warm %t, %d messages %s apart, one room %t, plain %t, %s for %s",
+		c.seed, c.over, c.routers, c.calls, c.pool, c.cancels, c.limit, c.duplicate,
+		c.others, c.typing, c.warm, c.messages, c.spacing, c.oneRoom, c.plain, c.trouble, c.lasts)
 }
 
 const (
 	troubleBegins = 5 * second
 	quickWork     = 10 * time.Millisecond
 	askedPause    = 20 * second // the Retry-After of a refused duplicate
+
+	// While other messages are stuck, one more user sends a message that is merely slow.
+	innocent       = 500
+	innocentBegins = 100 * second
+	innocentWork   = 5500 * time.Millisecond
 )
 
 // pooledApp is the application of an incident.
@@ -137,9 +154,13 @@ func (a *pooledApp) work(ctx context.Context, needs func() time.Duration) error 
 	return nil
 }
 
-func (a *pooledApp) needs(troubled bool) time.Duration {
+func (a *pooledApp) needs(topic string) time.Duration {
 	switch {
-	case !troubled, a.trouble == "lost":
+	case a.trouble == "stall" && a.now() >= troubleBegins:
+		return max(troubleBegins+a.lasts-a.now(), quickWork)
+	case topic == "room:innocent":
+		return innocentWork
+	case !strings.HasPrefix(topic, "room:trouble"), a.trouble == "lost":
 		return quickWork
 	case a.trouble == "slow":
 		return a.lasts
@@ -150,6 +171,9 @@ func (a *pooledApp) needs(troubled bool) time.Duration {
 }
 
 func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	if req.GetEvent() == "typing" {
+		return &handlerv1.PushResponse{}, nil
+	}
 	message, r := req.GetPayload().GetJson(), &request{arrived: a.now()}
 	context.AfterFunc(ctx, func() { a.locked(func() { r.closed = a.now() }) })
 	a.locked(func() {
@@ -169,8 +193,7 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 	case !a.cancels:
 		ctx = context.WithoutCancel(ctx)
 	}
-	troubled := req.GetCaller().GetTopic() == "room:trouble"
-	if err := a.work(ctx, func() time.Duration { return a.needs(troubled) }); err != nil {
+	if err := a.work(ctx, func() time.Duration { return a.needs(req.GetCaller().GetTopic()) }); err != nil {
 		return nil, err
 	}
 	return broadcasts(message), nil
@@ -178,12 +201,15 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 
 func (a *pooledApp) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var body struct {
+		Event   string
 		Payload json.RawMessage
 		Caller  struct{ Topic string }
 	}
 	json.NewDecoder(r.Body).Decode(&body)
 	r.Body.Close() // the server notices a closed connection only after the body
-	resp, err := a.Push(r.Context(), pushOf(&handlerv1.Caller{Topic: body.Caller.Topic}, string(body.Payload)))
+	req := pushOf(&handlerv1.Caller{Topic: body.Caller.Topic}, string(body.Payload))
+	req.Event = body.Event
+	resp, err := a.Push(r.Context(), req)
 	if after := callstream.RetryAfter(err); after > 0 {
 		w.Header().Set("Retry-After", fmt.Sprint(after.Seconds()))
 	}

@@ -89,6 +89,9 @@ func (o *observed) push(ctx context.Context, user int, topic, message string, ke
 	who := as(fmt.Sprint("u", user), user)
 	who.Topic = topic
 	req := pushOf(who, message)
+	if topic == "room:typing" {
+		req.Event = "typing"
+	}
 	call := &callstream.Call{Method: callstream.Push.Method, Request: req, Response: &handlerv1.PushResponse{}}
 	call.Publish = true
 	if keyed {
@@ -100,11 +103,19 @@ func (o *observed) push(ctx context.Context, user int, topic, message string, ke
 	return err
 }
 
+// room returns the topic of a user who meets the trouble.
+func (c incident) room(user int) string {
+	if c.oneRoom {
+		return "room:trouble"
+	}
+	return fmt.Sprint("room:trouble", user)
+}
+
 // send repeats a message like an edge and its client.
-func (o *observed) send(ctx context.Context, user int, message string) {
+func (o *observed) send(ctx context.Context, user int, topic, message string) {
 	random := rand.New(rand.NewPCG(o.seed, uint64(user)))
 	for failures, asked := 0, 0; ctx.Err() == nil && asked < 500; asked++ { // without pauses, no time would pass
-		switch err := o.push(ctx, user, "room:trouble", message, true); {
+		switch err := o.push(ctx, user, topic, message, true); {
 		case !(pushed{err: err}).temporary():
 			o.locked(func() { o.sent[message], o.lastArrival = err, o.now()-troubleBegins })
 			return
@@ -140,20 +151,31 @@ func (o *observed) traffic() {
 	})
 	all.Go(func() {
 		every(o.others, func(n int) {
-			if user := 1000 + n%30; o.push(ctx, user, "room:calm", numbered(user, n), false) != nil && ctx.Err() == nil {
+			user := 1000 + n%30
+			if o.push(ctx, user, fmt.Sprint("room:calm", user), numbered(user, n), false) != nil && ctx.Err() == nil {
 				o.locked(func() { o.othersFailed++ })
 			}
 		})
 	})
+	all.Go(func() { every(o.typing, func(n int) { o.push(ctx, 2000+n%30, "room:typing", "{}", false) }) })
+	for user := range o.routers * oneIf(o.warm) {
+		o.push(ctx, 3000+user, "room:calm", numbered(3000+user, 0), false)
+	}
+	if o.hasInnocent() {
+		all.Go(func() {
+			o.sleep(ctx, innocentBegins)
+			o.send(ctx, innocent, "room:innocent", numbered(innocent, 0))
+		})
+	}
 	for user := range o.messages {
 		troubled.Go(func() {
 			o.sleep(ctx, troubleBegins+time.Duration(user)*o.spacing)
 			if !o.plain {
-				o.send(ctx, user, numbered(user, 0))
+				o.send(ctx, user, o.room(user), numbered(user, 0))
 				return
 			}
-			for n := 0; o.push(ctx, user, "room:trouble", numbered(user, n), false) != nil; n++ {
-				if o.trouble == "slow" || o.now() > troubleBegins+o.lasts {
+			for n := 0; o.push(ctx, user, o.room(user), numbered(user, n), false) != nil; n++ {
+				if o.trouble == "slow" || o.trouble == "stall" || o.now() > troubleBegins+o.lasts {
 					break
 				}
 				o.sleep(ctx, second/2)
@@ -172,6 +194,12 @@ func (o *observed) traffic() {
 // hopeless reports whether the troubled messages can never succeed.
 func (c incident) hopeless() bool {
 	return c.trouble == "stuck" || c.trouble == "slow" && c.limit > 0 && c.lasts > c.limit
+}
+
+// hasInnocent reports whether a slow message joins stuck ones, in an application that has room for all their calls.
+func (c incident) hasInnocent() bool {
+	hasRoom := c.pool == 1000 || c.cancels && c.pool > c.messages+2
+	return c.trouble == "stuck" && !c.plain && c.calls > c.messages && hasRoom
 }
 
 // observe runs an incident with real routers, in virtual time.
@@ -222,14 +250,17 @@ func (v *verdicts) check(o *observed, property string, holds bool, format string
 // judgeOthers checks the first aim. Only an application that cancels lets a router free its pool.
 func (v *verdicts) judgeOthers(o *observed) {
 	switch {
-	case o.trouble == "lost":
+	case o.trouble == "lost", o.trouble == "stall":
 	case !o.cancels && 3*o.messages < o.pool && !o.plain && !o.hopeless():
 		v.check(o, "1 a few messages leave workers free", o.slow == 0 && o.othersFailed == 0,
 			"a page took %s, and %d pushes failed", o.slowestPage, o.othersFailed)
 	case !o.cancels || o.pool <= o.routers: // each router keeps one late call
+	case o.others == 0 && o.pool <= min(o.calls-1, 3)*o.routers: // or three, while no call shows that pages starve
+	case o.plain && !o.oneRoom, o.plain && o.others == 0: // this can look like a stall, which plain pushes outlast
+		v.check(o, "1 plain pushes give the pool back", o.slowestPage <= 20*second, "a page took %s", o.slowestPage)
 	case o.others == 0:
 		v.check(o, "1 pages get the pool while nobody else pushes", o.slowestPage <= 10*second, "one took %s", o.slowestPage)
-	case o.messages < o.pool:
+	case o.messages+o.routers*oneIf(o.plain) < o.pool: // the user of a late plain push makes the next one
 		v.check(o, "1 fewer messages than the pool fail no other push", o.othersFailed == 0, "%d failed", o.othersFailed)
 		fallthrough
 	default:
@@ -243,7 +274,11 @@ func (v *verdicts) judgeOthers(o *observed) {
 // judgeMessages checks the second aim, and the rules for retries.
 func (v *verdicts) judgeMessages(o *observed) {
 	if o.plain {
+		v.judgePlainPushes(o)
 		return
+	}
+	if o.hasInnocent() {
+		v.check(o, "2 stuck messages let a slow one arrive", o.published[numbered(innocent, 0)] == 1, "it did not")
 	}
 	var missing, twice, failed, hurried, early, long int
 	for user := range o.messages {
@@ -267,6 +302,24 @@ func (v *verdicts) judgeMessages(o *observed) {
 	v.check(o, "3 retries have pauses", hurried == 0, "%d calls had none", hurried)
 	v.check(o, "3 retries obey Retry-After", early == 0, "%d calls came early", early)
 	v.check(o, "3 the first calls end within a minute", long == 0, "%d did not", long)
+}
+
+// judgePlainPushes checks that their late broadcasts are published where closing them would help nobody.
+func (v *verdicts) judgePlainPushes(o *observed) {
+	lost := 0
+	for user := range o.messages {
+		message := numbered(user, 0) // the router may also refuse it, which its sender learns
+		lost += oneIf(len(o.requests[message]) > 0 && o.published[message] == 0)
+	}
+	// An event that used to be quick must still be answered quickly now and then, or it looks like a full pool.
+	showsRoom := o.others > 0 && o.others <= second/time.Duration(o.routers) || o.others == 0 && !o.warm && !o.oneRoom
+	switch {
+	case o.over != "http" || o.calls < 100 || o.limit > 0 && o.limit < o.lasts:
+	case o.trouble == "stall" && (!o.oneRoom || o.others == 0):
+		v.check(o, "2 plain pushes outlast a short stall", lost == 0, "%d were not broadcast", lost)
+	case o.trouble == "slow" && o.pool > o.messages && showsRoom:
+		v.check(o, "2 slow plain pushes arrive if the app has room", lost == 0, "%d were not broadcast", lost)
+	}
 }
 
 func oneIf(is bool) int {

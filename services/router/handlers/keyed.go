@@ -41,7 +41,7 @@ type keyedPush struct {
 	calls schedule.Message
 	// last is the result of the latest call, for the next retry. A failure replaces no success.
 	last pushed
-	// abortCopy ends the latest call that has begun beside another one, when that one has a result. It may be nil.
+	// abortCopy ends the latest call that has begun beside another one, when that one succeeds. It may be nil.
 	abortCopy context.CancelFunc
 	// changed is closed when a call ends. It is nil unless a retry waits.
 	changed chan struct{}

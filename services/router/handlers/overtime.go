@@ -98,14 +98,14 @@ func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
 
 // endLate is [flight.end] for a call that has stayed open.
 func (f *flight) endLate(ctx context.Context, err error) error {
-	outcome := outcomeOf(ctx, err)
+	outcome, retryAfter := outcomeOf(ctx, err), callstream.RetryAfter(err)
 	f.backend.queue.ended(f.ticket, outcome == answered)
 	if outcome == timeout { // its health has counted that
-		return outcome.explain(f.backend.target, err, callstream.RetryAfter(err))
+		return outcome.explain(f.backend.target, err, retryAfter)
 	}
 	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
 	if err = f.judge(ctx, err, 0); status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout {
-		return status.Error(codes.DeadlineExceeded, status.Convert(err).Message())
+		return callstream.WithRetry(status.New(codes.DeadlineExceeded, status.Convert(err).Message()), retryAfter)
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 	if counts && (o.open || p.calls.Open > 0) {
 		p.last = result
 	}
-	if p.abortCopy != nil && (o.copy || counts) {
+	if p.abortCopy != nil && (o.copy || result.succeeded()) {
 		p.abortCopy()
 	}
 	if p.changed != nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/compat"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
@@ -344,7 +345,7 @@ func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
 	}{
 		"at once":                {30 * second, 0, 30 * second, codes.OK, 2},
 		"at a unique index":      {30 * second, 24800 * time.Millisecond, 30 * second, codes.OK, 2},
-		"after a lost first one": {never, 0, 58 * second, codes.Internal, 3},
+		"after a lost first one": {never, 0, 59 * second, codes.Internal, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
@@ -359,6 +360,116 @@ func TestTheFirstCallDecidesIfItsCopyCrashes(t *testing.T) {
 					t.Errorf("it ran %d times: %+v", runs, d)
 				}
 			})
+		})
+	}
+}
+
+func TestACopyThatSucceedsOutweighsTheRejectionOfTheFirstCall(t *testing.T) {
+	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		if n == 1 {
+			return 6 * second, &handlerv1.PushResponse{Rejection: &handlerv1.Rejection{Reason: "duplicate"}}, nil
+		}
+		return 3 * second, nil, nil
+	}
+	withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
+		if d := a.send(as("ann", 1), "m", time.Minute); d.resp.GetReply().GetStatus() != "ok" {
+			t.Errorf("got %+v", d)
+		}
+		a.expectSeen("m")
+	})
+}
+
+func TestTheRetryAfterALostCallHasItsWholeTimeout(t *testing.T) {
+	lostOnce := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[int]time.Duration{1: never, 2: 4900 * time.Millisecond}[n], nil, nil
+	}
+	for _, calls := range []int{1, 8} {
+		overBoth(t, calls, lostOnce, func(t *testing.T, a *slowApp) {
+			if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took != 10*second {
+				t.Errorf("got %+v", d)
+			}
+		})
+	}
+}
+
+func TestBlockedMessagesDoNotTakeTheRetryOfALostCall(t *testing.T) {
+	behave := func(message string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[bool]time.Duration{true: never}[strings.HasPrefix(message, "blocked") || message == "m" && n == 1], nil, nil
+	}
+	withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
+		defer a.chatter()()
+		var blocked sync.WaitGroup
+		defer blocked.Wait()
+		for i := range 8 {
+			blocked.Go(func() { a.send(as("bob", i), fmt.Sprint("blocked ", i), time.Minute) })
+		}
+		time.Sleep(3 * second) // virtual time
+		if d := a.send(as("ann", 9), "m", time.Minute); d.err != nil || d.took > 13*second {
+			t.Errorf("got %+v", d)
+		}
+	})
+}
+
+func TestBlockedMessagesDoNotKeepTheRoomForGood(t *testing.T) {
+	behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[byte]time.Duration{'b': never, 'm': 8 * second}[message[0]], nil, nil
+	}
+	for _, begins := range []time.Duration{20 * second, 100 * second, 195 * second} {
+		withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
+			var users sync.WaitGroup
+			defer users.Wait()
+			stop := a.chatter()
+			for i := range 6 {
+				users.Go(func() { a.send(as("bob", i), fmt.Sprint("blocked ", i), 8*time.Minute) })
+			}
+			time.Sleep(begins) // virtual time
+			stop()
+			users.Go(func() {
+				time.Sleep(second) // virtual time
+				if d := a.send(as("ann", 9), "m", 5*time.Minute); d.err != nil || d.took > 90*second {
+					t.Errorf("after %s: got %+v", begins, d)
+				}
+			})
+			time.Sleep(10 * second) // virtual time
+			defer a.chatter()()
+			users.Wait()
+		})
+	}
+}
+
+func TestAMessageThatNeedsMinutesArrivesAndOnlyOneCallPassesAMinute(t *testing.T) {
+	withSlowApp(t, "http", DefaultCalls, takes(100*second), func(t *testing.T, a *slowApp) {
+		defer a.chatter()()
+		var senders sync.WaitGroup
+		for i := range 2 {
+			senders.Go(func() { a.send(as("ann", i), fmt.Sprint("slow ", i), time.Hour) })
+		}
+		var arrivals []time.Time
+		for len(arrivals) < 2 && time.Since(a.began) < time.Hour {
+			if time.Sleep(second); len(a.seen()) > len(arrivals) { // virtual time
+				arrivals = append(arrivals, time.Now())
+			}
+		}
+		if senders.Wait(); len(arrivals) < 2 || arrivals[1].Sub(arrivals[0]) < time.Minute {
+			t.Errorf("they arrived at %v", arrivals)
+		}
+	})
+}
+
+func TestTheRetryAfterALateCrashHasItsPause(t *testing.T) {
+	for asked, want := range map[time.Duration]time.Duration{0: second, 30 * second: 30 * second} {
+		var began []time.Time
+		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+			if began = append(began, time.Now()); n > 2 {
+				return 0, nil, nil
+			}
+			return 8 * second, nil, callstream.WithRetry(status.New(codes.Internal, "the database does not respond"), asked)
+		}
+		withSlowApp(t, "grpc", 8, behave, func(t *testing.T, a *slowApp) {
+			a.send(as("ann", 1), "m", 2*time.Minute)
+			if len(began) != 3 || began[2].Sub(began[1]) < 8*second+want {
+				t.Errorf("Retry-After %s: the calls began at %v", asked, began)
+			}
 		})
 	}
 }
@@ -383,7 +494,7 @@ func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
 			time.Sleep(20 * time.Millisecond) // virtual time
 			most = max(most, a.calls.late.Load())
 		}
-		if most != 1024 {
+		if most != DefaultCalls-1 {
 			t.Errorf("up to %d calls were late", most)
 		}
 		time.Sleep(4 * time.Minute) // virtual time

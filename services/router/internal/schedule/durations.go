@@ -34,7 +34,7 @@ type kind struct {
 	baseline time.Duration // of samples without a queue; 0 if it is unknown
 	reached  time.Time     // when the latest of the answered calls was sent
 	previous time.Duration // of the latest call that counts
-	late     time.Time     // of the latest response after the timeout that no later call had overtaken
+	answers  answers
 
 	samples mean[time.Duration] // of the current round
 	fastest time.Duration       // of the current group
@@ -140,7 +140,7 @@ func (d *durations) learn() {
 
 func (d *durations) endRound(now time.Time) {
 	for _, k := range d.kinds {
-		*k = kind{baseline: k.baseline, reached: k.reached, previous: k.previous, late: k.late}
+		*k = kind{baseline: k.baseline, reached: k.reached, previous: k.previous, answers: k.answers}
 	}
 	if d.round.wait.n > 0 {
 		d.last = d.round

@@ -15,8 +15,11 @@ type flight struct {
 	load  int       // calls at the backend when it was sent, with itself
 	asked time.Time // when the client first tried, which can be long before it was sent
 	sent  time.Time
+	topic string
+	left  bool          // its caller has left, but the backend may still work on it
 	retry bool          // an earlier call of its message has timed out
 	place *list.Element // nil if it takes no place
+	hangs *list.Element // nil unless it has given up its place, and has not ended
 }
 
 // batch has calls that were sent together, so that each of them can have met any of their loads.
@@ -31,17 +34,17 @@ type batch struct {
 // therefore not in its queue: that call hangs, and gives up its place. If all places hang, no
 // later call would ever show this, so a silent backend gets single calls beyond the limit, the scouts.
 type flights struct {
-	places list.List // of *flight, the oldest first
-	count  int       // calls in flight, with or without a place
-	bytes  int       // of these
-	batch  *batch    // the latest one
+	progress
 
-	heard   time.Time // the latest response, or the first call after an idle time
-	sent    time.Time // the latest call
-	scouts  int       // since the latest response
-	reached time.Time // when the latest of the answered calls was sent
+	places  list.List // of *flight, the oldest first
+	hanging list.List // the same for the calls without a place
+	count   int       // calls in flight, with or without a place
+	bytes   int       // of these
+	batch   *batch    // the latest one
 
-	responded time.Time // the latest response, in time or late
+	heard  time.Time // the latest response, or the first call after an idle time
+	sent   time.Time // the latest call
+	scouts int       // since the latest response
 }
 
 func (fs *flights) load() int { return fs.places.Len() }
@@ -71,7 +74,7 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 func (fs *flights) end(c *Call, lingers bool) {
 	fs.count--
 	fs.bytes -= c.Bytes
-	if !lingers {
+	if c.flight.left = lingers; !lingers || c.flight.place == nil {
 		fs.vacate(&c.flight)
 	}
 }
@@ -80,6 +83,10 @@ func (fs *flights) vacate(f *flight) {
 	if f.place != nil {
 		fs.places.Remove(f.place)
 		f.place = nil
+	}
+	if f.hangs != nil {
+		fs.hanging.Remove(f.hangs)
+		f.hangs = nil
 	}
 }
 
@@ -96,7 +103,9 @@ func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
 		if fs.reached.Sub(oldest.sent) < overdue(typical) {
 			return
 		}
-		fs.vacate(oldest)
+		if fs.vacate(oldest); !oldest.left {
+			oldest.hangs = fs.hanging.PushBack(oldest)
+		}
 	}
 }
 

@@ -1,10 +1,9 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"time"
-
-	"github.com/skein-mesh/skein/internal/turns"
 )
 
 const (
@@ -27,26 +26,43 @@ type lateCalls struct {
 	// raise it, and a cut lowers it. It starts anew when no call has been late since used, for a whole overtime.
 	room int
 	used time.Time
-	// reserved counts the retries that have their turn, and are not late yet. They count against room.
+	// most bounds the calls even with such a sign.
+	most int
+	// reserved counts the retries that have their turn, and are not late yet. They count against room and most.
 	reserved int
-	// cut is when the router last closed calls. Until wary, only room counts, because the backend that has just
-	// answered others would otherwise fill up again.
-	cut, wary time.Time
-	// trials is the budget for trials, which was last refilled at used.
-	trials float64
+	// nextCut is when the router looks for starving calls again.
+	nextCut time.Time
+	// wary says for each loss until when only room counts, because a backend that has just recovered would otherwise
+	// fill up again.
+	wary [losesBroadcasts + 1]time.Time
+
+	retries
 }
 
 // advance notes that a call is late, or wants to be.
 func (l *lateCalls) advance(now time.Time, ceiling int) {
-	if len(l.open)+l.reserved == 0 && now.Sub(l.used) > Overtime {
-		l.room, l.trials = firstRoom, 1
+	if l.count() == 0 && now.Sub(l.used) > Overtime {
+		l.room = firstRoom
 	}
-	l.room = max(min(l.room, ceiling-1), 1)
-	l.trials = max(l.trials, min(l.trials+float64(now.Sub(l.used))/float64(trialPause), 1))
-	l.used = now
+	l.most = max(ceiling-1, 1)
+	l.room, l.used = max(min(l.room, l.most), 1), now
 }
 
-func (l *lateCalls) hasRoom() bool { return len(l.open)+l.reserved < l.room }
+func (l *lateCalls) count() int    { return len(l.open) + l.reserved }
+func (l *lateCalls) hasRoom() bool { return l.count() < l.room }
+
+// mayExceedRoom reports whether a sign of a free worker would admit a call.
+func (l *lateCalls) mayExceedRoom(now time.Time, c *Call) bool {
+	return l.count() < l.most && !now.Before(l.wary[c.loss()])
+}
+
+// shrink notes that calls starve.
+func (l *lateCalls) shrink(now time.Time, room int, acceptable loss) {
+	l.room = room
+	for i := range acceptable + 1 {
+		l.wary[i] = now.Add(Overtime)
+	}
+}
 
 func (l *lateCalls) remove(c *Call) {
 	if i := slices.Index(l.open, c); i >= 0 {
@@ -62,7 +78,7 @@ func (s *Scheduler) Outlast(now time.Time, c *Call, most int) bool {
 	s.flights.vacate(&c.flight)
 	small := c.Bytes <= s.limits.Bytes/leastLate // needs no room, so that a few large calls do not exclude it
 	fits := len(l.open) < min(max(s.limits.Calls, leastLate), most) && (small || l.bytes+c.Bytes <= s.limits.Bytes)
-	sameChannel := func(other *Call) bool { return c.Live && other.Channel == c.Channel }
+	sameChannel := func(other *Call) bool { return c.Live && other.Live && other.Channel == c.Channel }
 	if !fits || slices.ContainsFunc(l.open, sameChannel) || !s.canSpare(now, c) {
 		return false
 	}
@@ -74,74 +90,45 @@ func (s *Scheduler) Outlast(now time.Time, c *Call, most int) bool {
 // canSpare reports whether the backend probably serves others although a call stays open.
 func (s *Scheduler) canSpare(now time.Time, c *Call) bool {
 	l := &s.overdue
-	switch {
-	case s.starves(now):
-		l.room, l.wary = min(l.room, len(l.open)), now.Add(Overtime)
+	if acceptable := s.acceptableLoss(now); c.loss() <= acceptable {
+		l.shrink(now, min(l.room, len(l.open)), acceptable)
 		return false
-	case c.role == trial:
-		return l.hasRoom() && s.Overtaken(c)
-	case c.role == turn || l.hasRoom():
-		return true
-	case now.Before(l.wary):
-		return false
+	}
+	if c.role == trial && (!l.hasRoom() || !s.servedBeside(now, c)) {
+		c.Overtime = min(c.Overtime, c.restOfTimeout)
 	}
 	// Nobody repeats a live call, so closing it on a mere guess would lose its broadcasts.
-	return s.Overtaken(c) || s.flights.responded.Sub(c.flight.sent) > c.Timeout/2 ||
-		c.Live && len(l.open) < s.limits.Calls-1
+	return c.Retry() || l.hasRoom() || l.mayExceedRoom(now, c) && (c.Live || s.servedBeside(now, c))
 }
 
-// starves reports whether the late calls seem to keep the backend from answering others.
-func (s *Scheduler) starves(now time.Time) bool {
-	if len(s.overdue.open) == 0 {
-		return false
-	}
-	oldest := s.overdue.open[0]
-	patience := s.patience(oldest.Timeout)
-	if now.Sub(s.flights.responded) < patience {
-		// The backend answers, but too few calls. A late call that only stands in its queue takes nothing from them.
-		return s.flights.reached.Sub(oldest.flight.sent) > patience && s.limit.queues && s.limit.backlog()
-	}
-	for e := s.flights.places.Back(); e != nil; e = e.Prev() {
-		// A call that belongs to the same burst, or to a kind that is slow anyway, proves nothing.
-		f, _ := e.Value.(*flight)
-		later := f.asked.Sub(oldest.flight.asked) > patience || s.Overtaken(oldest) && f.asked.After(s.flights.responded)
-		slow := f.kind.late.After(s.flights.reached) && now.Sub(f.kind.late) < Overtime
-		if later && !slow && !f.retry && !s.flights.overtaken(f) && now.Sub(f.sent) >= patience {
-			return true
-		}
-	}
-	return false
+// servedBeside reports whether the backend has had a worker for somebody else during a call.
+func (s *Scheduler) servedBeside(now time.Time, c *Call) bool {
+	p := s.progressFor(now, c.flight.kind)
+	return p.reached.After(c.flight.sent) || p.responded.Sub(c.flight.sent) > c.Timeout/2
 }
 
-// patience returns the time after which a call that is not slow should have its response.
-func (s *Scheduler) patience(timeout time.Duration) time.Duration {
-	return min(max(overdue(s.limit.typical.value), timeout*2/5), timeout*4/5)
-}
-
-// reclaim closes half of the late calls if they starve others: the least useful ones, and of these the newest. One
-// call always stays, so that slow messages finish one after another, even if the backend has only one worker.
+// reclaim closes half of the late calls if they starve others: those that lose least, and of these the newest. The
+// oldest push stays, so that slow messages finish one after another, even if the backend has only one worker.
 func (s *Scheduler) reclaim(now time.Time) {
 	l := &s.overdue
-	if len(l.open) < 2 || now.Sub(l.cut) < cutPause || !s.starves(now) {
+	if len(l.open) < 2 || now.Before(l.nextCut) {
 		return
 	}
-	l.room, l.cut, l.wary = (len(l.open)+1)/2, now, now.Add(Overtime)
-	ranked := slices.SortedStableFunc(slices.Values(l.open), func(a, b *Call) int { return b.worth() - a.worth() })
-	for _, c := range ranked[l.room:] {
+	l.nextCut = now.Add(moment)
+	acceptable := s.acceptableLoss(now)
+	if acceptable == keepAll {
+		return
+	}
+	stays := l.open[max(slices.IndexFunc(l.open, func(c *Call) bool { return c.loss() > losesNothing }), 0)]
+	calls := slices.DeleteFunc(slices.Clone(l.open), func(c *Call) bool { return c == stays || c.loss() > acceptable })
+	slices.SortStableFunc(calls, func(a, b *Call) int { return cmp.Compare(b.loss(), a.loss()) })
+	kept := len(calls) / 2
+	l.shrink(now, kept+1, acceptable)
+	l.nextCut = now.Add(cutPause)
+	for _, c := range calls[kept:] {
 		l.remove(c)
 		s.decisions = append(s.decisions, Decision{Call: c, Close: true})
 	}
-}
-
-// worth ranks a late call by what its end would lose: nothing, the work so far, or the broadcasts.
-func (c *Call) worth() int {
-	switch {
-	case c.Class != turns.Push || c.role == trial:
-		return 0
-	case !c.Live:
-		return 1
-	}
-	return 2
 }
 
 // Ended reports the end of a late call. Its duration teaches nothing, because it is slow by itself or has stood in
@@ -155,16 +142,15 @@ func (s *Scheduler) Ended(now time.Time, c *Call, answered bool) {
 	if !answered {
 		return
 	}
-	s.flights.responded = now
+	s.flights.responded, c.flight.kind.answers.responded, c.flight.kind.answers.late = now, now, now
 	growth := 1
 	if !s.Overtaken(c) { // nobody else seems to need the backend
-		s.flights.heard, s.flights.scouts = now, 0
-		c.flight.kind.late, growth = now, 3
+		s.flights.heard, s.flights.scouts, growth = now, 0, 3
 		if len(l.open) == 0 {
 			s.limit.resume()
 		}
 	}
-	if l.room < 4*(len(l.open)+l.reserved+1) { // room that is not used proves nothing
+	if l.room < 4*(l.count()+1) { // room that is not used proves nothing
 		l.room += growth
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/skein-mesh/skein/internal/turns"
 )
 
+const second = time.Second
+
 // bench makes the calls of a test by hand.
 type bench struct {
 	*Scheduler
@@ -69,24 +71,51 @@ func TestWhichCallsStayOpen(t *testing.T) {
 	}
 }
 
-func TestASilentBackendLosesItsLeastUsefulLateCallsFirst(t *testing.T) {
-	b := newBench()
-	join, older, newer := b.call(turns.Join, false, ""), b.call(turns.Push, false, ""), b.call(turns.Push, false, "")
-	plain := b.call(turns.Push, true, "a")
-	b.answerAnother()
-	b.timeOut(join, older, newer, plain)
-	b.call(turns.Push, true, "starves")
-	var closed []*Call
-	for began := b.now; b.now.Sub(began) < timeout; b.now = b.now.Add(moment) {
+// closed lets time pass, and returns the calls that the scheduler closes.
+func (b *bench) closed(d time.Duration) (calls []*Call) {
+	for end := b.now.Add(d); b.now.Before(end); b.now = b.now.Add(moment) {
 		decisions, _ := b.Decide(b.now)
 		for _, d := range decisions {
-			if closed = append(closed, d.Call); !d.Close || b.now.Sub(began) < 2*time.Second {
-				t.Errorf("got %+v after %s", d, b.now.Sub(began))
+			if d.Close {
+				calls = append(calls, d.Call)
 			}
 		}
 	}
-	if want := []*Call{newer, join, older}; !slices.Equal(closed, want) {
-		t.Errorf("closed %v, want %v", closed, want)
+	return calls
+}
+
+func TestASilentBackendLosesItsLeastUsefulLateCallsFirst(t *testing.T) {
+	for name, served := range map[string]time.Duration{"it stalls at once": 0, "its pool fills": second} {
+		b := newBench()
+		join, older, newer := b.call(turns.Join, false, ""), b.call(turns.Push, false, ""), b.call(turns.Push, false, "")
+		plain := b.call(turns.Push, true, "a")
+		b.now = b.now.Add(served)
+		b.answerAnother()
+		b.timeOut(join, older, newer, plain)
+		b.call(turns.Push, true, "starves")
+		if early := b.closed(2 * second); len(early) > 0 {
+			t.Errorf("%s: closed %v before a call has starved", name, early)
+		}
+		want := map[bool][]*Call{false: {join, newer}, true: {newer, join, plain}}[served > 0]
+		if closed := b.closed(3 * second); !slices.Equal(closed, want) || slices.Contains(closed, older) {
+			t.Errorf("%s: closed %v, want %v", name, closed, want)
+		}
+	}
+}
+
+func TestPlainPushesOfAQuickKindOutlastOnlyAShortStall(t *testing.T) {
+	b := newBench()
+	b.answerAnother()
+	var calls []*Call
+	for _, channel := range "abcdefgh" {
+		calls = append(calls, b.call(turns.Push, true, string(channel)))
+	}
+	b.timeOut(calls...)
+	if early := b.closed(2 * timeout); len(early) > 0 {
+		t.Errorf("closed %d calls within three timeouts", len(early))
+	}
+	if left := len(calls) - len(b.closed(timeout)); left > firstRoom || left == 0 {
+		t.Errorf("%d calls are left", left)
 	}
 }
 

@@ -335,7 +335,7 @@ func (r *router) forward(c *Call) {
 			j.work = func() time.Duration { return r.app.work(r.random, c.Kind.Event) }
 		}
 		r.app.request(j.work(), func() {
-			if ended && c.Class == turns.Push && !c.Retry() && r.now.Sub(sent) < timeout {
+			if ended && c.Class == turns.Push && !open && r.now.Sub(sent) < timeout {
 				r.cutShort++
 			}
 			end(Answered, 0)

@@ -39,32 +39,52 @@ type Message struct {
 	outage bool
 }
 
+// retries has what the messages of a backend share.
+type retries struct {
+	// nextTrial is when the next trial is due. The message that began at newest gets it first, because the older
+	// ones may be blocked. spare counts further trials, which quick results have earned.
+	nextTrial, newest time.Time
+	spare             int
+	// longer is the only call that has more than the usual overtime, or nil. A proxy that gives up on it takes its
+	// server out of service, and must not do that with all servers at once.
+	longer *Call
+}
+
+// takeTrial reports whether a message gets a trial now.
+func (r *retries) takeTrial(now time.Time, m *Message) bool {
+	r.newest = latest(r.newest, m.began)
+	switch wait := r.nextTrial.Sub(now); {
+	case wait < -Overtime:
+		r.spare = 0
+	case r.spare > 0:
+		r.spare--
+		return true
+	case wait > 0, wait > -minRetry && m.began.Before(r.newest):
+		return false
+	}
+	r.nextTrial = now.Add(trialPause)
+	return true
+}
+
 // Permit reports whether a message gets a call now, and sets the times of that call. A retry counts as late after a
 // part of its timeout, so that it can be closed before others fail. After true, call [Scheduler.Finished].
 func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
-	l, answers := &s.overdue, s.flights.responded
-	if now.Before(m.rests) && (!m.outage || !answers.After(m.began)) {
+	if now.Before(m.rests) && (!m.outage || !s.flights.responded.After(m.began)) {
 		return false
 	}
 	if m.Open+m.failures > 0 {
-		l.advance(now, s.limits.Calls)
-		// Only the second call of a message can be a trial.
-		lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || m.Open == 0 && !m.slow && answers.After(m.changed)
-		switch {
-		case s.starves(now):
-			return false
-		case m.Open == 0 && (l.hasRoom() || m.slow && now.After(l.wary)):
-			c.role, c.reserved, l.reserved = turn, true, l.reserved+1
-		case lost && m.Open+m.failures == 1 && l.trials >= 1:
-			c.role, l.trials = trial, l.trials-1
-		default:
+		if c.role = s.roleOfRetry(now, m, c); c.role == ordinary {
 			return false
 		}
-		if m.slow {
-			c.Overtime <<= min(max(m.failures+1-failuresBeforeRest, 0), maxDoublings)
+		l := &s.overdue
+		if c.role == turn {
+			c.reserved, l.reserved = true, l.reserved+1
 		}
-		patience := s.patience(c.Timeout)
-		c.Timeout, c.Overtime = patience, c.Overtime+c.Timeout-patience
+		if doublings := min(m.failures+1-failuresBeforeRest, maxDoublings); doublings > 0 && m.slow && l.longer == nil {
+			c.Overtime, l.longer = c.Overtime<<doublings, c
+		}
+		c.restOfTimeout = c.Timeout - s.patience(c.Timeout)
+		c.Timeout, c.Overtime = c.Timeout-c.restOfTimeout, c.Overtime+c.restOfTimeout
 	}
 	m.began = cmp.Or(m.began, now)
 	c.flight.asked = m.began
@@ -74,27 +94,51 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 	return true
 }
 
+// roleOfRetry returns the role in which a message whose call has timed out gets another one now, or else ordinary.
+func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
+	l := &s.overdue
+	l.advance(now, s.limits.Calls)
+	recovered := m.Open == 0 && s.progressFor(now, s.limit.kind(c.Kind)).responded.After(m.changed)
+	// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
+	waited := recovered && l.reserved == 0 && now.Sub(m.changed) > Overtime
+	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
+	switch {
+	case s.acceptableLoss(now) != keepAll:
+	case m.Open == 0 && (l.hasRoom() || (m.slow || waited) && l.mayExceedRoom(now, c)):
+		return turn
+	case lost && m.Open+m.failures == 1 && l.takeTrial(now, m): // only the second call of a message
+		return trial
+	}
+	return ordinary
+}
+
 // Finished reports the end of a permitted call, even of one that was not sent. outcome is Answered for any final
 // result, TimedOut if the call has had its time, and otherwise Failed. The backend has asked for retryAfter.
 func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome, retryAfter time.Duration) {
+	l := &s.overdue
 	m.Open, m.Unfinished = m.Open-1, outcome != Answered
 	s.unreserve(c)
+	if l.longer == c {
+		l.longer = nil
+	}
 	rest, took := retryAfter, now.Sub(c.flight.sent)
-	if c.role == trial {
+	if c.role == trial || outcome == TimedOut && took > c.Timeout+moment { // its client does not pause
 		rest = max(rest, minRetry)
-		if outcome == Answered && took < c.Timeout { // so that many lost calls are repaired at once
-			s.overdue.trials += 3
-		}
+	}
+	if c.role == trial && outcome == Answered && took < c.Timeout { // so that many lost calls are repaired at once
+		l.spare += 3
 	}
 	if outcome == TimedOut || outcome == Answered && c.role == trial {
 		m.failures++
-		m.slow, m.changed = s.Overtaken(c), now
-		if m.failures >= failuresBeforeRest { // the backend may have only one worker, and gets most of its time back
+		m.slow, m.changed = s.progressFor(now, s.limit.kind(c.Kind)).reached.After(c.flight.sent), now
+		// The backend may have only one worker, and gets most of its time back.
+		if m.failures >= failuresBeforeRest || took > Overtime && now.Before(l.wary[losesWork]) {
 			rest = max(rest, 2*took)
 		}
 	}
 	if until := now.Add(min(rest, maxRest)); rest > 0 && until.After(m.rests) {
-		m.rests, m.outage = until, retryAfter == 0 && !s.flights.responded.After(m.began)
+		m.rests = until
+		m.outage = retryAfter == 0 && rest > minRetry && !s.flights.responded.After(m.began)
 	}
 }
 

@@ -9,6 +9,7 @@
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
 //	late.go       which calls stay open after their timeout
+//	starvation.go whether these calls keep the backend from answering others
 //	retries.go    when a message whose call has timed out gets another one
 //	rests.go      which places stay empty after the backend has refused a push
 //	pool.go       how many workers the backend seems to have
@@ -52,10 +53,11 @@ type Call struct {
 	Owner   any           // for the caller
 
 	Overtime time.Duration // for which it may stay open after its timeout
-	Channel  Channel       // of a live call; only one call of each may be late
+	Channel  Channel       // of a push; only one live call of each may be late
 
-	role     role // set by Permit
-	reserved bool // it counts in lateCalls.reserved
+	role          role          // set by Permit
+	reserved      bool          // it counts in lateCalls.reserved
+	restOfTimeout time.Duration // the part of Overtime by which Permit has shortened Timeout
 
 	entry  *turns.Entry[*Call] // nil unless it has waited
 	flight flight
@@ -175,6 +177,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 			took = min(took, 4*overdue(s.limit.typical.value))
 		}
 		s.flights.responded = now
+		f.kind.answers.inTime(now, c)
 		s.limit.typical.follow(took, max(memory, f.load))
 		s.rests.answered(f, s.flights.scouts > 0)
 		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
@@ -209,7 +212,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 	s.reclaim(now)
 	if s.queue.Len() > 0 { // time alone can raise the limit
 		wake = now.Add(min(s.queue.Expiry().Sub(now), moment/4))
-	} else if len(s.overdue.open) > 1 && s.flights.load() > 0 { // or show that calls starve
+	} else if len(s.overdue.open) > firstRoom || len(s.overdue.open) > 1 && s.flights.count > 0 { // or show that calls starve
 		wake = now.Add(moment)
 	}
 	decisions := s.decisions
@@ -250,7 +253,7 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 
 func (s *Scheduler) begin(now time.Time, c *Call) {
 	s.flights.begin(now, c, s.flights.load() >= s.places())
-	c.flight.kind, c.flight.retry = s.limit.kind(c.Kind), c.Retry()
+	c.flight.kind, c.flight.topic, c.flight.retry = s.limit.kind(c.Kind), c.Channel.Topic, c.Retry()
 }
 
 func (s *Scheduler) send(now time.Time, c *Call) {

@@ -1,0 +1,131 @@
+package schedule
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/turns"
+)
+
+// stallTimeouts is the number of timeouts for which a backend may stall before late calls are blamed for it.
+const stallTimeouts = 3
+
+// loss is what the end of a late call would lose.
+type loss int
+
+const (
+	keepAll         loss = iota // no call may be closed
+	losesNothing                // it is a duplicate, a join or a connect
+	losesWork                   // its client sends it again
+	losesBroadcasts             // it is a plain push
+)
+
+func (c *Call) loss() loss {
+	switch {
+	case c.Class != turns.Push || c.role == trial:
+		return losesNothing
+	case !c.Live:
+		return losesWork
+	}
+	return losesBroadcasts
+}
+
+// progress says how far a backend has come with all its calls, or with those of one kind.
+type progress struct {
+	reached   time.Time // when the latest call was sent that has been answered in time
+	responded time.Time // the latest response, in time or late
+}
+
+// answers is what the responses to one kind of calls have shown.
+type answers struct {
+	progress
+
+	fast bool      // a call has needed only a small part of its timeout
+	late time.Time // of the latest response after the timeout
+}
+
+func (a *answers) inTime(now time.Time, c *Call) {
+	a.responded, a.reached = now, latest(a.reached, c.flight.sent)
+	a.fast = a.fast || now.Sub(c.flight.sent) < c.Timeout/5
+}
+
+// quick reports whether calls of this kind normally have their response at once.
+func (a *answers) quick(now time.Time) bool { return a.fast && now.Sub(a.late) > Overtime }
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// progressFor returns the responses that show whether the backend has a worker or a database connection for a call.
+// Other kinds may need none, so they count only if its own kind has nothing to tell.
+func (s *Scheduler) progressFor(now time.Time, k *kind) progress {
+	if k.answers.quick(now) {
+		return k.answers.progress
+	}
+	return s.flights.progress
+}
+
+// patience returns the time after which a call that is not slow should have its response.
+func (s *Scheduler) patience(timeout time.Duration) time.Duration {
+	return min(max(overdue(s.limit.typical.value), timeout*2/5), timeout*4/5)
+}
+
+// acceptableLoss returns what may be lost by closing late calls, because they seem to keep the backend from answering
+// others. A stalled database looks much like a full pool, so broadcasts are given up only after a further sign.
+func (s *Scheduler) acceptableLoss(now time.Time) loss {
+	open := s.overdue.open
+	if len(open) == 0 {
+		return keepAll
+	}
+	oldest, newest := open[0], &open[len(open)-1].flight
+	patience := s.patience(oldest.Timeout)
+	// The backend answers, but too few calls. A late call that only stands in its queue takes nothing from them.
+	if s.limit.queues && s.limit.backlog() && now.Sub(s.flights.responded) < patience &&
+		s.flights.reached.Sub(oldest.flight.sent) > patience {
+		return losesBroadcasts
+	}
+	// The pages of the application may starve while no other call shows it.
+	if own := &newest.kind.answers; len(open) > firstRoom && own.quick(now) && own.reached.Before(newest.sent) &&
+		now.Sub(latest(own.responded, oldest.flight.sent)) > stallTimeouts*oldest.Timeout {
+		return losesBroadcasts
+	}
+	acceptable := keepAll
+	for _, flights := range []*list.List{&s.flights.hanging, &s.flights.places} {
+		for e := flights.Front(); e != nil && acceptable < losesBroadcasts; e = e.Next() {
+			f, _ := e.Value.(*flight)
+			if now.Sub(f.sent) < patience {
+				break
+			}
+			acceptable = max(acceptable, s.blame(now, f, patience))
+		}
+	}
+	return acceptable
+}
+
+// blame is [Scheduler.acceptableLoss] according to one call that has waited for too long.
+func (s *Scheduler) blame(now time.Time, f *flight, patience time.Duration) loss {
+	p, open := s.progressFor(now, f.kind), s.overdue.open
+	oldest, hiccup := open[0], overdue(s.limit.typical.value)
+	slow := f.kind.answers.late.After(s.flights.reached) && now.Sub(f.kind.answers.late) < Overtime
+	if slow || f.retry || f.sent.Before(p.reached) || now.Sub(p.responded) < patience {
+		return keepAll
+	}
+	// A call of the same burst is probably blocked or slow like the late ones, and not because of them.
+	gap := f.asked.Sub(oldest.flight.asked)
+	later := gap > patience || p.reached.After(oldest.flight.sent) && f.asked.After(p.responded)
+	// A pool fills one call at a time, and often from one topic. A stall stops all topics at once.
+	filled := p.reached.Sub(oldest.flight.sent) > hiccup
+	oneTopic := len(open) > firstRoom && f.topic != oldest.flight.topic &&
+		!slices.ContainsFunc(open[:firstRoom+1], func(c *Call) bool { return c.flight.topic != oldest.flight.topic })
+	switch {
+	case later && (filled || oneTopic), oneTopic && gap > hiccup && f.kind.answers.quick(now):
+		return losesBroadcasts
+	case later:
+		return losesWork
+	}
+	return keepAll
+}
