@@ -29,7 +29,7 @@ type finder struct {
 	schedule *schedule
 	log      *slog.Logger
 	found    func()        // wakes the worker
-	doubt    chan struct{} // wakes the sweep; has room for one
+	gap      chan struct{} // wakes the sweep; has room for one
 
 	abort atomic.Pointer[context.CancelFunc] // ends the current sweep
 
@@ -56,8 +56,8 @@ func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
 		return false, err
 	}
 	f.schedule.advance(t.snapshot, found, all)
-	if f.schedule.doubtful() {
-		wait.Wake(f.doubt)
+	if f.schedule.needsSweep() {
+		wait.Wake(f.gap)
 	}
 	return false, nil
 }
@@ -102,8 +102,8 @@ func (f *finder) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-time.After(idle):
-		case <-f.doubt:
-			if !f.schedule.doubtful() {
+		case <-f.gap:
+			if !f.schedule.needsSweep() {
 				continue
 			}
 		}
@@ -111,7 +111,7 @@ func (f *finder) Run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			retries.Failures, idle = 0, max(sweepInterval, 1000*cost)
-			if f.schedule.doubtful() {
+			if f.schedule.needsSweep() {
 				wait.Sleep(ctx, min(4*cost, 2*time.Second))
 			}
 		case !errors.Is(err, context.Canceled):
@@ -130,7 +130,7 @@ func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
 	f.abort.Store(&abort)
-	identity, doubts := f.schedule.beginSweep()
+	identity, gaps := f.schedule.beginSweep()
 	for start, more := beginning, identity != ""; more; more = start != beginning {
 		for f.schedule.crowded() {
 			if !wait.Sleep(ctx, 100*time.Millisecond) {
@@ -143,7 +143,7 @@ func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 		}
 		cost += time.Since(began)
 	}
-	f.schedule.endSweep(doubts)
+	f.schedule.endSweep(gaps)
 	return cost, nil
 }
 

@@ -79,7 +79,7 @@ func New(o Options, d Deps) (*Reader, error) {
 	r.claim = newClaim(r, tel, d.Embedded)
 	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
 	r.fresh.other, r.retry.other = r.retry, r.fresh
-	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, doubt: make(chan struct{}, 1)}
+	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, gap: make(chan struct{}, 1)}
 	return r, r.observe(ctx, tel.Meter)
 }
 

@@ -6,8 +6,13 @@ import (
 	"time"
 )
 
-// Bounds of ids and hashes.
+// The schedule decides which topics the reader serves next. The rows of one topic must be published in their order,
+// so the unit is the topic: the finder adds the topics of new rows, a worker takes some for a round, and afterwards
+// each goes back into the queue that fits the outcome of its first unfinished row, or is forgotten.
+
 const (
+	// beginning lies before every id and hash, and nothing after all of them. A topic that continues at nothing has
+	// no waiting row.
 	beginning int64 = math.MinInt64
 	nothing   int64 = math.MaxInt64
 )
@@ -22,23 +27,31 @@ type queue int
 const (
 	arrivals queue = iota // a few new topics, which need not wait for a backlog
 	blocked               // another transaction has locked the first row
-	backlog
+	backlog               // many new topics, and those that have further rows
+
+	// A topic whose first row has failed moves one queue further with each failure, and then stays in the last one.
 	firstRetry
 	secondRetry
-	_
-	_
-	_
+	thirdRetry
+	fourthRetry
+	fifthRetry
 	lastRetry
+
 	forbidden // the API key does not allow the row
-	queues
+	queues    // the number of queues
 )
 
-// delay is far below the 30 s for which routers remember every key.
+// delay returns how long a topic waits in a queue. It is far below the 30 s for which routers remember every key, so
+// a row that is published again is recognized.
 func (q queue) delay() time.Duration {
 	return [queues]time.Duration{
 		blocked:     time.Second,
-		secondRetry: 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second,
-		forbidden: 5 * time.Second,
+		secondRetry: 100 * time.Millisecond,
+		thirdRetry:  250 * time.Millisecond,
+		fourthRetry: 500 * time.Millisecond,
+		fifthRetry:  time.Second,
+		lastRetry:   2 * time.Second,
+		forbidden:   5 * time.Second,
 	}[q]
 }
 
@@ -75,11 +88,14 @@ type schedule struct {
 	topics map[int64]*topic
 	queues [queues][]*topic
 
-	// Unless doubts exceeds swept, topics covers all rows of the transactions in the snapshot seen.
-	// Otherwise, each turn starts at the beginning of its topic.
-	identity      string // of the table
-	seen          string // "" for format 1
-	doubts, swept int
+	// identity identifies the table. seen is the snapshot up to which the finder has reported its transactions, and is
+	// empty for a table of format 1.
+	identity, seen string
+
+	// gaps counts the times when topics has missed rows, because the reader has started or its memory was full. A sweep
+	// reads the whole table, and so fills the gaps that arose before it began; filledGaps is their number. While a gap
+	// is open, the positions cannot be trusted, so each turn starts at the beginning of its topic.
+	gaps, filledGaps int
 }
 
 func newSchedule() *schedule { return &schedule{topics: map[int64]*topic{}} }
@@ -89,7 +105,7 @@ func (s *schedule) restart(identity, seen string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.identity, s.seen = identity, seen
-	s.doubts++
+	s.gaps++
 }
 
 // advance adds the topics of the transactions up to a snapshot.
@@ -101,7 +117,7 @@ func (s *schedule) advance(seen string, found []position, all bool) {
 		found, all = nil, all && len(found) == 0
 	}
 	if !all {
-		s.doubts++
+		s.gaps++
 	}
 	s.insert(found)
 }
@@ -129,26 +145,27 @@ func (s *schedule) insert(found []position) {
 }
 
 // beginSweep returns the table to sweep, or "" if it has format 1, and the argument for endSweep.
-func (s *schedule) beginSweep() (identity string, doubts int) {
+func (s *schedule) beginSweep() (identity string, gaps int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.seen == "" {
 		return "", 0
 	}
-	return s.identity, s.doubts
+	return s.identity, s.gaps
 }
 
-// endSweep removes the doubts that arose before the sweep began.
-func (s *schedule) endSweep(doubts int) {
+// endSweep fills the gaps that arose before the sweep began.
+func (s *schedule) endSweep(gaps int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.swept = doubts
+	s.filledGaps = gaps
 }
 
-func (s *schedule) doubtful() bool {
+// needsSweep reports whether the table may have waiting rows that the schedule does not know.
+func (s *schedule) needsSweep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.doubts > s.swept
+	return s.gaps > s.filledGaps
 }
 
 // crowded reports whether a sweep should wait for the worker.
@@ -185,7 +202,7 @@ func (s *schedule) take(l lane, identity string, now time.Time) (turns []*turn, 
 	for q := l.first; q <= l.last && identity == s.identity; q++ {
 		for len(turns) < l.topics && len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now) {
 			t := s.pop(q)
-			if s.doubts > s.swept {
+			if s.gaps > s.filledGaps {
 				t.from = beginning
 			}
 			turns = append(turns, &turn{position: t.position, queue: q, failures: t.failures})
@@ -228,7 +245,7 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 			continue
 		}
 		delete(s.topics, s.pop(q).hash)
-		s.doubts++
+		s.gaps++
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 func crowd(n int) *schedule {
 	s := newSchedule()
 	s.restart("table", "1:1:")
-	_, doubts := s.beginSweep()
-	s.endSweep(doubts)
+	_, gaps := s.beginSweep()
+	s.endSweep(gaps)
 	found := make([]position, n)
 	for i := range found {
 		found[i] = position{int64(i), 10}
@@ -76,7 +76,7 @@ func TestForgottenTopicStartsAtItsBeginning(t *testing.T) {
 	failDue(s, freshLane(), codes.PermissionDenied, now)
 	s.advance("3:3:", []position{{0, 11}}, true)
 	turns, _ := s.take(freshLane(), "table", now)
-	if len(turns) != 1 || turns[0].from != beginning || !s.doubtful() {
-		t.Errorf("%d turns, and no sweep follows: %t", len(turns), !s.doubtful())
+	if len(turns) != 1 || turns[0].from != beginning || !s.needsSweep() {
+		t.Errorf("%d turns, and no sweep follows: %t", len(turns), !s.needsSweep())
 	}
 }

@@ -14,22 +14,37 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
-// call is the state of a push about which a handler decides.
-type call struct {
-	span   Span
-	key    string         // in histories; empty for none
-	change presenceChange // if the handler replies ok
-	again  Effect         // repeats the call; nil unless the push has a key
+// A push that a handler decides about takes four steps:
+//
+//  1. [Push.callHandler] asks a router to call the handler. The channel's later messages wait from here on.
+//  2. [PushReplied] brings the result. A failure is answered at once, unless the handler still works on the push.
+//  3. [Push.respond] executes the response: it changes the channel, and sends the response's pushes to the client.
+//  4. [Push.published] sends the reply, once every broadcast has a result. Then [Push.endCall] lets the channel go on.
 
-	// From the response, until its broadcasts are published.
-	reply      wsframe.Frame // zero for none
-	rejection  error         // in the reply; nil for ok
+// call is the state of such a push.
+type call struct {
+	span Span
+	// key is the push's key as histories store it, and is empty if the push has none.
+	key string
+	// change is the change of presence that the client has asked for. It applies if the handler replies ok.
+	change presenceChange
+	// again repeats the call. It is nil unless the push has a key.
+	again Effect
+
+	// The remaining fields keep the response until its broadcasts are published.
+
+	// reply is the encoded reply, or zero if the client gets none. rejection is the error in it, or nil for ok.
+	reply     wsframe.Frame
+	rejection error
+	// stop closes the channel after the reply.
 	stop       bool
 	stopReason string
+	// publishing counts the results that are missing, and failure is the first error among those that have arrived.
 	publishing int
-	failure    error // of a broadcast
+	failure    error
 }
 
+// callHandler begins the call, and charges the push's size to its socket until the call ends.
 func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change presenceChange) {
 	p.call = &call{key: p.scoped(s, b, a.key), change: change}
 	p.size = int32(len(b.Payload) + len(b.Event) + len(p.ref) + len(p.topic)) //nolint:gosec // of one frame
@@ -57,6 +72,7 @@ func (p *Push) waitsOn(s *step, err error) bool {
 
 const errTooLarge = rights.Error("message is too large for the handler")
 
+// apply handles the result of the call.
 func (e PushReplied) apply(s *step) {
 	p := e.Push
 	switch {
@@ -76,6 +92,7 @@ func (e PushReplied) apply(s *step) {
 	s.advance(p.c)
 }
 
+// handlerCrashed closes the channel, as Phoenix does when its process crashes.
 func (p *Push) handlerCrashed(s *step, err error) {
 	if p.keyed { // otherwise the client would repeat the push without end
 		p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
@@ -105,8 +122,9 @@ func (p *Push) respond(s *step, r PushResponse) {
 	for _, b := range broadcasts {
 		s.do(Publish{p, b, s.userOf(c), k.span.Facts.Key, Wait{}})
 	}
+	// The broadcasts that the router has published itself count as one more result, which is known already.
 	k.stop, k.stopReason, k.publishing = r.Stop, r.StopReason, len(broadcasts)+1
-	p.published(s, r.Failed) // the router has published the other broadcasts
+	p.published(s, r.Failed)
 }
 
 // readReply encodes the reply, and returns the change of the client's presence.
@@ -181,6 +199,7 @@ func (p *Push) published(s *step, err error) {
 	}
 }
 
+// endCall reports the outcome to the log and the trace, and releases the push. counted applies only with an error.
 func (p *Push) endCall(s *step, counted Outcome, err error) {
 	topic, event := p.c.topic, p.call.span.Facts.Event
 	switch {

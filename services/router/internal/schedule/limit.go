@@ -94,7 +94,10 @@ func (l *limit) reduce(next state, calls float64) {
 	l.enter(next)
 }
 
-// advance makes the changes that time alone causes.
+// advance makes the changes that time alone causes: it moves an open limit, returns to open when the backlog has
+// ended, and begins the next measurement. These are rows of the table of states in
+// docs/decisions/0038-scheduling-calls.md, which also explains the terms live, surge, wait and baseline. The rules
+// interact, so compare any change with the random applications of tests/bench/README.md.
 func (l *limit) advance(now time.Time) {
 	elapsed := now.Sub(l.now)
 	l.now = now
@@ -106,20 +109,21 @@ func (l *limit) advance(now time.Time) {
 		l.pool.surge(now)
 	}
 	l.pass(l.state, elapsed)
-	if !l.lives.surge() && (!l.queues || l.live <= l.load) {
+	if !l.lives.surge() && (!l.queues || l.live <= l.load) { // live calls no longer pile up, so overload.go starts anew
 		l.trend, l.overran = trend{}, time.Time{}
 		l.behind = 0
 	}
+	// A limit that is not open lasts only while it holds calls back.
 	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.checkHoldsCalls() {
 		l.needed = now
 	}
 	switch {
 	case l.state == open:
-		l.sheds = l.sheds && l.waiting > 0
+		l.sheds = l.sheds && l.waiting > 0 // live calls are refused only until the queue is empty
 		l.ramp(elapsed.Seconds())
 	case now.Sub(l.needed) > minRetry && (!l.timedOut || now.Sub(l.needed) > l.period()): // clients pause after timeouts
 		l.enter(open)
-	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)):
+	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)): // a new period has begun
 		l.reduce(measuring, l.calls/2)
 	}
 }
