@@ -119,6 +119,24 @@ func TestPlainPushesOfAQuickKindOutlastOnlyAShortStall(t *testing.T) {
 	}
 }
 
+func TestResponsesOfOtherKindsHideNoFullPool(t *testing.T) {
+	b := newBench()
+	blocked := []*Call{b.call(turns.Push, false, ""), b.call(turns.Push, false, "")}
+	b.answerAnother()
+	b.timeOut(blocked...)
+	b.call(turns.Push, true, "starves")
+	var closed []*Call
+	for range 8 {
+		typing := &Call{Class: turns.Push, Kind: Kind{Event: "typing"}, Timeout: timeout, Latest: b.now}
+		b.Submit(b.now, typing)
+		b.Done(b.now, typing, Answered)
+		closed = append(closed, b.closed(second/2)...)
+	}
+	if !slices.Equal(closed, blocked[1:]) {
+		t.Errorf("closed %v, want %v", closed, blocked[1:])
+	}
+}
+
 func TestOnlyALateResponseEndsAStall(t *testing.T) {
 	for answered, want := range map[bool]state{true: open, false: stalled} {
 		b := newBench()
