@@ -256,6 +256,7 @@ func (v *verdicts) judgeOthers(o *observed) {
 			"a page took %s, and %d pushes failed", o.slowestPage, o.othersFailed)
 	case !o.cancels || o.pool <= o.routers: // each router keeps one late call
 	case o.others == 0 && o.pool <= min(o.calls-1, 3)*o.routers: // or three, while no call shows that pages starve
+	case o.others == 0 && o.typing > 0 && !o.warm: // an event that has never been quick looks like a slow one
 	case o.plain && !o.oneRoom, o.plain && o.others == 0: // this can look like a stall, which plain pushes outlast
 		v.check(o, "1 plain pushes give the pool back", o.slowestPage <= 20*second, "a page took %s", o.slowestPage)
 	case o.others == 0:

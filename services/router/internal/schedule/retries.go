@@ -41,29 +41,42 @@ type Message struct {
 
 // retries has what the messages of a backend share.
 type retries struct {
-	// nextTrial is when the next trial is due. The message that began at newest gets it first, because the older
-	// ones may be blocked. spare counts further trials, which quick results have earned.
-	nextTrial, newest time.Time
-	spare             int
+	forTurn, forTrial waiting
+	// nextTrial is when the next trial is due. spare counts further trials, which quick results have earned.
+	nextTrial time.Time
+	spare     int
 	// longer is the only call that has more than the usual overtime, or nil. A proxy that gives up on it takes its
 	// server out of service, and must not do that with all servers at once.
 	longer *Call
 }
 
+// waiting remembers the newest message that waits for something. It goes first, because the older ones may be blocked.
+type waiting struct{ began, asked time.Time }
+
+// take reports whether a message gets one of the free things. The last one is kept for the newest message.
+func (w *waiting) take(now time.Time, m *Message, free int) bool {
+	if m.began.Before(w.began) && now.Sub(w.asked) < minRetry {
+		return free > 1
+	}
+	if *w = (waiting{}); free < 1 {
+		*w = waiting{m.began, now}
+	}
+	return free > 0
+}
+
 // takeTrial reports whether a message gets a trial now.
 func (r *retries) takeTrial(now time.Time, m *Message) bool {
-	r.newest = latest(r.newest, m.began)
-	switch wait := r.nextTrial.Sub(now); {
-	case wait < -Overtime:
+	if now.Sub(r.nextTrial) > Overtime {
 		r.spare = 0
-	case r.spare > 0:
-		r.spare--
-		return true
-	case wait > 0, wait > -minRetry && m.began.Before(r.newest):
-		return false
 	}
-	r.nextTrial = now.Add(trialPause)
-	return true
+	if !now.Before(r.nextTrial) && r.spare == 0 {
+		r.spare, r.nextTrial = 1, now.Add(trialPause)
+	}
+	taken := r.forTrial.take(now, m, r.spare)
+	if taken {
+		r.spare--
+	}
+	return taken
 }
 
 // Permit reports whether a message gets a call now, and sets the times of that call. A retry counts as late after a
@@ -104,7 +117,7 @@ func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
 	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
 	switch {
 	case s.acceptableLoss(now) != keepAll:
-	case m.Open == 0 && (l.hasRoom() || (m.slow || waited) && l.mayExceedRoom(now, c)):
+	case m.Open == 0 && (l.forTurn.take(now, m, l.room-l.count()) || (m.slow || waited) && l.mayExceedRoom(now, c)):
 		return turn
 	case lost && m.Open+m.failures == 1 && l.takeTrial(now, m): // only the second call of a message
 		return trial
