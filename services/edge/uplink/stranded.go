@@ -66,7 +66,8 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	s.lastOwn = lastOwn
 	served := sortedIDs(serves)
 	stays := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
-	if s.serves = served; len(others) > 0 || !stays || s.logged.IsZero() {
+	s.serves = served
+	if len(others) > 0 || !stays || s.logged.IsZero() {
 		s.others = sortedIDs(others)
 	}
 	switch {

@@ -394,7 +394,8 @@ func TestTheRetryAfterALostCallHasItsWholeTimeout(t *testing.T) {
 
 func TestBlockedMessagesDoNotTakeTheRetryOfALostCall(t *testing.T) {
 	behave := func(message string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-		return map[bool]time.Duration{true: never}[strings.HasPrefix(message, "blocked") || message == "m" && n == 1], nil, nil
+		hangs := strings.HasPrefix(message, "blocked") || message == "m" && n == 1
+		return map[bool]time.Duration{true: never}[hangs], nil, nil
 	}
 	withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
 		defer a.chatter()()

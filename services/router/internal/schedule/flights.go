@@ -74,7 +74,8 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 func (fs *flights) end(c *Call, lingers bool) {
 	fs.count--
 	fs.bytes -= c.Bytes
-	if c.flight.left = lingers; !lingers || c.flight.place == nil {
+	c.flight.left = lingers
+	if !lingers || c.flight.place == nil {
 		fs.vacate(&c.flight)
 	}
 }
@@ -103,7 +104,8 @@ func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
 		if fs.reached.Sub(oldest.sent) < overdue(typical) {
 			return
 		}
-		if fs.vacate(oldest); !oldest.left {
+		fs.vacate(oldest)
+		if !oldest.left {
 			oldest.hangs = fs.hanging.PushBack(oldest)
 		}
 	}

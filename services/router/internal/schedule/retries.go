@@ -58,7 +58,8 @@ func (w *waiting) take(now time.Time, m *Message, free int) bool {
 	if m.began.Before(w.began) && now.Sub(w.asked) < minRetry {
 		return free > 1
 	}
-	if *w = (waiting{}); free < 1 {
+	*w = waiting{}
+	if free < 1 {
 		*w = waiting{m.began, now}
 	}
 	return free > 0
