@@ -60,7 +60,7 @@ services:
   redis:
     <<: *program
     image: valkey/valkey:8.1
-    command: [valkey-server, --save, ""]
+    command: [valkey-server, --save, "", --protected-mode, "no"]   # only the two internal networks reach it
     user: "999:999"
     networks: [eu, us]
 
