@@ -54,11 +54,9 @@ func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
 		if got := fleet["router"].Environment["SKEIN_CHECK_ORIGIN"]; got != "" {
 			t.Errorf("an option of the edges would restart the routers: got %q", got)
 		}
-		for _, other := range []string{"backend.yaml", "backend.yaml -f application.yaml"} {
-			for name, s := range config("compose.yaml -f " + other) {
-				if s.Environment["SKEIN_API_KEYS"] == "given" {
-					t.Errorf("%s gives the routers their own keys, but %s has those of .env", other, name)
-				}
+		for name, s := range config("compose.yaml -f backend.yaml") { // another test compares it with application.yaml
+			if s.Environment["SKEIN_API_KEYS"] == "given" {
+				t.Errorf("backend.yaml gives the routers their own keys, but %s has those of .env", name)
 			}
 		}
 		for name, edge := range map[string]string{"develop/compose.yaml": "edge", "sites.yaml": "eu-edge"} {
