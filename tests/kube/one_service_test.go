@@ -53,7 +53,9 @@ func TestRoutersAreUpdatedAlone(t *testing.T) {
 		"--subscribers", "200", "--topics", "6", "--rate", "6")...)
 	f.run(t, "sh", "-ec", programs+commands(t, "docs/update-one-service.md", "echo"), tools())
 	f.awaitStopped(t, old)
-	if result := run.Finish(t); !result.OK || result.Reconnects > 0 {
+	result := run.Finish(t)
+	traffic.MissedNothing(t, result)
+	if result.Reconnects > 0 {
 		t.Errorf("%s; %d reconnects, want none", result.Summary, result.Reconnects)
 	}
 	if !slices.Equal(others(), kept) {
