@@ -158,7 +158,7 @@ func (o *observed) traffic() {
 		})
 	})
 	all.Go(func() { every(o.typing, func(n int) { o.push(ctx, 2000+n%30, "room:typing", "{}", false) }) })
-	for user := range o.routers * oneIf(o.warm) {
+	for user := range 3 * o.routers * oneIf(o.warm) {
 		o.push(ctx, 3000+user, "room:calm", numbered(3000+user, 0), false)
 	}
 	if o.hasInnocent() {

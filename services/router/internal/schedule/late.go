@@ -94,16 +94,16 @@ func (s *Scheduler) canSpare(now time.Time, c *Call) bool {
 		l.shrink(now, min(l.room, len(l.open)), acceptable)
 		return false
 	}
-	if c.role == trial && (!l.hasRoom() || !s.servedBeside(now, c)) {
+	if c.role == trial && (!l.hasRoom() || !s.servedBeside(c)) {
 		c.Overtime = min(c.Overtime, c.restOfTimeout)
 	}
 	// Nobody repeats a live call, so closing it on a mere guess would lose its broadcasts.
-	return c.Retry() || l.hasRoom() || l.mayExceedRoom(now, c) && (c.Live || s.servedBeside(now, c))
+	return c.Retry() || l.hasRoom() || l.mayExceedRoom(now, c) && (c.Live || s.servedBeside(c))
 }
 
 // servedBeside reports whether the backend has had a worker for somebody else during a call.
-func (s *Scheduler) servedBeside(now time.Time, c *Call) bool {
-	p := s.progressFor(now, c.flight.kind)
+func (s *Scheduler) servedBeside(c *Call) bool {
+	p := s.progressFor(c.flight.kind)
 	return p.reached.After(c.flight.sent) || p.responded.Sub(c.flight.sent) > c.Timeout/2
 }
 
@@ -142,7 +142,8 @@ func (s *Scheduler) Ended(now time.Time, c *Call, answered bool) {
 	if !answered {
 		return
 	}
-	s.flights.responded, c.flight.kind.answers.responded, c.flight.kind.answers.late = now, now, now
+	s.flights.responded = now
+	c.flight.kind.answers.afterTimeout(now)
 	growth := 1
 	if !s.Overtaken(c) { // nobody else seems to need the backend
 		s.flights.heard, s.flights.scouts, growth = now, 0, 3

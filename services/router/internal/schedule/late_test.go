@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -28,10 +29,12 @@ func (b *bench) call(class turns.Class, live bool, channel string) *Call {
 
 // answerAnother shows that the backend has a free worker.
 func (b *bench) answerAnother() {
-	b.now = b.now.Add(10 * ms)
-	c := b.call(turns.Push, true, "other")
-	b.now = b.now.Add(10 * ms)
-	b.Done(b.now, c, Answered)
+	for range firstRoom {
+		b.now = b.now.Add(10 * ms)
+		c := b.call(turns.Push, true, "other")
+		b.now = b.now.Add(10 * ms)
+		b.Done(b.now, c, Answered)
+	}
 }
 
 // timeOut returns how many of the calls stay open.
@@ -93,10 +96,11 @@ func TestASilentBackendLosesItsLeastUsefulLateCallsFirst(t *testing.T) {
 		b.answerAnother()
 		b.timeOut(join, older, newer, plain)
 		b.call(turns.Push, true, "starves")
+		b.call(turns.Push, true, "starves too")
 		if early := b.closed(2 * second); len(early) > 0 {
 			t.Errorf("%s: closed %v before a call has starved", name, early)
 		}
-		want := map[bool][]*Call{false: {join, newer}, true: {newer, join, plain}}[served > 0]
+		want := map[bool][]*Call{false: {join, newer}, true: {newer, join}}[served > 0]
 		if closed := b.closed(3 * second); !slices.Equal(closed, want) || slices.Contains(closed, older) {
 			t.Errorf("%s: closed %v, want %v", name, closed, want)
 		}
@@ -119,21 +123,90 @@ func TestPlainPushesOfAQuickKindOutlastOnlyAShortStall(t *testing.T) {
 	}
 }
 
-func TestResponsesOfOtherKindsHideNoFullPool(t *testing.T) {
-	b := newBench()
-	blocked := []*Call{b.call(turns.Push, false, ""), b.call(turns.Push, false, "")}
-	b.answerAnother()
-	b.timeOut(blocked...)
-	b.call(turns.Push, true, "starves")
-	var closed []*Call
-	for range 8 {
-		typing := &Call{Class: turns.Push, Kind: Kind{Event: "typing"}, Timeout: timeout, Latest: b.now}
-		b.Submit(b.now, typing)
-		b.Done(b.now, typing, Answered)
-		closed = append(closed, b.closed(second/2)...)
+// push makes a plain push of an event.
+func (b *bench) push(event string, channel int) *Call {
+	c := &Call{Class: turns.Push, Live: true, Kind: Kind{Event: event}, Timeout: timeout, Latest: b.now}
+	c.Channel = Channel{Connection: fmt.Sprint(event, channel), Topic: fmt.Sprint(channel)}
+	b.Submit(b.now, c)
+	return c
+}
+
+// pushes makes n plain pushes of an event, each in its own topic.
+func (b *bench) pushes(event string, n int) (calls []*Call) {
+	for i := range n {
+		calls = append(calls, b.push(event, i))
 	}
-	if !slices.Equal(closed, blocked[1:]) {
-		t.Errorf("closed %v, want %v", closed, blocked[1:])
+	return calls
+}
+
+// answer lets the backend answer n calls of an event at once.
+func (b *bench) answer(event string, n int) {
+	for _, c := range b.pushes(event, n) {
+		b.Done(b.now, c, Answered)
+	}
+}
+
+// closedWhileAnswering is closed for a backend that keeps answering one event.
+func (b *bench) closedWhileAnswering(event string, d time.Duration) (calls []*Call) {
+	for range d / second {
+		b.answer(event, 1)
+		calls = append(calls, b.closed(second)...)
+	}
+	return calls
+}
+
+func TestResponsesOfOtherKindsHideNoFullPool(t *testing.T) {
+	for _, slowBefore := range []bool{false, true} {
+		b := newBench()
+		b.answer("save", 5)
+		if slowBefore {
+			slow := b.push("save", 0)
+			b.timeOut(slow)
+			b.Ended(b.now, slow, true)
+		}
+		blocked := b.pushes("save", 4)
+		b.now = b.now.Add(second)
+		b.answer("save", 1)
+		b.timeOut(blocked...)
+		b.pushes("save", 2)
+		if closed := b.closedWhileAnswering("typing", 4*second); len(blocked)-len(closed) >= firstRoom {
+			t.Errorf("after a slow call %t: closed %d of %d calls", slowBefore, len(closed), len(blocked))
+		}
+	}
+}
+
+func TestAHealthyBackendKeepsItsSlowPlainPushes(t *testing.T) {
+	for name, c := range map[string]struct{ quickAsks, slowSaves int }{
+		"one response of their event was quick": {quickAsks: 1},
+		"a call of a quick event is slow":       {slowSaves: 1},
+		"two of them are":                       {slowSaves: 2},
+	} {
+		b := newBench()
+		b.answer("ask", c.quickAsks)
+		b.answer("save", 5)
+		asks := b.pushes("ask", 6)
+		b.now = b.now.Add(second)
+		b.answer("save", 1)
+		b.timeOut(asks...)
+		saves := b.pushes("save", c.slowSaves)
+		closed := b.closedWhileAnswering("chat", 4*second)
+		for _, save := range saves {
+			b.Done(b.now, save, Answered)
+		}
+		if closed = append(closed, b.closedWhileAnswering("chat", 30*second)...); len(closed) > 0 {
+			t.Errorf("%s: closed %d calls", name, len(closed))
+		}
+	}
+}
+
+func TestAnEarlierLateCallTurnsNoStallIntoAFullPool(t *testing.T) {
+	b := newBench()
+	b.timeOut(b.push("save", 99))
+	b.answer("save", 5)
+	stalled := b.pushes("save", 6)
+	b.pushes("save", 2)
+	if open, closed := b.timeOut(stalled...), b.closed(timeout); open < len(stalled) || len(closed) > 0 {
+		t.Errorf("%d of %d calls stayed open, and %d were closed later", open, len(stalled), len(closed))
 	}
 }
 

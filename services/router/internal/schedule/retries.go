@@ -112,7 +112,7 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
 	l := &s.overdue
 	l.advance(now, s.limits.Calls)
-	recovered := m.Open == 0 && s.progressFor(now, s.limit.kind(c.Kind)).responded.After(m.changed)
+	recovered := m.Open == 0 && s.progressFor(s.limit.kind(c.Kind)).responded.After(m.changed)
 	// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
 	waited := recovered && l.reserved == 0 && now.Sub(m.changed) > Overtime
 	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
@@ -144,7 +144,7 @@ func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome
 	}
 	if outcome == TimedOut || outcome == Answered && c.role == trial {
 		m.failures++
-		m.slow, m.changed = s.progressFor(now, s.limit.kind(c.Kind)).reached.After(c.flight.sent), now
+		m.slow, m.changed = s.progressFor(s.limit.kind(c.Kind)).reached.After(c.flight.sent), now
 		// The backend may have only one worker, and gets most of its time back.
 		if m.failures >= failuresBeforeRest || took > Overtime && now.Before(l.wary[losesWork]) {
 			rest = max(rest, 2*took)

@@ -254,6 +254,7 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 func (s *Scheduler) begin(now time.Time, c *Call) {
 	s.flights.begin(now, c, s.flights.load() >= s.places())
 	c.flight.kind, c.flight.topic, c.flight.retry = s.limit.kind(c.Kind), c.Channel.Topic, c.Retry()
+	c.flight.kind.answers.sent(now)
 }
 
 func (s *Scheduler) send(now time.Time, c *Call) {

@@ -41,17 +41,36 @@ type progress struct {
 type answers struct {
 	progress
 
-	fast bool      // a call has needed only a small part of its timeout
-	late time.Time // of the latest response after the timeout
+	fast mean[float64] // the share of the recent calls that have needed only a small part of their timeout
+	late time.Time     // of the latest response after the timeout
+
+	// unanswered counts the calls that were sent since the latest response, beginning at firstUnanswered.
+	unanswered      int
+	firstUnanswered time.Time
+}
+
+func (a *answers) sent(now time.Time) {
+	if a.unanswered++; a.unanswered == 1 {
+		a.firstUnanswered = now
+	}
 }
 
 func (a *answers) inTime(now time.Time, c *Call) {
-	a.responded, a.reached = now, latest(a.reached, c.flight.sent)
-	a.fast = a.fast || now.Sub(c.flight.sent) < c.Timeout/5
+	a.responded, a.reached, a.unanswered = now, latest(a.reached, c.flight.sent), 0
+	fast := 0.0
+	if now.Sub(c.flight.sent) < c.Timeout/5 {
+		fast = 1
+	}
+	a.fast.follow(fast, memory)
+}
+
+func (a *answers) afterTimeout(now time.Time) {
+	a.responded, a.late, a.unanswered = now, now, 0
+	a.fast.follow(0, memory)
 }
 
 // quick reports whether calls of this kind normally have their response at once.
-func (a *answers) quick(now time.Time) bool { return a.fast && now.Sub(a.late) > Overtime }
+func (a *answers) quick() bool { return a.fast.n >= firstRoom && a.fast.value > 0.5 }
 
 func latest(a, b time.Time) time.Time {
 	if a.After(b) {
@@ -62,8 +81,8 @@ func latest(a, b time.Time) time.Time {
 
 // progressFor returns the responses that show whether the backend has a worker or a database connection for a call.
 // Other kinds may need none, so they count only if its own kind has nothing to tell.
-func (s *Scheduler) progressFor(now time.Time, k *kind) progress {
-	if k.answers.quick(now) {
+func (s *Scheduler) progressFor(k *kind) progress {
+	if k.answers.quick() {
 		return k.answers.progress
 	}
 	return s.flights.progress
@@ -82,15 +101,14 @@ func (s *Scheduler) acceptableLoss(now time.Time) loss {
 		return keepAll
 	}
 	oldest, newest := open[0], &open[len(open)-1].flight
-	patience := s.patience(oldest.Timeout)
+	patience := s.patience(oldest.Timeout + oldest.restOfTimeout)
 	// The backend answers, but too few calls. A late call that only stands in its queue takes nothing from them.
 	if s.limit.queues && s.limit.backlog() && now.Sub(s.flights.responded) < patience &&
 		s.flights.reached.Sub(oldest.flight.sent) > patience {
 		return losesBroadcasts
 	}
 	// The pages of the application may starve while no other call shows it.
-	if own := &newest.kind.answers; len(open) > firstRoom && own.quick(now) && own.reached.Before(newest.sent) &&
-		now.Sub(latest(own.responded, oldest.flight.sent)) > stallTimeouts*oldest.Timeout {
+	if len(open) > firstRoom && newest.kind.answers.quick() && s.outlastsStall(now, newest) {
 		return losesBroadcasts
 	}
 	acceptable := keepAll
@@ -108,24 +126,34 @@ func (s *Scheduler) acceptableLoss(now time.Time) loss {
 
 // blame is [Scheduler.acceptableLoss] according to one call that has waited for too long.
 func (s *Scheduler) blame(now time.Time, f *flight, patience time.Duration) loss {
-	p, open := s.progressFor(now, f.kind), s.overdue.open
-	oldest, hiccup := open[0], overdue(s.limit.typical.value)
-	slow := f.kind.answers.late.After(s.flights.reached) && now.Sub(f.kind.answers.late) < Overtime
-	if slow || f.retry || f.sent.Before(p.reached) || now.Sub(p.responded) < patience {
+	p, own, open := s.progressFor(f.kind), &f.kind.answers, s.overdue.open
+	oldest, hiccup := &open[0].flight, overdue(s.limit.typical.value)
+	slow := own.late.After(s.flights.reached) && now.Sub(own.late) < Overtime
+	// A single call can be slow by itself, above all while the backend answers other kinds.
+	single, silent := own.unanswered < 2, now.Sub(s.flights.responded) >= patience
+	if slow || f.retry || f.sent.Before(p.reached) || now.Sub(p.responded) < patience || single && !silent {
 		return keepAll
 	}
 	// A call of the same burst is probably blocked or slow like the late ones, and not because of them.
-	gap := f.asked.Sub(oldest.flight.asked)
-	later := gap > patience || p.reached.After(oldest.flight.sent) && f.asked.After(p.responded)
+	gap := f.asked.Sub(oldest.asked)
+	later := gap > patience || p.reached.After(oldest.sent) && f.asked.After(p.responded)
 	// A pool fills one call at a time, and often from one topic. A stall stops all topics at once.
-	filled := p.reached.Sub(oldest.flight.sent) > hiccup
-	oneTopic := len(open) > firstRoom && f.topic != oldest.flight.topic &&
-		!slices.ContainsFunc(open[:firstRoom+1], func(c *Call) bool { return c.flight.topic != oldest.flight.topic })
+	filled := len(open) >= firstRoom && p.reached.Sub(open[firstRoom-1].flight.sent) > hiccup
+	oneTopic := len(open) > firstRoom && f.topic != oldest.topic &&
+		!slices.ContainsFunc(open[:firstRoom+1], func(c *Call) bool { return c.flight.topic != oldest.topic })
+	certain := f.kind == oldest.kind && !single || silent && (!single || now.Sub(f.sent) >= 2*patience)
 	switch {
-	case later && (filled || oneTopic), oneTopic && gap > hiccup && f.kind.answers.quick(now):
+	case certain && (later && (filled || oneTopic) || oneTopic && gap > hiccup && own.quick()), s.outlastsStall(now, f):
 		return losesBroadcasts
 	case later:
 		return losesWork
 	}
 	return keepAll
+}
+
+// outlastsStall reports whether the kind of a call used to be fast, and has been without a response for longer
+// than a short stall.
+func (s *Scheduler) outlastsStall(now time.Time, f *flight) bool {
+	own, c := &f.kind.answers, s.overdue.open[0]
+	return own.fast.value > 0.5 && own.unanswered > 1 && now.Sub(own.firstUnanswered) > stallTimeouts*(c.Timeout+c.restOfTimeout)
 }
