@@ -254,7 +254,7 @@ func (v *verdicts) judgeOthers(o *observed) {
 	case !o.cancels && 3*o.messages < o.pool && !o.plain && !o.hopeless():
 		v.check(o, "1 a few messages leave workers free", o.slow == 0 && o.othersFailed == 0,
 			"a page took %s, and %d pushes failed", o.slowestPage, o.othersFailed)
-	case !o.cancels || o.pool <= o.routers: // each router keeps one late call
+	case !o.cancels || o.pool <= o.routers*(1+oneIf(o.plain)): // each router keeps one late call, or two plain pushes
 	case o.others == 0 && o.pool <= min(o.calls-1, 3)*o.routers: // or three, while no call shows that pages starve
 	case o.others == 0 && o.typing > 0 && !o.warm: // an event that has never been quick looks like a slow one
 	case o.plain && !o.oneRoom, o.plain && o.others == 0: // this can look like a stall, which plain pushes outlast
