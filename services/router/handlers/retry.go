@@ -99,8 +99,9 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 		outcome = schedule.Failed
 	}
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
-	// A copy can fail only because of the first call, for example at a unique index.
-	counts := result.succeeded() || !result.temporary() && !p.last.succeeded() && (!o.copy || p.calls.Open == 0)
+	// A copy can fail only because of the first call, for example at a unique index, or share that call's late crash.
+	final := !result.temporary() && !result.succeeded()
+	counts := result.succeeded() || final && !p.last.succeeded() && !o.copy
 	if counts && (o.open || p.calls.Open > 0) {
 		p.last = result
 	}
@@ -111,5 +112,5 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 		close(p.changed)
 		p.changed = nil
 	}
-	return o.open || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller)
+	return o.open || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller) && !(final && o.copy)
 }

@@ -326,6 +326,22 @@ func TestACrashIsFinalOnlyWithinTheTimeout(t *testing.T) {
 	}
 }
 
+func TestACopyThatCrashesTogetherWithTheLateCallIsNotFinal(t *testing.T) {
+	for _, copyNeeds := range []time.Duration{second, 1900 * time.Millisecond, 2 * second, 3 * second} {
+		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+			if needs, fails := map[int]time.Duration{1: 6500 * time.Millisecond, 2: copyNeeds}[n]; fails {
+				return needs, nil, status.Error(codes.Internal, "the database does not respond")
+			}
+			return 0, nil, nil
+		}
+		withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
+			if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took > 15*second {
+				t.Errorf("after %s: got %+v", copyNeeds, d)
+			}
+		})
+	}
+}
+
 func TestEarlierReleasesEndCallsAtTheirTimeout(t *testing.T) {
 	for level, want := range map[compat.Level][]string{"0.3": nil, "0.9": nil, "0.10": {"slow plain", "slow"}} {
 		withSlowApp(t, "http", 8, takes(7*second), func(_ *testing.T, a *slowApp) {
