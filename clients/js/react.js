@@ -398,6 +398,8 @@ class QueryMember {
       this.query?.reload(change === "URL" ? { load: options.load } : { topics });
       this.topicsKey = keyOf(topics);
       this.followOptions();
+      // The latest render has shown the change as pending, so React must render even if the query's state is the same.
+      this.state = { ...this.state };
     }
     this.copyState();
   }

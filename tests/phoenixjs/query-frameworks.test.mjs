@@ -108,6 +108,21 @@ for (const [name, next, meanwhile, joined] of [
   });
 }
 
+const topicSets = [[], ["a"], ["b"], ["a", "b"]];
+for (const shared of [[], ["a", "b"]]) {
+  for (const from of topicSets) {
+    for (const to of topicSets.filter((topics) => topics !== from)) {
+      test(`the same data is current after the topics [${from}] become [${to}], beside [${shared}]`, async (t) => {
+        const page = new Page(t);
+        const Both = ({ topics }) => [h(page.Query, { key: 1, topics }), h(page.Query, { key: 2, topics: shared })];
+        await page.render({ topics: from }, Both);
+        await page.render({ topics: to }, Both);
+        assert.equal(await page.after(2000), "current /a=1current /a=1");
+      });
+    }
+  }
+}
+
 test("with a function in load, other topics never show the previous data", async (t) => {
   const page = new Page(t);
   await page.render({ load: () => "one" });
@@ -161,6 +176,14 @@ for (const [name, useLive] of Object.entries(hooks)) {
       assert.deepEqual([await page.after(2000), page.warn.callCount()], ["current /a?q=50", 0]);
     });
   }
+
+  test(`${name} is current again if another URL or a function returns the same data at once`, async (t) => {
+    const page = Object.assign(pageOf(t), { bodyOf: () => [{ id: 1 }] });
+    for (const load of ["/a", "/b", () => [{ id: 1 }], "/a"]) {
+      await page.render({ load: () => load });
+      assert.equal(await page.after(2000), "current 1");
+    }
+  });
 
   test(`reload of ${name} uses the function of the latest render`, async (t) => {
     const page = pageOf(t);
