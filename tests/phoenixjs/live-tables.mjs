@@ -21,10 +21,11 @@ import { eventually } from "./wait.mjs";
 
 const manual = "docs/live-tables.md";
 const text = readFileSync(new URL(`../../${manual}`, import.meta.url), "utf8");
-const [[rules], [schema], [claim, routes, announce], [script, tanStackScript, supabaseScript]] =
+const [[rules], [schema, names], [claim, routes, announce], [script, tanStackScript, supabaseScript]] =
   ["yaml", "sql", "python", "js"].map((language) => blocks(manual, language));
 const [, supabaseNamespace, supabaseTopic] = text.match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);
-const config = `supabase: true\ntoken_keys: ${keyFile}\n${rules}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
+const allRules = rules.replace("topics: users", text.match(/`(topics: \[users.*?)`/)[1]);
+const config = `supabase: true\ntoken_keys: ${keyFile}\n${allRules}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config, http: true });
 const folder = mkdtempSync(path.join(tmpdir(), "skein-tables-"));
 const database = `postgres:///postgres?user=postgres&host=${folder}`;
@@ -46,6 +47,10 @@ def token():
     claims = {"sub": user}
 ${claim}    return claims
 ${routes}${announce}
+@app.get("/my-projects")
+def my_projects():
+    rows = select("SELECT name FROM projects JOIN members ON project_id = id WHERE user_id = %s", current_user())
+    return {"names": sorted(row["name"] for row in rows)}
 @app.get("/announce/<topic>")
 def announce_one(topic):
     announce(topic)
@@ -118,6 +123,21 @@ test("a new member's page joins and follows without a call", async (t) => {
   await shows("Website: 0 open");
   await db.query("UPDATE projects SET name = 'Blog' WHERE id = 1");
   await shows("Blog: 0 open");
+});
+
+test("the list of a user's projects follows their memberships and the names", async (t) => {
+  await db.query(names);
+  const [, call] = text.match(/``(client\.query.*?)``/);
+  const { query } = evaluate(`const query = ${call}`, { client: connect(t, "ada"), user: "ada" }, "query");
+  for (const [statement, wanted] of [
+    ["SELECT 1", "Blog"],
+    ["INSERT INTO members VALUES (2, 'ada')", "Blog,Shop"],
+    ["UPDATE projects SET name = 'Store' WHERE id = 2", "Blog,Store"],
+    ["DELETE FROM members WHERE project_id = 2 AND user_id = 'ada'", "Blog"],
+  ]) {
+    await db.query(statement);
+    await eventually(wanted, () => query.status === "current" && query.data.names.join() === wanted);
+  }
 });
 
 test("an app announces a change that no trigger has published", async (t) => {
