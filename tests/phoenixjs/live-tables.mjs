@@ -24,8 +24,8 @@ const text = readFileSync(new URL(`../../${manual}`, import.meta.url), "utf8");
 const [[rules], [schema, names], [claim, routes, announce], [script, tanStackScript, supabaseScript]] =
   ["yaml", "sql", "python", "js"].map((language) => blocks(manual, language));
 const [, supabaseNamespace, supabaseTopic] = text.match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);
-const allRules = rules.replace("topics: users", text.match(/`(topics: \[users.*?)`/)[1]);
-const config = `supabase: true\ntoken_keys: ${keyFile}\n${allRules}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
+const yaml = rules.replace("topics: users", text.match(/`(topics: \[users.*?)`/)[1]);
+const config = `supabase: true\ntoken_keys: ${keyFile}\n${yaml}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config, http: true });
 const folder = mkdtempSync(path.join(tmpdir(), "skein-tables-"));
 const database = `postgres:///postgres?user=postgres&host=${folder}`;
