@@ -103,6 +103,10 @@ func replaceWithNames(t *testing.T, program string) {
 			"forgotten settings, in another folder", `cd deploy/compose; ./replace -pshop -fcompose.yaml -f ../../own* edge`,
 			true, "tuning.yaml", "",
 		},
+		{
+			"a tag without an image", `SKEIN_ROUTER_TAG=missing replace "${all[@]}" router`,
+			true, "old ones still run(?s:.*)correct its tag", "",
+		},
 		{"a backend that exits", `BROKEN=1 replace "${all[@]}" plain`, true, "no database(?s:.*)others still run", ""},
 		{"an unhealthy backend", `SICK=1 SKEIN_REPLACE_TIMEOUT=3 replace "${all[@]}" checked`, true, "not healthy", ""},
 		{
