@@ -155,5 +155,6 @@ func (s *Scheduler) blame(now time.Time, f *flight, patience time.Duration) loss
 // than a short stall.
 func (s *Scheduler) outlastsStall(now time.Time, f *flight) bool {
 	own, c := &f.kind.answers, s.overdue.open[0]
-	return own.fast.value > 0.5 && own.unanswered > 1 && now.Sub(own.firstUnanswered) > stallTimeouts*(c.Timeout+c.restOfTimeout)
+	stall := stallTimeouts * (c.Timeout + c.restOfTimeout)
+	return own.fast.value > 0.5 && own.unanswered > 1 && now.Sub(own.firstUnanswered) > stall
 }
