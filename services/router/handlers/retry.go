@@ -101,7 +101,8 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
 	// A copy can fail only because of the first call, for example at a unique index, or share that call's late crash.
 	final := !result.temporary() && !result.succeeded()
-	counts := result.succeeded() || final && !p.last.succeeded() && !o.copy
+	ignored := final && o.copy
+	counts := result.succeeded() || final && !ignored && !p.last.succeeded()
 	if counts && (o.open || p.calls.Open > 0) {
 		p.last = result
 	}
@@ -112,5 +113,5 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 		close(p.changed)
 		p.changed = nil
 	}
-	return o.open || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller) && !(final && o.copy)
+	return o.open || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller) && !ignored
 }
