@@ -167,7 +167,7 @@ func replaceWithNames(t *testing.T, program string) {
 		const images = "docker images --format '{{.Repository}} {{.ID}}' 'skein*' | sort"
 		before := m.run(t, images)
 		m.run(t, functions+`echo 'ENV RELEASE=2' >>app/Dockerfile; echo 'ENV RELEASE=2' >>deploy/docker/Dockerfile
-			replace "${valkey[@]}" named --build
+			replace "${base[@]}" -f successor.yaml -f deploy/compose/valkey.yaml -f next.yaml named --build
 			docker inspect my-app | grep RELEASE=2`)
 		if after := m.run(t, images); after != before {
 			t.Errorf("the images\n%sbecame\n%s", before, after)
