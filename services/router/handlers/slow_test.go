@@ -475,15 +475,20 @@ func TestAMessageThatNeedsMinutesArrivesAndOnlyOneCallPassesAMinute(t *testing.T
 
 func TestTheRetryAfterALateCrashHasItsPause(t *testing.T) {
 	for asked, want := range map[time.Duration]time.Duration{0: second, 30 * second: 30 * second} {
-		var began []time.Time
+		calls := make(chan time.Time, 100)
 		behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
-			if began = append(began, time.Now()); n > 2 {
+			calls <- time.Now()
+			if n > 2 {
 				return 0, nil, nil
 			}
 			return 8 * second, nil, callstream.WithRetry(status.New(codes.Internal, "the database does not respond"), asked)
 		}
 		withSlowApp(t, "grpc", 8, behave, func(t *testing.T, a *slowApp) {
 			a.send(as("ann", 1), "m", 2*time.Minute)
+			var began []time.Time
+			for len(calls) > 0 {
+				began = append(began, <-calls)
+			}
 			if len(began) != 3 || began[2].Sub(began[1]) < 8*second+want {
 				t.Errorf("Retry-After %s: the calls began at %v", asked, began)
 			}
