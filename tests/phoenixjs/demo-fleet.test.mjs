@@ -26,7 +26,8 @@ const server = createServer(async (request, response) => {
   response.end(request.url === "/join" ? '{"rejection": {"reason": "from the backend"}}' : "");
 });
 const rules = namespaces("compose.yaml").join("\n").replace("dns:///chat:50051", `http://${address}`);
-const tracing = ["--otlp-endpoint", `http://${address}/v1/traces`, "--trace-ratio", "0"];
+// The ratio 0 would turn tracing off for the demo too.
+const tracing = ["--otlp-endpoint", `http://${address}/v1/traces`, "--trace-ratio", "1e-12"];
 const config = `${read("secrets/example.yaml")}\nnamespaces:\n${rules}\n`;
 const fleet = new Fleet({ routers: 2, edges: 3, config, edge: tracing, member: tracing });
 const browser = new Browser();
