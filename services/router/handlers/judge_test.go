@@ -261,7 +261,8 @@ func (v *verdicts) judgeOthers(o *observed) {
 		v.check(o, "1 plain pushes give the pool back", o.slowestPage <= 20*second, "a page took %s", o.slowestPage)
 	case o.others == 0:
 		v.check(o, "1 pages get the pool while nobody else pushes", o.slowestPage <= 10*second, "one took %s", o.slowestPage)
-	case o.messages+o.routers*oneIf(o.plain) < o.pool: // the user of a late plain push makes the next one
+	// The user of a late plain push makes the next one. Calls that fill handler_calls exclude others before any is late.
+	case o.messages+o.routers*oneIf(o.plain) < o.pool && o.messages <= (o.calls-1)*o.routers:
 		v.check(o, "1 fewer messages than the pool fail no other push", o.othersFailed == 0, "%d failed", o.othersFailed)
 		fallthrough
 	default:
