@@ -107,9 +107,13 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
 	mark, rules := p.edge.disconnects.Mark(), p.edge.current()
+	left, wasMoved := takeDeparture(r.Params)
 	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
 		return nil, refusal
+	}
+	if wasMoved && p.edge.mayHaveMissedDisconnect(client.SocketUser(), left) {
+		client.Expected = client.Expected.WithLoginCheck()
 	}
 	return func(c transport.Conn) transport.Handler {
 		if client.Rejected != "" {

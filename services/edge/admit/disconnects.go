@@ -3,12 +3,13 @@ package admit
 import (
 	"hash/maphash"
 	"sync"
+	"time"
 
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
 // keptDisconnects is the number of disconnects that may happen during one handshake. Each
-// needs about 40 bytes and its reason.
+// needs about 60 bytes and its reason.
 const keptDisconnects = 1 << 14
 
 // Disconnects remembers the latest disconnects for clients that are still connecting. A
@@ -32,6 +33,7 @@ type disconnect struct {
 	user       uint64 // hash, or 0 for any; a collision only makes a client connect again
 	connection uint64 // 0 for any
 	reason     string
+	at         time.Time
 }
 
 // Add records the disconnect of a user, of a connection, or of a user's connection. Call it
@@ -45,7 +47,7 @@ func (d *Disconnects) Add(user string, connection uint64, reason string) {
 	if len(d.ring) < keptDisconnects {
 		d.ring = append(d.ring, disconnect{})
 	}
-	d.ring[d.count%keptDisconnects] = disconnect{d.hash(user), connection, reason}
+	d.ring[d.count%keptDisconnects] = disconnect{d.hash(user), connection, reason, time.Now()}
 	d.count++
 }
 
@@ -80,4 +82,25 @@ func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (r
 		}
 	}
 	return "", false
+}
+
+// Recent reports whether all sockets of a user were disconnected within the last period. If some disconnects of that
+// period are forgotten, the user's may have been among them.
+func (d *Disconnects) Recent(user string, period time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.count == 0 {
+		return false
+	}
+	hash, start := d.hash(user), time.Now().Add(-period)
+	for age := range Mark(len(d.ring)) {
+		e := &d.ring[(d.count-1-age)%keptDisconnects]
+		if e.at.Before(start) {
+			return false
+		}
+		if e.user == hash && e.connection == 0 {
+			return true
+		}
+	}
+	return d.count > keptDisconnects
 }

@@ -2,7 +2,9 @@ package admit
 
 import (
 	"testing"
+	"time"
 
+	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -51,4 +53,32 @@ func TestForgottenDisconnectsAdmitNobody(t *testing.T) {
 	if _, v := d.Since(mark+1, ada, 1); v {
 		t.Errorf("applies: %t after the disconnect", v)
 	}
+}
+
+func TestRecentDisconnectsOfAUser(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var d Disconnects
+		expect := func(user string, period time.Duration, want bool) {
+			t.Helper()
+			if got := d.Recent(user, period); got != want {
+				t.Errorf("%q within %s: got %t, want %t", user, period, got, want)
+			}
+		}
+		expect("ada", time.Hour, false)
+		d.Add("ada", 0, "")
+		time.Sleep(time.Minute) // virtual time
+		d.Add("bob", 8, "")
+		d.Add("", 7, "")
+		expect("ada", time.Minute, true)
+		expect("ada", time.Minute-1, false)
+		expect("bob", time.Hour, false)
+		expect("", time.Hour, false)
+
+		for range keptDisconnects {
+			d.Add("eve", 0, "")
+		}
+		time.Sleep(time.Minute) // virtual time
+		expect("ada", time.Hour, true)
+		expect("ada", time.Second, false)
+	})
 }

@@ -83,6 +83,9 @@ type Greet struct{}
 
 func (Greet) apply(s *step) {
 	p := phx.Push{JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventUser, Payload: named(s.User())}
+	if e := s.who().expected; e != nil && e.CheckLogin {
+		p.Payload = phx.WithMember(p.Payload, "check_login", []byte("true"))
+	}
 	f, _ := s.version.Push(p) // never fails for text
 	s.send(f)
 }

@@ -4,6 +4,7 @@ package rights
 const (
 	UserParam     = "_skein_user"     // the user that the client expects; empty for a guest
 	IdentifyParam = "_skein_identify" // the client wants its user, or else the reason of its rejection
+	AwayParam     = "_skein_away"     // the milliseconds since an edge has moved the client
 )
 
 // EventUser tells such a client the user of its socket or of a channel, with the payload {"user": NAME}.
@@ -16,10 +17,13 @@ const (
 )
 
 // Expectation belongs to a client that is told its user. It can only reject, and so grants nothing.
-// It is immutable, and nil is a client that has sent neither parameter.
+// It is immutable, and nil is a client that has sent none of the parameters.
 type Expectation struct {
 	User   string
 	Stated bool // otherwise every user is right
+
+	// CheckLogin is true if the client may have missed a disconnect during its move.
+	CheckLogin bool
 }
 
 // Check returns the reason if the client does not expect a user, which is empty for a guest.
@@ -31,4 +35,12 @@ func (e *Expectation) Check(user string) error {
 		return ErrNoUser
 	}
 	return ErrOtherUser
+}
+
+// WithLoginCheck returns a copy that has CheckLogin.
+func (e *Expectation) WithLoginCheck() *Expectation {
+	if e == nil {
+		return &Expectation{CheckLogin: true}
+	}
+	return &Expectation{User: e.User, Stated: e.Stated, CheckLogin: true}
 }
