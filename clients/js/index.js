@@ -2577,6 +2577,7 @@ class Token {
     this.expires = 0;
     this.isRenewalDue = false;
     this.renewal = (null);
+    this.movedAt = null;
   }
 
   get expired() {
@@ -2593,6 +2594,18 @@ class Token {
 
   keepForNextUse() {
     this.isRenewalDue = false;
+  }
+
+  moved() {
+    if (this.source.url) this.movedAt ??= now();
+  }
+
+  moveParams() {
+    return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
+  }
+
+  arrived() {
+    this.movedAt = null;
   }
 
   async prepare() {
@@ -2615,6 +2628,7 @@ class Token {
       this.renewal = null;
       if (text === "") return false;
       [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
+      this.movedAt = null; // the backend has just confirmed the login
       this.onNew?.(text);
       return this.text === text;
     }));
@@ -2698,6 +2712,22 @@ class Authenticator {
   opened() {
     this.token.keepForNextUse();
     if (this.loginNeedsCheck) this.confirmLogin();
+  }
+
+  moved() {
+    this.token.moved();
+  }
+
+  moveParams() {
+    return this.token.moveParams();
+  }
+
+  admitted({ checkLogin }) {
+    this.token.arrived();
+    if (!checkLogin) return;
+    this.obtainedAt = -Infinity; // even a recent token is older than the move
+    this.recheckLoginLater();
+    this.confirmLogin();
   }
 
   expiredInHandshake() {
@@ -3015,7 +3045,8 @@ class Identity {
 
   handshakeParams() {
     const { expected } = this.logins;
-    return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
+    const user = expected !== null && { _skein_user: expected };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
   }
 
   // What the application does.
@@ -3096,6 +3127,8 @@ class Identity {
     const { owner, fallbackCheck, credentials } = this;
     const namesUser = topic === "phoenix" && event === userEvent;
     if (this.firstFrameArrived && !namesUser) return;
+    const checkLogin = namesUser && Object(payload).check_login === true;
+    if (!this.firstFrameArrived) this.authenticator?.admitted({ checkLogin });
     this.firstFrameArrived = true;
     this.edgeNamesUsers = namesUser;
     if (fallbackCheck && !namesUser) {
@@ -3153,6 +3186,10 @@ class Identity {
 
   connectionLost() {
     this.authenticator?.recheckLoginLater();
+  }
+
+  connectionMoved() {
+    this.authenticator?.moved();
   }
 
   attemptEnded() {
@@ -4688,6 +4725,7 @@ class Connection {
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
     const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    if (this.isOpen && isPlanned) this.identity.connectionMoved();
     if (this.isOpen && !isPlanned) this.identity.connectionLost();
     if (this.connector.busy) this.identity.attemptEnded();
     this.connector.fail();
@@ -6245,9 +6283,11 @@ class Follower {
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
+      const checkLogin = namesUser && Object(event.payload).check_login === true;
+      if (checkLogin) void this.confirmLogin(connection, used);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
-      if (!told) this.receive(topics, event, fields);
+      if (!told && !checkLogin) this.receive(topics, event, fields);
     }, () => (this.lastDataAt = now()));
     if (isAnotherUser) {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
@@ -6256,6 +6296,7 @@ class Follower {
     if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
       token.renewBeforeNextUse();
     }
+    if (open) token?.moved();
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
@@ -6287,11 +6328,13 @@ class Follower {
     for (const { name } of topics) url.searchParams.append("topic", name);
     if (id) url.searchParams.set("last_event_id", id);
     if (this.token) url.searchParams.set(this.options.param ?? "token", this.token.text);
+    for (const [name, value] of Object.entries(this.token?.moveParams() ?? {})) url.searchParams.set(name, value);
     return url.href;
   }
 
   opened(connection) {
     this.hasLostLogin = false;
+    this.token?.arrived();
     this.connector.enter("open");
     this.connector.failures = 0;
     this.tokenHasWorked = this.token !== null;
@@ -6365,6 +6408,16 @@ class Follower {
       if (token.text === used) token.expire(); // the backend has returned the same token
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
+  }
+
+  async confirmLogin(connection, used = "") {
+    const { token } = this;
+    if (!token) return;
+    token.renewBeforeNextUse(); // in case the stream ends first
+    for (let tries = 1; !(await token.renew()); tries++) {
+      if (!(await sleep(backoff.rejoinAfterMs(tries), connection.signal))) return;
+    }
+    if (hintsOf(token.text).fingerprint !== hintsOf(used).fingerprint) connection.abort();
   }
 
   async refresh() {

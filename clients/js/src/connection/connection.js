@@ -246,6 +246,7 @@ export class Connection {
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
     const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    if (this.isOpen && isPlanned) this.identity.connectionMoved();
     if (this.isOpen && !isPlanned) this.identity.connectionLost();
     if (this.connector.busy) this.identity.attemptEnded();
     this.connector.fail();

@@ -150,6 +150,28 @@ export class Authenticator {
     if (this.loginNeedsCheck) this.confirmLogin();
   }
 
+  /** @returns {void} */
+  moved() {
+    this.token.moved();
+  }
+
+  /** @returns {Record<string, string>} */
+  moveParams() {
+    return this.token.moveParams();
+  }
+
+  /**
+   * admitted ends a move, and checks the login if the edge advises that.
+   * @type {(advice: { checkLogin: boolean }) => void}
+   */
+  admitted({ checkLogin }) {
+    this.token.arrived();
+    if (!checkLogin) return;
+    this.obtainedAt = -Infinity; // even a recent token is older than the move
+    this.recheckLoginLater();
+    this.confirmLogin();
+  }
+
   /** @returns {boolean} */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;

@@ -230,7 +230,8 @@ export class Identity {
    */
   handshakeParams() {
     const { expected } = this.logins;
-    return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
+    const user = expected !== null && { _skein_user: expected };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
   }
 
   // What the application does.
@@ -360,6 +361,8 @@ export class Identity {
     const { owner, fallbackCheck, credentials } = this;
     const namesUser = topic === "phoenix" && event === userEvent;
     if (this.firstFrameArrived && !namesUser) return;
+    const checkLogin = namesUser && Object(payload).check_login === true;
+    if (!this.firstFrameArrived) this.authenticator?.admitted({ checkLogin });
     this.firstFrameArrived = true;
     this.edgeNamesUsers = namesUser;
     if (fallbackCheck && !namesUser) {
@@ -450,6 +453,14 @@ export class Identity {
    */
   connectionLost() {
     this.authenticator?.recheckLoginLater();
+  }
+
+  /**
+   * connectionMoved keeps the token. The next edge says whether the client has missed a disconnect.
+   * @returns {void}
+   */
+  connectionMoved() {
+    this.authenticator?.moved();
   }
 
   /**

@@ -31,6 +31,12 @@ export class Token {
     /** Whether the next connection asks for a new token, and uses this one only if that fails. */
     this.isRenewalDue = false;
     this.renewal = /** @type {Promise<boolean> | null} */ (null);
+    /**
+     * When an edge moved the connection of this token. It is null once the next edge has admitted the client.
+     * @private
+     * @type {number | null}
+     */
+    this.movedAt = null;
   }
 
   /**
@@ -57,6 +63,28 @@ export class Token {
   /** @returns {void} */
   keepForNextUse() {
     this.isRenewalDue = false;
+  }
+
+  /**
+   * moved notes a planned move, during which the client would miss the disconnect of a logout. Only a URL can report
+   * a logout.
+   * @returns {void}
+   */
+  moved() {
+    if (this.source.url) this.movedAt ??= now();
+  }
+
+  /**
+   * moveParams asks the next edge whether the user has been disconnected since the move.
+   * @returns {Record<string, string>}
+   */
+  moveParams() {
+    return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
+  }
+
+  /** @returns {void} */
+  arrived() {
+    this.movedAt = null;
   }
 
   /**
@@ -93,6 +121,7 @@ export class Token {
       this.renewal = null;
       if (text === "") return false;
       [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
+      this.movedAt = null; // the backend has just confirmed the login
       this.onNew?.(text);
       return this.text === text;
     }));

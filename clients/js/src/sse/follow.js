@@ -181,9 +181,11 @@ class Follower {
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
+      const checkLogin = namesUser && Object(event.payload).check_login === true;
+      if (checkLogin) void this.confirmLogin(connection, used);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
-      if (!told) this.receive(topics, event, fields);
+      if (!told && !checkLogin) this.receive(topics, event, fields);
     }, () => (this.lastDataAt = now()));
     if (isAnotherUser) {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
@@ -192,6 +194,7 @@ class Follower {
     if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
       token.renewBeforeNextUse();
     }
+    if (open) token?.moved();
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
@@ -232,12 +235,14 @@ class Follower {
     for (const { name } of topics) url.searchParams.append("topic", name);
     if (id) url.searchParams.set("last_event_id", id);
     if (this.token) url.searchParams.set(this.options.param ?? "token", this.token.text);
+    for (const [name, value] of Object.entries(this.token?.moveParams() ?? {})) url.searchParams.set(name, value);
     return url.href;
   }
 
   /** @type {(connection: AbortController) => void} */
   opened(connection) {
     this.hasLostLogin = false;
+    this.token?.arrived();
     this.connector.enter("open");
     this.connector.failures = 0;
     this.tokenHasWorked = this.token !== null;
@@ -329,6 +334,20 @@ class Follower {
       if (token.text === used) token.expire(); // the backend has returned the same token
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
+  }
+
+  /**
+   * confirmLogin requests a token until the backend responds. It reconnects if the user or the rights have changed.
+   * @type {(connection: AbortController, used?: string) => Promise<void>}
+   */
+  async confirmLogin(connection, used = "") {
+    const { token } = this;
+    if (!token) return;
+    token.renewBeforeNextUse(); // in case the stream ends first
+    for (let tries = 1; !(await token.renew()); tries++) {
+      if (!(await sleep(backoff.rejoinAfterMs(tries), connection.signal))) return;
+    }
+    if (hintsOf(token.text).fingerprint !== hintsOf(used).fingerprint) connection.abort();
   }
 
   /** @returns {Promise<boolean>} */
