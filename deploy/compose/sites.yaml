@@ -26,19 +26,19 @@ x-site: &site
 
 x-router: &router
   <<: *program
-  extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../images.yaml"}
+  image: skein-router:${SKEIN_TAG:-local}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-router}}
   depends_on: [redis]
 
 x-presence: &presence
   <<: *program
-  extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../images.yaml"}
+  image: skein-presence:${SKEIN_TAG:-local}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-presence}}
   depends_on: [redis]
 
 x-edge: &edge
   <<: *program
-  extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../images.yaml"}
+  image: skein-edge:${SKEIN_TAG:-local}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile, args: {SERVICE: skein-edge}}
 
 x-member: &member

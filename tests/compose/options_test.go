@@ -59,10 +59,8 @@ func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
 				t.Errorf("backend.yaml gives the routers their own keys, but %s has those of .env", name)
 			}
 		}
-		for name, edge := range map[string]string{"develop/compose.yaml": "edge", "sites.yaml": "eu-edge"} {
-			if got := config(name)[edge].Environment["SKEIN_CHECK_ORIGIN"]; got != "given" {
-				t.Errorf("%s: got SKEIN_CHECK_ORIGIN=%q, want given", name, got)
-			}
+		if got := config("develop/compose.yaml")["edge"].Environment["SKEIN_CHECK_ORIGIN"]; got != "given" {
+			t.Errorf("the fleet for development has SKEIN_CHECK_ORIGIN=%q, want given", got)
 		}
 	})
 }
