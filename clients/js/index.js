@@ -2577,6 +2577,8 @@ class Token {
     this.expires = 0;
     this.isRenewalDue = false;
     this.renewal = (null);
+    this.loginNeedsCheck = false;
+    this.isRequestOutdated = false;
     this.movedAt = null;
   }
 
@@ -2596,6 +2598,12 @@ class Token {
     this.isRenewalDue = false;
   }
 
+  recheckLoginLater() {
+    if (!this.source.url) return;
+    this.loginNeedsCheck = true;
+    this.renewBeforeNextUse();
+  }
+
   moved() {
     if (this.source.url) this.movedAt ??= now();
   }
@@ -2604,8 +2612,11 @@ class Token {
     return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
   }
 
-  arrived() {
+  arrived({ checkLogin }) {
     this.movedAt = null;
+    if (!checkLogin) return;
+    this.isRequestOutdated = true;
+    this.recheckLoginLater();
   }
 
   async prepare() {
@@ -2619,19 +2630,27 @@ class Token {
 
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.movedAt = null;
     this.source.abort();
   }
 
   renew() {
-    const renewal = (this.renewal ??= this.source.request().then((text) => {
+    if (this.renewal) return this.renewal;
+    const began = now();
+    this.isRequestOutdated = false;
+    const renewal = this.source.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
       if (text === "") return false;
+      if (this.isRequestOutdated) return this.renew();
       [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
-      this.movedAt = null; // the backend has just confirmed the login
-      this.onNew?.(text);
+      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began); // the login was still valid then
+      const mayBeOfAnotherLogin = this.loginNeedsCheck;
+      this.loginNeedsCheck = false;
+      this.onNew?.(text, { mayBeOfAnotherLogin });
       return this.text === text;
-    }));
+    });
+    this.renewal = renewal;
     return renewal;
   }
 }
@@ -2654,8 +2673,7 @@ class Authenticator {
       login.onLoggedOut();
     };
     this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
-    this.loginNeedsCheck = false;
+    this.token = new Token(this.source, (text, about) => guarded(report, () => login.onToken(text, about)));
     this.inherited = "";
     this.validAtDial = false;
     this.obtainedAt = -Infinity;
@@ -2687,9 +2705,7 @@ class Authenticator {
   }
 
   recheckLoginLater() {
-    if (!this.source.url) return;
-    this.loginNeedsCheck = true;
-    this.token.renewBeforeNextUse();
+    this.token.recheckLoginLater();
   }
 
   confirmLogin() {
@@ -2711,7 +2727,7 @@ class Authenticator {
 
   opened() {
     this.token.keepForNextUse();
-    if (this.loginNeedsCheck) this.confirmLogin();
+    if (this.token.loginNeedsCheck) this.confirmLogin();
   }
 
   moved() {
@@ -2722,12 +2738,9 @@ class Authenticator {
     return this.token.moveParams();
   }
 
-  admitted({ checkLogin }) {
-    this.token.arrived();
-    if (!checkLogin) return;
-    this.obtainedAt = -Infinity; // even a recent token is older than the move
-    this.recheckLoginLater();
-    this.confirmLogin();
+  admitted(advice) {
+    this.token.arrived(advice);
+    if (advice.checkLogin) this.confirmLogin();
   }
 
   expiredInHandshake() {
@@ -2741,7 +2754,7 @@ class Authenticator {
 
   async obtain(expired) {
     const { token } = this;
-    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired) return true;
+    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
     if (expired) token.expire();
     this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
     return this.obtaining;
@@ -2756,17 +2769,11 @@ class Authenticator {
     return true;
   }
 
-  renewed(text) {
-    const mayBeOfAnotherLogin = this.loginNeedsCheck;
-    this.loginNeedsCheck = false;
-    this.login.onToken(text, { mayBeOfAnotherLogin });
-  }
-
   async retryUntilRenewed() {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
-      if ((token.text !== old && !token.expired) || (await token.renew())) {
+      if ((token.text !== old && !token.expired && !token.loginNeedsCheck) || (await token.renew())) {
         this.obtainedAt = now();
         return true;
       }
@@ -6282,9 +6289,8 @@ class Follower {
       if (isAnotherUser) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
-      if (!open) this.opened(connection);
       const checkLogin = namesUser && Object(event.payload).check_login === true;
-      if (checkLogin) void this.confirmLogin(connection, used);
+      if (!open) this.opened(connection, { checkLogin });
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       if (!told && !checkLogin) this.receive(topics, event, fields);
@@ -6293,10 +6299,9 @@ class Follower {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     }
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
-    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
-      token.renewBeforeNextUse();
-    }
-    if (open) token?.moved();
+    const isLost = ending.payload.reason === "connection lost";
+    if (open && isLost && token?.text === used) token?.recheckLoginLater();
+    if (open && !isLost && ending.kind === "interrupted") token?.moved();
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
@@ -6332,12 +6337,13 @@ class Follower {
     return url.href;
   }
 
-  opened(connection) {
+  opened(connection, advice) {
     this.hasLostLogin = false;
-    this.token?.arrived();
     this.connector.enter("open");
     this.connector.failures = 0;
     this.tokenHasWorked = this.token !== null;
+    this.token?.arrived(advice);
+    if (this.token?.loginNeedsCheck) void this.confirmLogin(connection, this.token);
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
@@ -6410,10 +6416,8 @@ class Follower {
     }
   }
 
-  async confirmLogin(connection, used = "") {
-    const { token } = this;
-    if (!token) return;
-    token.renewBeforeNextUse(); // in case the stream ends first
+  async confirmLogin(connection, token) {
+    const used = token.text;
     for (let tries = 1; !(await token.renew()); tries++) {
       if (!(await sleep(backoff.rejoinAfterMs(tries), connection.signal))) return;
     }

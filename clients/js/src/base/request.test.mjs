@@ -290,6 +290,69 @@ test("a planned move needs no new token", async (t) => {
   assert.deepEqual([app.conns.length, server.requests.length], [2, 1]);
 });
 
+test("a token that arrives during a move only shortens the absence", async (t) => {
+  const { app } = await clientOf(t, [200, "first"]);
+  app.conns[0].onopen();
+  app.conns[0].onclose({ code: 1012 });
+  await app.pass(1000);
+  app.conns[1].onclose({ code: 1006 });
+  await app.pass(2000);
+  await until(() => app.conns.length === 3);
+  const away = new URL(app.conns[2].url).searchParams.get("_skein_away");
+  assert.ok(away !== null && away <= 2000, `away for ${away} ms`);
+});
+
+/** streams lets follow read scripted responses, and get its tokens from a server. */
+function streams(t, server) {
+  const state = { all: [], reasons: [] };
+  const fetch = async (url, { signal }) => new Response(new ReadableStream({
+    start(body) {
+      signal.addEventListener("abort", () => body.error(signal.reason));
+      const write = (event, payload) =>
+        body.enqueue(Buffer.from(`retry: 1\ndata: ${JSON.stringify({ topic: null, event, payload })}\n\n`));
+      state.all.push({ url, write });
+    },
+  }), { headers: { "content-type": "text/event-stream" } });
+  const listeners = { "skein:rejected": ({ payload }) => state.reasons.push(payload.reason) };
+  const feed = follow("http://edge/sse?topic=feed", `${server.url}/token`, listeners, { fetch, onError() {} });
+  t.after(() => feed.close());
+  return state;
+}
+
+test("a stream that reconnects with the token of a check does not ask for another one", async (t) => {
+  const server = await backend(t, () => [200, `token-${server.requests.length}`]);
+  const { all } = streams(t, server);
+  await until(() => all.length === 1);
+  all[0].write("skein:user", { user: "ada", check_login: true });
+  await until(() => all.length === 2);
+  assert.equal(all[1].url, "http://edge/sse?topic=feed&token=token-2");
+});
+
+test("a stream continues an unfinished check after the next move", async (t) => {
+  const server = await backend(t, [200, "first"]);
+  const { all, reasons } = streams(t, server);
+  await until(() => all.length === 1);
+  server.response = [500, ""];
+  all[0].write("skein:user", { user: "ada", check_login: true });
+  all[0].write("skein:disconnected", { reason: "restart" });
+  await until(() => all.length === 2);
+  server.response = [401, ""];
+  all[1].write("skein:user", { user: "ada" });
+  await until(() => reasons.includes("logged out"));
+});
+
+test("a response that may be older than the logout does not end the check", async (t) => {
+  const { app, server } = await clientOf(t, [200, "first"]);
+  app.conns[0].onopen();
+  server.response = () => {
+    server.response = [401, ""];
+    app.write(null, null, "phoenix", "skein:user", { user: "ada", check_login: true });
+    return [200, "first"];
+  };
+  void app.client.refreshToken();
+  await until(() => app.client.refusal === "logged out");
+});
+
 test("a load with the status 401 reveals a logout", async (t) => {
   const { app, server } = await clientOf(t, [200, "first"]);
   server.response = [401, ""];

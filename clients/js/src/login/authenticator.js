@@ -38,12 +38,7 @@ export class Authenticator {
     /** @private */
     this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
     /** @private */
-    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
-    /**
-     * Whether the login may have ended since the latest token arrived.
-     * @private
-     */
-    this.loginNeedsCheck = false;
+    this.token = new Token(this.source, (text, about) => guarded(report, () => login.onToken(text, about)));
     /**
      * The token of the connection, which a join without a token uses.
      * @private
@@ -105,14 +100,9 @@ export class Authenticator {
     this.source.timeLimit.shorten();
   }
 
-  /**
-   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
-   * @returns {void}
-   */
+  /** @returns {void} */
   recheckLoginLater() {
-    if (!this.source.url) return;
-    this.loginNeedsCheck = true;
-    this.token.renewBeforeNextUse();
+    this.token.recheckLoginLater();
   }
 
   /**
@@ -147,7 +137,7 @@ export class Authenticator {
   /** @returns {void} */
   opened() {
     this.token.keepForNextUse();
-    if (this.loginNeedsCheck) this.confirmLogin();
+    if (this.token.loginNeedsCheck) this.confirmLogin();
   }
 
   /** @returns {void} */
@@ -164,12 +154,9 @@ export class Authenticator {
    * admitted ends a move, and checks the login if the edge advises that.
    * @type {(advice: { checkLogin: boolean }) => void}
    */
-  admitted({ checkLogin }) {
-    this.token.arrived();
-    if (!checkLogin) return;
-    this.obtainedAt = -Infinity; // even a recent token is older than the move
-    this.recheckLoginLater();
-    this.confirmLogin();
+  admitted(advice) {
+    this.token.arrived(advice);
+    if (advice.checkLogin) this.confirmLogin();
   }
 
   /** @returns {boolean} */
@@ -193,7 +180,7 @@ export class Authenticator {
    */
   async obtain(expired) {
     const { token } = this;
-    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired) return true;
+    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
     if (expired) token.expire();
     this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
     return this.obtaining;
@@ -214,23 +201,13 @@ export class Authenticator {
 
   /**
    * @private
-   * @type {(text: string) => void}
-   */
-  renewed(text) {
-    const mayBeOfAnotherLogin = this.loginNeedsCheck;
-    this.loginNeedsCheck = false;
-    this.login.onToken(text, { mayBeOfAnotherLogin });
-  }
-
-  /**
-   * @private
    * @returns {Promise<boolean>}
    */
   async retryUntilRenewed() {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
-      if ((token.text !== old && !token.expired) || (await token.renew())) {
+      if ((token.text !== old && !token.expired && !token.loginNeedsCheck) || (await token.renew())) {
         this.obtainedAt = now();
         return true;
       }

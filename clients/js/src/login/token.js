@@ -20,7 +20,7 @@ export function claimsOf(token) {
 export class Token {
   /**
    * @param {import("./token-source.js").TokenSource} source
-   * @param {(text: string) => void} [onNew] can forget the token again
+   * @param {(text: string, about: { mayBeOfAnotherLogin: boolean }) => void} [onNew] can forget the token again
    */
   constructor(source, onNew) {
     this.source = source;
@@ -31,8 +31,15 @@ export class Token {
     /** Whether the next connection asks for a new token, and uses this one only if that fails. */
     this.isRenewalDue = false;
     this.renewal = /** @type {Promise<boolean> | null} */ (null);
+    /** Whether the login may have ended since the latest token arrived. */
+    this.loginNeedsCheck = false;
     /**
-     * When an edge moved the connection of this token. It is null once the next edge has admitted the client.
+     * Whether the backend may have answered the running request before a disconnect of the user.
+     * @private
+     */
+    this.isRequestOutdated = false;
+    /**
+     * Since when a moved client may have missed a disconnect. It is null once the next edge has admitted the client.
      * @private
      * @type {number | null}
      */
@@ -66,8 +73,17 @@ export class Token {
   }
 
   /**
-   * moved notes a planned move, during which the client would miss the disconnect of a logout. Only a URL can report
-   * a logout.
+   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
+   * @returns {void}
+   */
+  recheckLoginLater() {
+    if (!this.source.url) return;
+    this.loginNeedsCheck = true;
+    this.renewBeforeNextUse();
+  }
+
+  /**
+   * moved notes a planned move, during which the client would miss the disconnect of a logout.
    * @returns {void}
    */
   moved() {
@@ -82,9 +98,15 @@ export class Token {
     return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
   }
 
-  /** @returns {void} */
-  arrived() {
+  /**
+   * arrived ends a move, and takes the advice in the edge's first frame.
+   * @type {(advice: { checkLogin: boolean }) => void}
+   */
+  arrived({ checkLogin }) {
     this.movedAt = null;
+    if (!checkLogin) return;
+    this.isRequestOutdated = true;
+    this.recheckLoginLater();
   }
 
   /**
@@ -107,6 +129,7 @@ export class Token {
    */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.movedAt = null;
     this.source.abort();
   }
 
@@ -115,16 +138,23 @@ export class Token {
    * @returns {Promise<boolean>}
    */
   renew() {
+    if (this.renewal) return this.renewal;
+    const began = now();
+    this.isRequestOutdated = false;
     /** @type {Promise<boolean>} */
-    const renewal = (this.renewal ??= this.source.request().then((text) => {
+    const renewal = this.source.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
       if (text === "") return false;
+      if (this.isRequestOutdated) return this.renew();
       [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
-      this.movedAt = null; // the backend has just confirmed the login
-      this.onNew?.(text);
+      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began); // the login was still valid then
+      const mayBeOfAnotherLogin = this.loginNeedsCheck;
+      this.loginNeedsCheck = false;
+      this.onNew?.(text, { mayBeOfAnotherLogin });
       return this.text === text;
-    }));
+    });
+    this.renewal = renewal;
     return renewal;
   }
 }

@@ -180,9 +180,8 @@ class Follower {
       if (isAnotherUser) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
-      if (!open) this.opened(connection);
       const checkLogin = namesUser && Object(event.payload).check_login === true;
-      if (checkLogin) void this.confirmLogin(connection, used);
+      if (!open) this.opened(connection, { checkLogin });
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       if (!told && !checkLogin) this.receive(topics, event, fields);
@@ -191,10 +190,9 @@ class Follower {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     }
     // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
-    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") {
-      token.renewBeforeNextUse();
-    }
-    if (open) token?.moved();
+    const isLost = ending.payload.reason === "connection lost";
+    if (open && isLost && token?.text === used) token?.recheckLoginLater();
+    if (open && !isLost && ending.kind === "interrupted") token?.moved();
     this.seemsOpen = connection.signal.aborted && connection === this.connection;
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
@@ -239,13 +237,14 @@ class Follower {
     return url.href;
   }
 
-  /** @type {(connection: AbortController) => void} */
-  opened(connection) {
+  /** @type {(connection: AbortController, advice: { checkLogin: boolean }) => void} */
+  opened(connection, advice) {
     this.hasLostLogin = false;
-    this.token?.arrived();
     this.connector.enter("open");
     this.connector.failures = 0;
     this.tokenHasWorked = this.token !== null;
+    this.token?.arrived(advice);
+    if (this.token?.loginNeedsCheck) void this.confirmLogin(connection, this.token);
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
@@ -338,12 +337,10 @@ class Follower {
 
   /**
    * confirmLogin requests a token until the backend responds. It reconnects if the user or the rights have changed.
-   * @type {(connection: AbortController, used?: string) => Promise<void>}
+   * @type {(connection: AbortController, token: Token) => Promise<void>}
    */
-  async confirmLogin(connection, used = "") {
-    const { token } = this;
-    if (!token) return;
-    token.renewBeforeNextUse(); // in case the stream ends first
+  async confirmLogin(connection, token) {
+    const used = token.text;
     for (let tries = 1; !(await token.renew()); tries++) {
       if (!(await sleep(backoff.rejoinAfterMs(tries), connection.signal))) return;
     }
