@@ -28,7 +28,12 @@ func TestLostSpansAreNamedWithoutAnyMessage(t *testing.T) {
 	}))
 	t.Cleanup(collector.Close)
 	endpoint := collector.URL + "/v1/traces"
-	flags := func(string) []string { return []string{"--otlp-endpoint", endpoint, "--trace-ratio", "0"} }
+	flags := func(name string) []string {
+		if strings.Contains(name, "presence") { // skein trace does not turn its tracing on
+			return []string{"--otlp-endpoint", endpoint}
+		}
+		return []string{"--otlp-endpoint", endpoint, "--trace-ratio", "0"}
+	}
 	f := plan{routers: 1, edges: 1, flags: flags}.start(t)
 	trace := func(args ...string) string {
 		stdout, stderr, _ := run(t, "skein", f.at(append([]string{"trace"}, args...)...)...)
