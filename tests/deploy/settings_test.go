@@ -65,7 +65,7 @@ var samples = map[string][]any{
 	"number":   {0.0000001, 20000000, 0},
 	"size":     {30000000, "1.5MiB", 0},
 	"duration": {"1m31s", "1500ms", 0},
-	"text":     {"a: \"b\", 'c' # {{ ü }} <&>\\n\n  " + strings.Repeat("long  ", 30), "off", "007", 12345678, "debug"},
+	"text":     {"a: \"b\", 'c' # {{ ü }} <&>\\n\n  " + strings.Repeat("  long", 30), "off", "007", 12345678, "debug"},
 	"list":     {[]any{"https://a.example", "cn=a,ou=b", "[::1]:80", 12345678, "*"}, []any{"chat"}, []any{}, "a,b"},
 	"table": {
 		json.RawMessage(`[{"topics": "user:{sub}", "handler": "http://app/?a=1&b=2", "history": {"size": 1000000}}, {"topics": "*"}]`),
@@ -117,6 +117,15 @@ func TestEveryOptionPassesThroughTheChart(t *testing.T) {
 				t.Errorf("%s, sample %d:\nchart: %q\nfile:  %q", name, n, a, b)
 			}
 		}
+	}
+}
+
+// The samples lack such a value, because a program warns of it in a variable, but not in a file.
+func TestChartKeepsSpacesAroundAValue(t *testing.T) {
+	t.Parallel()
+	f := render(t, `edge: {settings: {cluster: " a  "}}`)
+	if got := f.environment("skein-edge")["SKEIN_CLUSTER"]; got != " a  " {
+		t.Errorf("got %q, want %q", got, " a  ")
 	}
 }
 
