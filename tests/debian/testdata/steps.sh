@@ -9,6 +9,10 @@ fleet=(skein-router skein-presence skein-edge)
 rules='namespaces:
   - {topics: "news:*"}'
 
+# The sockets of these steps send no heartbeats, and an emulated CPU needs minutes to restart or reload a fleet.
+mkdir -p /run/systemd/system/skein-edge.service.d
+printf '%s\n' '[Service]' Environment=SKEIN_IDLE_TIMEOUT=1h >/run/systemd/system/skein-edge.service.d/idle.conf
+
 server_starts() {
   # The program that creates a token key is not installed yet. The service must be able to read the installed secret.
   (umask 077 && echo "whsec_$(head -c 32 /dev/urandom | base64)" | tee token.key >handler.secret)
