@@ -29,6 +29,7 @@ const (
 // of descriptors.
 type audience struct {
 	population
+	pids      []int
 	requests  []*json.Encoder
 	responses []*json.Decoder
 	round     int // of the latest broadcasts
@@ -52,6 +53,7 @@ func connect(t *testing.T, p population) *audience {
 		check(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
 		check(t, json.NewEncoder(in).Encode(p))
+		a.pids = append(a.pids, cmd.Process.Pid)
 		a.requests, a.responses = append(a.requests, json.NewEncoder(in)), append(a.responses, json.NewDecoder(out))
 	}
 	a.await(t, "all clients have joined", a.complete)

@@ -4,11 +4,15 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -57,6 +61,13 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: *subscribers, Span: span, Joins: 1, Concurrency: 64, Spread: *spread})
 		<-time.After(quietTime)
 	})
+	// A broadcast keeps 50 processes busy. With the same priority as these, a router would miss the probes of gossip.
+	for _, edge := range s.edges {
+		lowerPriority(t, edge.Cmd.Process.Pid)
+	}
+	for _, pid := range a.pids {
+		lowerPriority(t, pid)
+	}
 	delivery := s.measure(t, rounds*sockets, func() {
 		for range rounds { // one after the other, or the small fleet would combine them in one write
 			a.broadcast(t, 1, call)
@@ -98,6 +109,20 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		{"killed router: 30 topics deliver, s", recovered, upTo(1)},
 		{"killed router: all topics deliver, s", routerLost, upTo(1)},
 		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
+	}
+}
+
+// lowerPriority changes all threads of a process, because each has its own priority in Linux.
+func lowerPriority(t *testing.T, pid int) {
+	t.Helper()
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	check(t, err)
+	for _, thread := range threads {
+		id, err := strconv.Atoi(thread.Name())
+		check(t, err)
+		if err := unix.Setpriority(unix.PRIO_PROCESS, id, 19); !errors.Is(err, unix.ESRCH) {
+			check(t, err)
+		}
 	}
 }
 
