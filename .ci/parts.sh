@@ -53,6 +53,9 @@ rotation='^TestRulesAndSecretsChangeUnderTraffic$'
 # This one runs several seeds side by side, so it runs alone too.
 judge='^TestPagesEqualTheirDatabase$'
 
+# In these tests of tests/compat, routers react to the response times of an application, so nothing may delay it.
+bursts='^TestStep(FewSlowWorkers|AppRefusesAboveAFixedNumber)$'
+
 # These tests of tests/e2e belong to make test.
 basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
 
@@ -170,8 +173,9 @@ part_e2e() {
 part_fleet() {
   quietly .ci/tool jaeger --path # compiling would starve the processes of the tests
   quietly .ci/baselines
+  suite -run "$bursts" ./tests/compat
   suite -parallel 3 ./tests/chaos -seed 1 &
-  suite -p 2 -parallel 3 ./tests/{balancer,compat,observability}
+  suite -p 2 -parallel 3 -skip "$bursts" ./tests/{balancer,compat,observability}
   wait $!
 }
 

@@ -80,9 +80,15 @@ func startFleet(t *testing.T, programs, config string) *fleet {
 	return f
 }
 
+// starting limits the servers that start at once. Dozens would stall this process, and with it the applications that
+// it serves, for longer than a router waits for a connection.
+var starting = make(chan struct{}, 3)
+
 // startDev starts skein dev, and returns its addresses for clients and for the HTTP API.
 func startDev(t *testing.T, programs, config string) (clients, api string) {
 	t.Helper()
+	starting <- struct{}{}
+	defer func() { <-starting }()
 	a := process.Addresses(t, 3)
 	process.New(t, "dev", programs+"/skein", a[0], "dev", "--config", configFile(t, config), "--admin", a[0], "--listen", a[1], "--http", a[2],
 		"--grpc", "", "--presence-grpc", "").Start(t)

@@ -74,7 +74,8 @@ func (p *pool) start(t *testing.T) (url string) {
 }
 
 // burst makes some single pushes, and then one of each user. It returns how many of these have failed,
-// and the most requests that the application has had at a time.
+// and the most requests that the application has had at a time. Its callers do not run in parallel with other
+// tests, because a router sends more calls at once to an application that stalls.
 func (p *pool) burst(t *testing.T, programs, option string, users int) (failed, peak int) {
 	t.Helper()
 	const push = `["1","2","room:%d","m",{}]`
@@ -108,7 +109,6 @@ func (p *pool) burst(t *testing.T, programs, option string, users int) (failed, 
 }
 
 func TestStepFewSlowWorkers(t *testing.T) {
-	t.Parallel()
 	const inSkein, inApp = "the burst waits in Skein", "the burst queues in the application"
 	var options sync.WaitGroup
 	for option, step := range map[string]upgradeStep{
@@ -137,7 +137,6 @@ func TestStepFewSlowWorkers(t *testing.T) {
 }
 
 func TestStepAppRefusesAboveAFixedNumber(t *testing.T) {
-	t.Parallel()
 	const wait, fail = "most pushes wait", "most pushes fail"
 	step := upgradeStep{outcomes: []string{wait, fail}, before: wait, after: fail, now: wait}
 	step.check(t, func(t *testing.T, programs string) string {
