@@ -18,6 +18,7 @@ handler_min_calls: 1000 # scenarios share the handler, and one that holds a call
 max_frame_size: ${maxFrame}
 max_fragmented_message_size: ${maxFrame}
 connect_handler: "${handler}"
+connect_timeout: 5m # this process serves all scenarios at once, and a timeout would be an outage that none has planned
 connect_cookies: [session]
 mounts: [{path: /socket, connect: token}, {path: /open, connect: open}, {path: /cookie, connect: handler}]
 namespaces:
