@@ -76,8 +76,8 @@ func (f *flight) end(ctx context.Context, err error) error {
 	if f.resent || early { // not the time of the work
 		load = schedule.Failed
 	}
-	if outcome == timeout && !early && f.overtime != nil {
-		f.overtime.late = true
+	if o := f.overtime; o != nil {
+		o.late, o.nearlyLate = outcome == timeout && !early, took >= f.edgeTimeout()*9/10
 	}
 	retryAfter := f.backend.queue.done(f.ticket, load)
 	f.metrics.end(ctx, f.counted, outcome, took)

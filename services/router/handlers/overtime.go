@@ -29,6 +29,8 @@ type overtime struct {
 
 	// When the call has ended, late says whether it has had its whole timeout, and open whether it has stayed open.
 	late, open bool
+	// nearlyLate says that it has used most of the edge's time, which began earlier. Its result may come too late there.
+	nearlyLate bool
 }
 
 // withOvertime makes an attempt that can outlast its timeout. It stays on the caller's goroutine, because nearly

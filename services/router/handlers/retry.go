@@ -103,7 +103,9 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 	final := !result.temporary() && !result.succeeded()
 	ignored := final && o.copy
 	counts := result.succeeded() || final && !ignored && !p.last.succeeded()
-	if counts && (o.open || p.calls.Open > 0) {
+	// An edge that gives up just before a success arrives repeats the push. A retry has spent some of its time waiting.
+	mayMissEdge := result.succeeded() && (o.nearlyLate || o.ticket.Retry())
+	if counts && (o.open || p.calls.Open > 0) || mayMissEdge {
 		p.last = result
 	}
 	if p.abortCopy != nil && (o.copy || result.succeeded()) {
