@@ -16,7 +16,7 @@ import (
 const (
 	// rememberTime covers the longest pause of a client.
 	rememberTime = 2 * time.Minute
-	// maxRemembered limits the memory of the pushes that have no call, and of all results, in bytes.
+	// maxRemembered limits each of the two budgets for the pushes that have no call, and their results, in bytes.
 	maxRemembered = 32 << 20
 	pushOverhead  = 1 << 10
 )
@@ -26,7 +26,9 @@ const (
 type keyedPushes struct {
 	mu    sync.Mutex // guards the fields below, and those of the pushes; the lock of a queue may follow it
 	byKey map[string]*keyedPush
-	bytes int
+	// bytes counts the pushes whose client has no result. spareBytes counts those whose result has probably reached
+	// its edge. A slow backend produces many of those, and they must not crowd out the others.
+	bytes, spareBytes int
 }
 
 // keyedPush is one message of a client, with all its calls.
@@ -41,11 +43,14 @@ type keyedPush struct {
 	calls schedule.Message
 	// last is the result of the latest call, for the next retry. A failure replaces no success.
 	last pushed
+	// awaited is set once a result was kept because its call was late, or ran beside another one.
+	awaited bool
 	// abortCopy ends the latest call that has begun beside another one, when that one succeeds. It may be nil.
 	abortCopy context.CancelFunc
 	// changed is closed when a call ends. It is nil unless a retry waits.
 	changed chan struct{}
-	// While the push has no users, it takes bytes of maxRemembered, and forget removes it.
+	// While the push has no users, it takes bytes of a budget of keyedPushes, and forget removes it.
+	budget *int
 	bytes  int
 	forget *time.Timer
 }
@@ -73,26 +78,29 @@ func (ps *keyedPushes) depart(p *keyedPush) {
 	}
 	if p.forget != nil {
 		p.forget.Stop()
+		*p.budget -= p.bytes
 	}
-	ps.bytes -= p.bytes
-	p.bytes = 0
-	if !p.calls.Unfinished && p.last.caller == nil || ps.bytes+pushOverhead > maxRemembered {
+	p.budget, p.bytes = &ps.spareBytes, 0
+	if p.calls.Unfinished || p.awaited {
+		p.budget = &ps.bytes
+	}
+	if !p.calls.Unfinished && p.last.caller == nil || *p.budget+pushOverhead > maxRemembered {
 		delete(ps.byKey, p.key)
 		return
 	}
 	p.bytes = pushOverhead + p.once.bytes()
 	// Large results use only half of the memory, so that the pushes themselves are still remembered.
-	if size := proto.Size(p.last.resp) + proto.Size(p.last.caller); ps.bytes+size <= maxRemembered/2 {
+	if size := proto.Size(p.last.resp) + proto.Size(p.last.caller); *p.budget+size <= maxRemembered/2 {
 		p.bytes += size
 	} else {
 		p.last = pushed{}
 	}
-	ps.bytes += p.bytes
+	*p.budget += p.bytes
 	p.forget = time.AfterFunc(rememberTime, func() {
 		ps.mu.Lock()
 		defer ps.mu.Unlock()
 		if p.users == 0 && ps.byKey[p.key] == p {
-			ps.bytes -= p.bytes
+			*p.budget -= p.bytes
 			delete(ps.byKey, p.key)
 		}
 	})

@@ -2,7 +2,10 @@ package handlers
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,4 +39,44 @@ func TestAResponseThatJustMissesTheEdgeIsPublishedOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResponsesInTimeLeaveRoomForALateOne(t *testing.T) {
+	const size = 256 << 10
+	behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
+		resp := broadcasts(message)
+		resp.Reply.Response = jsonOf(strings.Repeat("1", size))
+		if message == "late" {
+			return 6 * second, resp, nil
+		}
+		return 4600 * time.Millisecond, resp, nil
+	}
+	withSlowApp(t, "http", DefaultCalls, behave, func(t *testing.T, a *slowApp) {
+		const clients = 8
+		var senders sync.WaitGroup
+		for client := range clients {
+			senders.Go(func() {
+				for i := range maxRemembered / 2 / size / clients {
+					if _, err := a.once(as("ada", client), fmt.Sprint(client, i), true); err != nil {
+						t.Errorf("a push in time returns %v", err)
+					}
+				}
+			})
+		}
+		senders.Wait()
+		if _, err := a.once(as("bob", clients), "late", true); err == nil {
+			t.Fatal("the edge has received the late response")
+		}
+		<-time.After(2 * second)
+		resp, err := a.once(as("bob", clients), "late", true)
+		if got := len(resp.GetReply().GetResponse().GetJson()); err != nil || got < size {
+			t.Errorf("the retry returns %d bytes and %v, want the kept response", got, err)
+		}
+		<-time.After(rememberTime + second)
+		a.keyed.mu.Lock()
+		defer a.keyed.mu.Unlock()
+		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.keyed.spareBytes != 0 {
+			t.Errorf("%d pushes with %d and %d bytes are left", len(a.keyed.byKey), a.keyed.bytes, a.keyed.spareBytes)
+		}
+	})
 }

@@ -105,7 +105,9 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 	counts := result.succeeded() || final && !ignored && !p.last.succeeded()
 	// An edge that gives up just before a success arrives repeats the push. A retry has spent some of its time waiting.
 	mayMissEdge := result.succeeded() && (o.nearlyLate || o.ticket.Retry())
-	if counts && (o.open || p.calls.Open > 0) || mayMissEdge {
+	if counts && (o.open || p.calls.Open > 0) {
+		p.last, p.awaited = result, true
+	} else if mayMissEdge {
 		p.last = result
 	}
 	if p.abortCopy != nil && (o.copy || result.succeeded()) {
