@@ -184,8 +184,12 @@ part_manual() {
   suite -p 3 -parallel 3 -skip "$untagged" ./tests/{docs,outbox,inbox,recipe,uwsgi,workspace}
 }
 
-# Each test starts compilers, and then dozens of clients at once.
+# make test has the first seeds of the JavaScript client. Each Go test starts compilers, and then dozens of clients.
 part_clients() {
+  local live=clients/js/src/live
+  quietly env SKEIN_CROWDS=1 node --test $live/query-busy.test.mjs
+  quietly env SKEIN_SEED=11 SKEIN_RUNS=140 node --test $live/list-property.test.mjs
+  quietly env SKEIN_SEED=6 SKEIN_RUNS=35 node --test $live/query-property.test.mjs
   suite -parallel 2 ./tests/clients
   suite -parallel 4 ./tests/backends
 }

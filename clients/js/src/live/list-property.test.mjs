@@ -7,7 +7,7 @@ import { settle } from "../testing/scripted-edge.mjs";
 import { ListApp } from "../testing/scripted-list.mjs";
 
 const firstSeed = Number(process.env.SKEIN_SEED ?? 1);
-const runs = Number(process.env.SKEIN_RUNS ?? 150);
+const runs = Number(process.env.SKEIN_RUNS ?? 10);
 
 /** World is a backend that follows docs/live-lists.md, and the edge between it and one list. */
 class World {

@@ -6,6 +6,7 @@ import { Refetcher } from "./refetcher.js";
 import { Site } from "../testing/scripted-query.mjs";
 
 const step = 20;
+const slow = { skip: !process.env.SKEIN_CROWDS && "the crowds take a while; set SKEIN_CROWDS=1 to run them" };
 
 /** App serves 100 requests a second in their order, also those that their callers have given up. */
 class App {
@@ -99,7 +100,7 @@ const median = (waits) => waits[waits.length >> 1];
 
 for (const app of [{ whole: true }, { workers: 10 }, { together: true }, { workers: 4, network: 150 }]) {
   for (const rate of [20, 2]) {
-    test(`200 pages and ${rate} changes a second delay no request by 1 s: ${JSON.stringify(app)}`, async (t) => {
+    test(`200 pages and ${rate} changes a second delay no request by 1 s: ${JSON.stringify(app)}`, slow, async (t) => {
       const { site, run, areRight, mostFlips } = await crowd(t, 200, app);
       const waits = await run(40, rate);
       t.diagnostic(`median ${median(waits)} ms, longest ${waits.at(-1)} ms, flips ${mostFlips()}`);
@@ -112,14 +113,14 @@ for (const app of [{ whole: true }, { workers: 10 }, { together: true }, { worke
   }
 }
 
-test("a single change reaches 200 pages as fast as the app can serve them", async (t) => {
+test("a single change reaches 200 pages as fast as the app can serve them", slow, async (t) => {
   const { run, areRight } = await crowd(t, 200);
   const waits = await run(2.3, 0.1);
   t.diagnostic(`longest ${waits.at(-1)} ms`);
   assert.ok(waits.at(-1) <= 1000 && areRight(), `${waits.at(-1)} ms`);
 });
 
-test("a few pages follow a busy topic within 3 s", async (t) => {
+test("a few pages follow a busy topic within 3 s", slow, async (t) => {
   const { site, run, areRight, mostFlips } = await crowd(t, 5);
   await run(30, 20);
   await site.pass(3000, step);
@@ -127,7 +128,7 @@ test("a few pages follow a busy topic within 3 s", async (t) => {
 });
 
 for (const count of [600, 2000]) {
-  test(`${count} queries slow down until the app keeps up, and do not flicker`, async (t) => {
+  test(`${count} queries slow down until the app keeps up, and do not flicker`, slow, async (t) => {
     const { site, run, areRight, mostFlips } = await crowd(t, count);
     const first = await run(40, 20);
     const waits = await run(60, 20);
@@ -139,7 +140,7 @@ for (const count of [600, 2000]) {
   });
 }
 
-test("600 queries that open together slow down even for one change in 4 s", async (t) => {
+test("600 queries that open together slow down even for one change in 4 s", slow, async (t) => {
   const { run } = await crowd(t, 600, { together: true });
   await run(40, 0.25);
   const waits = await run(40, 0.25);
@@ -148,7 +149,7 @@ test("600 queries that open together slow down even for one change in 4 s", asyn
 });
 
 for (const [count, queue] of [[200, 10], [600, 20]]) {
-  test(`${count} queries leave room in a queue of ${queue} that rejects`, async (t) => {
+  test(`${count} queries leave room in a queue of ${queue} that rejects`, slow, async (t) => {
     const { site, app, run, areRight } = await crowd(t, count, { queue });
     async function rejectedWithin(seconds) {
       app.requests = app.rejected = 0;
@@ -163,7 +164,7 @@ for (const [count, queue] of [[200, 10], [600, 20]]) {
   });
 }
 
-test("one slow load delays a page on a busy topic only by some seconds", async (t) => {
+test("one slow load delays a page on a busy topic only by some seconds", slow, async (t) => {
   const { site, app, run } = await crowd(t, 1);
   const query = site.query("project:1", { load: () => app.request(site.value) });
   await run(5, 20);
@@ -173,7 +174,7 @@ test("one slow load delays a page on a busy topic only by some seconds", async (
   assert.deepEqual([query.data, query.status], [site.value, "current"]);
 });
 
-test("a page follows a busy topic again soon after an outage of the app", async (t) => {
+test("a page follows a busy topic again soon after an outage of the app", slow, async (t) => {
   const { site, app, run } = await crowd(t, 1);
   const query = site.query("project:1", { load: () => app.request(site.value) });
   app.queue = -1;

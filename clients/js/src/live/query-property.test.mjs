@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { Site, browser, stateOf } from "../testing/scripted-query.mjs";
 
 const firstSeed = Number(process.env.SKEIN_SEED ?? 1);
-const runs = Number(process.env.SKEIN_RUNS ?? 40);
+const runs = Number(process.env.SKEIN_RUNS ?? 5);
 const topics = ["a", "b", "c"];
 const refresh = 20_000;
 const tolerance = 6000;
