@@ -60,7 +60,7 @@ func goTests(t *testing.T) (all []goTest) {
 			switch {
 			case !ok || f.Recv != nil || !strings.HasSuffix(s.path, "_test.go") || f.Name.Name == "TestMain":
 			case f.Name.Name == "TestPhoenixJS":
-				for _, name := range glob(t, "tests/phoenixjs/*.test.mjs") {
+				for _, name := range glob(t, "tests/phoenixjs/*/*.test.mjs") {
 					all = append(all, goTest{s.path, "TestPhoenixJS/" + path.Base(name)})
 				}
 			case strings.HasPrefix(f.Name.Name, "Test"), strings.HasPrefix(f.Name.Name, "Fuzz"):
@@ -205,7 +205,7 @@ func scripts(t *testing.T) (all []script) {
 	}
 	for _, name := range slices.Concat(files(t, ".mjs"), files(t, ".js"), files(t, ".ts")) {
 		named := strings.Contains(name, ".test.")
-		if named && path.Dir(name) == "tests/phoenixjs" && path.Ext(name) == ".mjs" {
+		if named && path.Dir(path.Dir(name)) == "tests/phoenixjs" && path.Ext(name) == ".mjs" {
 			continue
 		}
 		if strings.HasPrefix(name, "clients/js/src/") && strings.HasSuffix(name, ".test.mjs") {

@@ -121,7 +121,7 @@ func startPhoenixCrowd(t *testing.T) phoenixCrowd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := process.New(t, "phoenix.js", node, "", process.Root()+"/tests/phoenixjs/crowd.mjs", "ws://"+balancer+"/socket", fmt.Sprint(*crowdSize))
+	p := process.New(t, "phoenix.js", node, "", process.Root()+"/tests/phoenixjs/lib/crowd.mjs", "ws://"+balancer+"/socket", fmt.Sprint(*crowdSize))
 	p.Launch(t)
 	process.Eventually(t, time.Minute, "all phoenix.js clients have joined; run npm ci in tests/phoenixjs if it fails", func() bool {
 		p.Alive(t)

@@ -1,7 +1,7 @@
 // One client of a driver, with its network, and all that it has reported.
 
 import assert from "node:assert/strict";
-import { sign } from "../phoenixjs/signed.mjs";
+import { sign } from "../phoenixjs/lib/signed.mjs";
 import { Screen } from "./screen.mjs";
 
 let clients = 0;

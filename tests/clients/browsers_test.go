@@ -6,5 +6,5 @@ import "testing"
 
 func TestChatInThreeBrowsers(t *testing.T) {
 	t.Parallel()
-	node(t, "--test", "--test-reporter=spec", "../phoenixjs/engines.mjs")
+	node(t, "--test", "--test-reporter=spec", "../phoenixjs/client/engines.mjs")
 }

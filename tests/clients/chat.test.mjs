@@ -9,9 +9,9 @@ import path from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Fleet } from "../phoenixjs/fleet.mjs";
-import { keyFile, sign } from "../phoenixjs/signed.mjs";
-import { eventually } from "../phoenixjs/wait.mjs";
+import { Fleet } from "../phoenixjs/lib/fleet.mjs";
+import { keyFile, sign } from "../phoenixjs/lib/signed.mjs";
+import { eventually } from "../phoenixjs/lib/wait.mjs";
 import { Network } from "./network.mjs";
 
 const file = (name) => fileURLToPath(new URL(`../../${name}`, import.meta.url));

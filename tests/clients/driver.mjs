@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { within } from "../phoenixjs/wait.mjs";
+import { within } from "../phoenixjs/lib/wait.mjs";
 
 const startup = 10 * 60_000; // a driver may compile first
 const running = new Set();

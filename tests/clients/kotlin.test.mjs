@@ -11,9 +11,9 @@ import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Fleet, host } from "../phoenixjs/fleet.mjs";
-import { keyFile, sign } from "../phoenixjs/signed.mjs";
-import { eventually } from "../phoenixjs/wait.mjs";
+import { Fleet, host } from "../phoenixjs/lib/fleet.mjs";
+import { keyFile, sign } from "../phoenixjs/lib/signed.mjs";
+import { eventually } from "../phoenixjs/lib/wait.mjs";
 import { Network } from "./network.mjs";
 
 const file = (name) => fileURLToPath(new URL(`../../${name}`, import.meta.url));

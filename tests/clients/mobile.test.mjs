@@ -13,10 +13,10 @@ import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import vm from "node:vm";
-import { Browser } from "../phoenixjs/browser.mjs";
-import { Fleet, host } from "../phoenixjs/fleet.mjs";
-import { keyFile, sign } from "../phoenixjs/signed.mjs";
-import { eventually } from "../phoenixjs/wait.mjs";
+import { Browser } from "../phoenixjs/lib/browser.mjs";
+import { Fleet, host } from "../phoenixjs/lib/fleet.mjs";
+import { keyFile, sign } from "../phoenixjs/lib/signed.mjs";
+import { eventually } from "../phoenixjs/lib/wait.mjs";
 import { Driver } from "./driver.mjs";
 import { Network } from "./network.mjs";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { versions } from "../phoenixjs/client.mjs";
+import { versions } from "../phoenixjs/lib/client.mjs";
 import { App, Storage } from "../../clients/js/src/testing/scripted-app.mjs";
 import { Edge, settle } from "../../clients/js/src/testing/scripted-edge.mjs";
 

@@ -2,10 +2,10 @@
 
 import { once } from "node:events";
 import http from "node:http";
-import { Fleet, host } from "../phoenixjs/fleet.mjs";
-import { startRedis } from "../phoenixjs/redis.mjs";
-import { keyFile } from "../phoenixjs/signed.mjs";
-import { eventually } from "../phoenixjs/wait.mjs";
+import { Fleet, host } from "../phoenixjs/lib/fleet.mjs";
+import { startRedis } from "../phoenixjs/lib/redis.mjs";
+import { keyFile } from "../phoenixjs/lib/signed.mjs";
+import { eventually } from "../phoenixjs/lib/wait.mjs";
 
 /** maxFrame is the size limit of the edges. */
 export const maxFrame = 256 * 1024;

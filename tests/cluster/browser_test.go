@@ -28,7 +28,7 @@ type script struct {
 // startScript must be called outside of a bubble.
 func startScript(t *testing.T) script {
 	t.Helper()
-	const path = "../phoenixjs/virtual-browser.mjs"
+	const path = "../phoenixjs/lib/virtual-browser.mjs"
 	for _, file := range []string{path, "../../clients/js/index.js", "../phoenixjs/node_modules/phoenix"} {
 		if _, err := os.Stat(file); err != nil { // this also makes go test notice changes
 			t.Fatalf("%v: run npm ci in tests/phoenixjs first", err)

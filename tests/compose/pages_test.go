@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// browse runs steps of tests/phoenixjs/demo-visit-main.mjs in Chromium, and returns what it prints.
+// browse runs steps of tests/phoenixjs/web/demo-visit-main.mjs in Chromium, and returns what it prints.
 func (m *machine) browse(t *testing.T, steps ...string) string {
 	t.Helper()
-	return m.run(t, `node "$ROOT/tests/phoenixjs/demo-visit-main.mjs" `+strings.Join(steps, " "))
+	return m.run(t, `node "$ROOT/tests/phoenixjs/web/demo-visit-main.mjs" `+strings.Join(steps, " "))
 }
 
 // fakeGo takes the place of the compiler, which would need minutes and a network: it copies the program from bin/.

@@ -5,7 +5,7 @@
 
 import { createInterface } from "node:readline";
 import { resume, send } from "../../clients/js/index.js";
-import { Client, versions } from "../phoenixjs/client.mjs";
+import { Client, versions } from "../phoenixjs/lib/client.mjs";
 
 const published = Object.values(versions);
 const visitors = new Map();

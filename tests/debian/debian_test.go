@@ -35,7 +35,7 @@ func packLastRelease(t *testing.T, file string) {
 
 func TestProxiesInChromium(t *testing.T) {
 	run(t, ".ci/tool", "caddy", "version") // installs it
-	t.Log(run(t, "node", "--test", "--test-reporter=spec", "tests/phoenixjs/one-server-proxies.mjs"))
+	t.Log(run(t, "node", "--test", "--test-reporter=spec", "tests/phoenixjs/manual/one-server-proxies.mjs"))
 }
 
 // run runs a program in the root of the repository, and returns its output.

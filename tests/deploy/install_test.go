@@ -143,7 +143,7 @@ func servesPages(t *testing.T, skein string) {
 	address := process.Addresses(t, 1)[0]
 	dev := process.New(t, "dev", skein, address, "dev", "--listen", address).In(t.TempDir())
 	dev.Start(t)
-	printed(t, "node", "tests/phoenixjs/first-visit.mjs", "http://"+address)
+	printed(t, "node", "tests/phoenixjs/web/first-visit.mjs", "http://"+address)
 	dev.Stop(t)
 }
 

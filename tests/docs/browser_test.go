@@ -17,7 +17,7 @@ type tab struct{ *process.Process }
 // browse opens a URL in a browser that runs until the test ends.
 func (r *reader) browse(url string) tab {
 	r.t.Helper()
-	p := r.process(url, "node", filepath.Join(process.Root(), "tests/phoenixjs/page-text.mjs"), url)
+	p := r.process(url, "node", filepath.Join(process.Root(), "tests/phoenixjs/lib/page-text.mjs"), url)
 	p.Launch(r.t)
 	return tab{p}
 }

@@ -7,11 +7,11 @@ import "testing"
 // TestWebAppSteps follows the tutorial in Chromium, and checks the result of each step.
 func TestWebAppSteps(t *testing.T) {
 	shell := newReader(t, nil).open("shell")
-	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/web-app-steps.mjs"`))
+	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/manual/web-app-steps.mjs"`))
 }
 
 // TestWebApp uses the tutorial's finished app in Chromium, during failures and with the settings for production.
 func TestWebApp(t *testing.T) {
 	shell := newReader(t, nil).open("shell")
-	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/web-app.mjs"`))
+	t.Log(shell.paste(t, `node --test-reporter=spec "$ROOT/tests/phoenixjs/manual/web-app.mjs"`))
 }

@@ -18,15 +18,14 @@ import (
 // its own fleet.
 func TestPhoenixJS(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../phoenixjs/*.test.mjs")
+	files, err := filepath.Glob("../phoenixjs/*/*.test.mjs")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no test files: %v", err)
 	}
 	for _, path := range files {
-		file := filepath.Base(path)
-		t.Run(file, func(t *testing.T) {
+		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
-			runNode(t, file)
+			runNode(t, path)
 		})
 	}
 }
@@ -42,7 +41,7 @@ func TestPagesEqualTheirDatabase(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runNode(t, "judge.test.mjs", env...)
+			runNode(t, "judge/judge.test.mjs", env...)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestInboxInChromium(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", "python-inbox.mjs")
+	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", "manual/python-inbox.mjs")
 	cmd.Dir = filepath.Join(process.Root(), "tests", "phoenixjs")
 	cmd.Env = append(os.Environ(), "SKEIN_BIN="+filepath.Dir(process.Built(t, "skein")))
 	out, err := cmd.CombinedOutput()

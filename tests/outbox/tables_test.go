@@ -16,7 +16,7 @@ func TestLiveTables(t *testing.T) {
 	for _, name := range []string{"live-tables.mjs", "django-and-rails.mjs", "rows-trigger.mjs"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script := process.Root() + "/tests/phoenixjs/" + name
+			script := process.Root() + "/tests/phoenixjs/manual/" + name
 			out, err := exec.CommandContext(t.Context(), "node", "--test-reporter=spec", script).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)

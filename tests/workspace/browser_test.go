@@ -12,7 +12,7 @@ import (
 )
 
 func TestWorkspaceInChromium(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", "workspace.mjs")
+	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", "manual/workspace.mjs")
 	cmd.Dir = filepath.Join(process.Root(), "tests", "phoenixjs")
 	cmd.Env = append(os.Environ(), "SKEIN_BIN="+filepath.Dir(process.Built(t, "skein")))
 	out, err := cmd.CombinedOutput()

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { sign } from "../../phoenixjs/signed.mjs";
+import { sign } from "../../phoenixjs/lib/signed.mjs";
 import { allNeed, gate, needs } from "../scene.mjs";
 
 const callsOf = (scene, topic) => scene.stage.calls.filter((call) => call.topic === topic);

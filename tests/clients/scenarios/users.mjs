@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { sign } from "../../phoenixjs/signed.mjs";
+import { sign } from "../../phoenixjs/lib/signed.mjs";
 import { issue } from "../app.mjs";
 import { allNeed, gate, needs } from "../scene.mjs";
 

@@ -3,7 +3,7 @@
 
 import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../phoenixjs/wait.mjs";
+import { eventually } from "../../phoenixjs/lib/wait.mjs";
 
 const [scenario, library, clients, api, token] = process.argv.slice(2);
 const require = createRequire(new URL("../../phoenixjs/", import.meta.url));

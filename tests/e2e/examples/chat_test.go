@@ -175,7 +175,7 @@ func (c *chat) invitations(t *testing.T, token string) {
 func (c *chat) browse(t *testing.T) {
 	t.Helper()
 	folder := filepath.Join(process.Root(), "tests", "phoenixjs")
-	out, err := exec.CommandContext(t.Context(), "node", filepath.Join(folder, "node-chat.mjs"), "http://"+c.page).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "node", filepath.Join(folder, "manual/node-chat.mjs"), "http://"+c.page).CombinedOutput()
 	if err != nil {
 		t.Errorf("%v: run npm ci in tests/phoenixjs if a package is missing\n%s", err, out)
 	}

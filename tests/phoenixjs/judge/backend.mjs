@@ -4,8 +4,8 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Process, addresses, host } from "../fleet.mjs";
-import { scratch } from "../scratch.mjs";
+import { Process, addresses, host } from "../lib/fleet.mjs";
+import { scratch } from "../lib/scratch.mjs";
 import { Gates, Relay, failure, forward } from "./network.mjs";
 
 /**

@@ -1,6 +1,6 @@
 // One browser serves all seeds. Its function session returns the way to open the tabs of one seed.
 
-import { WebDriver } from "../webdriver.mjs";
+import { WebDriver } from "../lib/webdriver.mjs";
 import { DevTools } from "./devtools.mjs";
 
 /**

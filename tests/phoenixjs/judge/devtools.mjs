@@ -3,8 +3,8 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { scratch } from "../scratch.mjs";
-import { within } from "../wait.mjs";
+import { scratch } from "../lib/scratch.mjs";
+import { within } from "../lib/wait.mjs";
 
 /** @import { Page } from "./tab.mjs" */
 

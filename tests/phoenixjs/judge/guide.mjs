@@ -1,7 +1,7 @@
 // The app of docs/your-web-app.md and docs/edits-and-logouts.md. Other apps replace some of its members.
 
 import { readFileSync } from "node:fs";
-import { tutorial } from "../tutorial.mjs";
+import { tutorial } from "../manual/tutorial.mjs";
 import { users } from "./actions.mjs";
 import { probe, worker } from "./probe.mjs";
 

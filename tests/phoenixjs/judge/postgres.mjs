@@ -8,8 +8,8 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 import pg from "pg";
-import { host, run } from "../fleet.mjs";
-import { eventually } from "../wait.mjs";
+import { host, run } from "../lib/fleet.mjs";
+import { eventually } from "../lib/wait.mjs";
 import { splice } from "./network.mjs";
 
 /** @import { Gates } from "./network.mjs" */

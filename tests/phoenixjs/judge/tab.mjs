@@ -1,7 +1,7 @@
 // A tab with its own proxy. Tabs of one device have the same host, and so the same cookies, but each has its own port.
 
 import assert from "node:assert/strict";
-import { eventually } from "../wait.mjs";
+import { eventually } from "../lib/wait.mjs";
 import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
 import { setHidden } from "./probe.mjs";
 

@@ -1,8 +1,8 @@
 // One seed: rounds of random actions and faults, with the checks between them.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { host } from "../fleet.mjs";
-import { timeout } from "../wait.mjs";
+import { host } from "../lib/fleet.mjs";
+import { timeout } from "../lib/wait.mjs";
 import { comeBack, logIn, round, users } from "./actions.mjs";
 import { Backend } from "./backend.mjs";
 import { admitsWhatItLacks, equalsDatabase, isRightOrStale } from "./checks.mjs";

@@ -1,0 +1,209 @@
+// Builds both trackers of docs/django-and-rails.md from its blocks, and uses them in Chromium. tests/outbox runs this
+// file. PYTHON selects another Django.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { after, before, test } from "node:test";
+import { buildSync } from "esbuild";
+import pg from "pg";
+import { blocks } from "../lib/blocks.mjs";
+import { Browser } from "../lib/browser.mjs";
+import { addresses, binaries, host } from "../lib/fleet.mjs";
+import { eventually } from "../lib/wait.mjs";
+
+const [[configure, generate, serve], [rules], python, ruby, [jsx]] = ["sh", "yaml", "python", "ruby", "jsx"]
+  .map((language) => blocks("docs/django-and-rails.md", language));
+const root = path.join(import.meta.dirname, "../../..");
+const folder = mkdtempSync(path.join(tmpdir(), "skein-trackers-"));
+const browser = new Browser();
+const env = { PATH: `${binaries}:${process.env.PATH}`, HOME: folder, PGHOST: folder, PGUSER: "app", LANG: "C.UTF-8" };
+
+const sh = (commands) => execFileSync("bash", ["-ec", commands], { env, encoding: "utf8", stdio: "pipe" });
+const edit = (file, from, to) => writeFileSync(file, readFileSync(file, "utf8").replace(from, to));
+
+/** start runs a server, and returns the function that stops it. */
+function start(command) {
+  const child = spawn("bash", ["-c", `exec ${command}`], { env, stdio: ["ignore", "ignore", "inherit"] });
+  const exited = once(child, "exit");
+  return async () => {
+    child.kill("SIGINT");
+    await exited;
+  };
+}
+
+/** page returns the HTML of an app that renders each component of the manual. */
+function page() {
+  const contents = `${jsx}
+    import { createRoot } from "react-dom/client"
+    createRoot(document.querySelector("main")).render(
+      <><Project id={1} /><Task projectId={1} id={1} /><MyTasks userId={1} /></>)`;
+  const { outputFiles } = buildSync({
+    stdin: { contents, loader: "jsx", resolveDir: import.meta.dirname },
+    alias: { "@skein-mesh/client": `${root}/clients/js`, "@skein-mesh/client/react": `${root}/clients/js/react.js` },
+    nodePaths: [path.join(import.meta.dirname, "../node_modules")],
+    jsx: "automatic", bundle: true, minify: true, write: false,
+  });
+  return `<!doctype html><main></main><script>${outputFiles[0].text}</script>`;
+}
+
+// Each function creates an app whose route /login stands in for a real login, and returns its command and its tables.
+
+function django(address) {
+  const interpreter = process.env.PYTHON ?? "/usr/bin/python3";
+  const manage = `${interpreter} manage.py`;
+  sh(`${interpreter} -m django startproject site_ .; ${manage} startapp tracker`);
+  appendFileSync("site_/settings.py", `
+INSTALLED_APPS.append("tracker")
+ALLOWED_HOSTS = ["*"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "django"}}`);
+  writeFileSync("tracker/models.py", python[0]);
+  sh(`${manage} makemigrations tracker`);
+  writeFileSync("tracker/migrations/0002_live.py", python[1]);
+  writeFileSync("site_/urls.py", `${python[2]}
+from django.contrib import auth
+from django.http import HttpResponse
+def login(request):
+    auth.login(request, auth.get_user_model().objects.get(id=1))
+    return HttpResponse(open("index.html").read())
+urlpatterns.append(path("login", login))`);
+  writeFileSync("tracker/tests.py", `
+from django.db import connection
+from django.test import TestCase
+from tracker.models import Project
+class Live(TestCase):
+    def test_trigger(self):
+        project = Project.objects.create(name="a")
+        with connection.cursor() as rows:
+            rows.execute("SELECT topic FROM skein.skein_outbox")
+            self.assertEqual(rows.fetchall(), [(f"project:{project.id}",)])`);
+  sh(`${manage} migrate; ${manage} migrate tracker 0001; ${manage} migrate; ${manage} test`);
+  const run = (code) => execFileSync(interpreter, ["manage.py", "shell", "-c",
+    `from tracker.models import *\n${code}`], { env });
+  return {
+    command: `${manage} runserver --noreload ${address}`,
+    create: () => run(`ada = User.objects.create(username="ada")
+Project.objects.create(name="Website").members.add(ada); Project.objects.create(name="Shop")`),
+    addTask: () => run('Task.objects.create(project_id=1, assignee_id=1, title="Logo")'),
+    tables: { tasks: "tracker_task", members: "tracker_project_members", users: "auth_user", name: "username" },
+  };
+}
+
+function rails(address) {
+  sh("mkdir -p bin config db app/models app/controllers");
+  writeFileSync("config/application.rb", `
+require "rails"
+require "active_record/railtie"
+require "action_controller/railtie"
+require "jwt"
+module Tracker
+  class Application < Rails::Application
+    config.load_defaults Rails::VERSION::STRING.to_f
+    config.eager_load = false
+    config.hosts.clear
+    config.active_record.schema_format = :sql
+  end
+end`);
+  const files = {
+    "bin/rails": `#!/usr/bin/ruby\nAPP_PATH = File.expand_path("config/application")\nrequire "rails/commands"`,
+    "Rakefile": 'require_relative "config/application"\nRails.application.load_tasks',
+    "config.ru": 'require_relative "config/environment"\nrun Rails.application',
+    "config/environment.rb": 'require_relative "application"\nRails.application.initialize!',
+    "config/database.yml": `development: {adapter: postgresql, database: rails}
+test: {adapter: postgresql, database: rails_test}`,
+    "config/routes.rb": `Rails.application.routes.draw do\n${ruby[2]}get "login", to: "application#login"\nend`,
+    "app/models/application_record.rb": "class ApplicationRecord < ActiveRecord::Base\nself.abstract_class = true\nend",
+    "app/controllers/api_controller.rb": ruby[3],
+    "app/controllers/application_controller.rb": `class ApplicationController < ActionController::Base
+      def current_user = User.find_by(id: session[:user])
+      def login
+        session[:user] = 1
+        render html: File.read("index.html").html_safe
+      end
+    end`,
+  };
+  for (const [name, text] of Object.entries(files)) writeFileSync(name, text, { mode: 0o755 });
+  sh(`bin/rails generate model User name:text\n${generate}`);
+  for (const [, line, model] of ruby[0].matchAll(/(.*)# (\w+)/g)) {
+    edit(`app/models/${model.toLowerCase()}.rb`, /^end/m, `${line}\nend`);
+  }
+  edit(`db/migrate/${readdirSync("db/migrate").sort().at(-1)}`, /def change\s+end/, () => ruby[1]);
+  sh("bin/rails db:migrate; bin/rails db:rollback; bin/rails db:migrate db:test:prepare");
+  const topics = "ActiveRecord::Base.connection.select_values(%(SELECT topic FROM skein.skein_outbox))";
+  assert.equal(sh(`bin/rails runner -e test 'Project.create!; puts ${topics}'`), "project:1\n");
+  const [ip, port] = address.split(":");
+  return {
+    command: `bin/rails server -u webrick -b ${ip} -p ${port}`,
+    create: () => sh(`bin/rails runner 'Member.create!(user: User.create!(name: "ada"),
+      project: Project.create!(name: "Website")); Project.create!(name: "Shop")'`),
+    addTask: () => sh(`bin/rails runner 'Task.create!(project_id: 1, assignee_id: 1, title: "Logo")'`),
+    tables: { tasks: "tasks", members: "members", users: "users", name: "name" },
+  };
+}
+
+let stopPostgres;
+before(async () => {
+  chmodSync(folder, 0o755);
+  stopPostgres = start(`${root}/examples/workspace/postgres ${folder}`);
+  const server = new pg.Pool({ host: folder, user: "postgres" });
+  await eventually("PostgreSQL", () => server.query("SELECT 1").catch(() => false));
+  await server.query("CREATE USER app CREATEDB");
+  await server.end();
+  await browser.start();
+});
+
+after(async () => {
+  await browser.stop();
+  await stopPostgres();
+  rmSync(folder, { recursive: true });
+});
+
+for (const framework of [django, rails]) {
+  test(`the tracker with ${framework.name} follows its database`, async (t) => {
+    const { name } = framework;
+    mkdirSync(path.join(folder, name));
+    process.chdir(path.join(folder, name));
+    sh(`createdb ${name}\n${configure}`);
+    writeFileSync("skein.yaml", rules);
+    writeFileSync("index.html", page());
+    const [address, ...ports] = await addresses(6);
+    const app = framework(address);
+    app.create();
+    t.after(start(app.command));
+    const listeners = ["grpc", "http", "admin", "presence-grpc", "dashboard"].map((flag, i) => `--${flag} ${ports[i]}`);
+    const skein = `${serve.trim().replace("localhost/app", `/${name}`)} --listen ${host}:4000 ${listeners.join(" ")}`;
+    let stopSkein = start(skein);
+    t.after(() => stopSkein());
+    const guest = await eventually("the app", () => fetch(`http://${address}/api/token`).catch(() => false));
+    assert.equal(guest.status, 401);
+
+    const tab = await browser.page(`http://${address}/login`);
+    // It waits for less than a minute, so that the refresh cannot hide a missing trigger.
+    const shows = async (...lines) => {
+      const shown = async () => (await tab.locator("main :is(h1, li, p, em)").allTextContents()).join("|");
+      await eventually("the lines", async () => (await shown()) === lines.join("|"), 45_000)
+        .catch(async () => assert.equal(await shown(), lines.join("|")));
+    };
+    const { tasks, members, users, name: column } = app.tables;
+    const sql = (statement) => sh(`psql -v ON_ERROR_STOP=1 ${name} -c "${statement}"`);
+    const empty = ["Website: 0 open", "This task is gone", "My tasks: 0"];
+    await shows(...empty);
+    app.addTask();
+    await shows("Website: 1 open", "Logo: open, ada", "Logo: open, ada", "My tasks: 1");
+    sql(`ALTER TABLE ${tasks} ALTER project_id TYPE int; UPDATE ${users} SET ${column} = 'Ada L.'`);
+    await shows("Website: 1 open", "Logo: open, Ada L.", "Logo: open, Ada L.", "My tasks: 1");
+    sql(`UPDATE ${tasks} SET project_id = 2`);
+    await shows(...empty);
+    await stopSkein();
+    await shows(...empty.flatMap((line) => [line, "not connected"]));
+    stopSkein = start(skein);
+    await shows(...empty);
+    sql(`UPDATE ${members} SET project_id = 2`);
+    await shows("You have no such project", "You have no such project", "My tasks: 1");
+    await tab.close();
+  });
+}
