@@ -100,7 +100,7 @@ func TestSplitStaysLoudWhileAnEdgeIsStranded(t *testing.T) {
 					s.expectStranded()
 				}
 				s.names("edges [e2] serve the separate routers [x1]")
-				s.names("restart these edges")
+				s.names("check which group is right")
 				if edge, router := s.lines(strandedEdgeLine), s.lines(strandedRouterLine); edge < 2 || router < 4 {
 					s.t.Errorf("the edge logged %d lines, and the routers %d; want each to repeat it", edge, router)
 				}

@@ -20,8 +20,8 @@ const (
 	// strandedReminder is the time between two lines in the log.
 	strandedReminder = time.Minute
 
-	strandedAdvice = "Restart this edge, so that it connects to the routers that it lists. " +
-		"If it already serves the right routers, correct its option routers or the DNS records instead."
+	strandedAdvice = "First check the option routers of this edge, and its DNS records. If they lead to the wrong " +
+		"group, correct them. Only if they are right, restart this edge, which moves it to the listed group."
 )
 
 // destination is what the edge knows about one address in its option routers.
@@ -79,7 +79,7 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 		return checks.FleetSplit.Finding(checks.Details{
 			Subject: edge,
 			Text: fmt.Sprintf("edge %s serves the routers %v, but its option routers leads only to the separate group %v; "+
-				"restart this edge", edge, served, s.others),
+				"check which group is right", edge, served, s.others),
 			Meaning: "Its clients receive the messages of the first group, and miss those of the second.",
 			Advice:  strandedAdvice,
 		})

@@ -21,8 +21,8 @@ const (
 	// strandedNames is the number of edges that a text names.
 	strandedNames = 10
 
-	strandedAdvice = "Restart these edges, so that they connect to the routers that they list. " +
-		"If they already serve the right routers, correct their option routers or the DNS records instead."
+	strandedAdvice = "First check the option routers of these edges, and its DNS records. If they lead to the wrong " +
+		"group, correct them. Only if they are right, restart these edges, which moves them to the listed group."
 )
 
 // strandedLog keeps saying that edges are stranded. The zero value is ready.
@@ -48,7 +48,7 @@ func describeStranded(v *ownership.Verdict) string {
 		edges = fmt.Sprintf("%v and %d more", v.Stranded[:strandedNames], more)
 	}
 	return fmt.Sprintf("the edges %s serve the separate routers %v, although their option routers leads only to %v; "+
-		"restart these edges", edges, v.Other, v.Own)
+		"check which group is right", edges, v.Other, v.Own)
 }
 
 // strandedFinding describes the stranded edges for skein doctor, or returns nil.
