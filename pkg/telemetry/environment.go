@@ -139,6 +139,9 @@ func (e *environment) checkPlaintext(signal string, to target) {
 var (
 	anyEndpoint   = regexp.MustCompile(`^(OTEL|OTLP)_\w*(ENDPOINT|URL|AGENT_HOST)$|^JAEGER_(ENDPOINT|AGENT_HOST)$`)
 	knownEndpoint = regexp.MustCompile(`^OTEL_EXPORTER_OTLP_(TRACES_)?ENDPOINT$|METRIC|LOG|PROFILE|PROMETHEUS|OPAMP`)
+
+	// backendEndpoint matches the variables that a backend in the same environment may read.
+	backendEndpoint = regexp.MustCompile(`^(OTLP|JAEGER|OTEL_EXPORTER_(ZIPKIN|JAEGER))_`)
 )
 
 // checkOtherEndpoints reports the variables that seem to name a collector, if no variable that Skein reads does.
@@ -153,7 +156,7 @@ func (e *environment) checkOtherEndpoints() {
 				Option: name, Text: "is not read, so no traces are exported",
 				Fix: "Set OTEL_EXPORTER_OTLP_ENDPOINT, such as http://collector:4317; " +
 					"Jaeger takes OTLP at that port too. If you want no traces, set OTEL_TRACES_EXPORTER=none.",
-				Minor: !strings.HasPrefix(name, "OTEL_"), // a backend in the same environment may read it
+				Minor: backendEndpoint.MatchString(name),
 			})
 		}
 	}

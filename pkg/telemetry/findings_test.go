@@ -364,6 +364,7 @@ func TestVariablesWithoutEffectAreNamed(t *testing.T) {
 func TestTheCollectorOfABackendIsNoFinding(t *testing.T) {
 	for name, minor := range map[string]bool{
 		"JAEGER_AGENT_HOST": true, "JAEGER_ENDPOINT": true, "OTEL_EXPORTER_ENDPOINT": false,
+		"OTEL_EXPORTER_ZIPKIN_ENDPOINT": true, "OTEL_EXPORTER_JAEGER_ENDPOINT": true, "OTLP_ENDPOINT": true,
 	} {
 		t.Run(name, func(t *testing.T) {
 			setVariables(t, "")
