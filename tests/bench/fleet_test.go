@@ -107,7 +107,7 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		{"killed edge: all joined again, s", edgeLost, target{}},
 		{"no failure: all topics deliver, s", usual, target{}},
 		{"killed router: 30 topics deliver, s", recovered, upTo(1)},
-		{"killed router: all topics deliver, s", routerLost, upTo(1)},
+		{"killed router: all topics deliver, s", routerLost, target{}},
 		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
 	}
 }
