@@ -118,6 +118,10 @@ var (
 	// The calls succeed in the end.
 	HandlerSlow = note("handler-slow", notice, 0, "reference/handler-calls.md#timeouts-and-retries", asUnevenOptions)
 
+	// An application may limit its users on purpose.
+	HandlerShedsLoad = note("handler-sheds-load", notice, 0,
+		"reference/handler-calls.md#rate-limiting-in-your-app", asUnevenOptions)
+
 	// Managed services forbid this check, and their users cannot change that.
 	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services", before080)
 

@@ -107,7 +107,7 @@ func attachments(f Fleet) []Finding {
 			checks.UnreachableOwner, r.ID, fmt.Sprintf("%s cannot reach router %s at %s", edges+strings.Join(cutOff, ", "), r.ID, r.Address),
 			"Their clients cannot use the topics that this router owns: after 5 s, joins and pushes fail there. All other topics work.",
 			"Check that the edges can open a TCP connection to this address. If it is wrong, set grpc-advertise of the router. "+
-				"Until they can, stop the router: the remaining routers take over its topics.",
+				mtuAdvice+" Until the edges reach it, stop the router: the remaining routers take over its topics.",
 		))
 	}
 	for _, e := range f.Edges {
@@ -115,12 +115,17 @@ func attachments(f Fleet) []Finding {
 			all = append(all, newFinding(
 				checks.EdgeNotReady, e.ID, fmt.Sprintf("edge %s has not registered its topics with %s", e.ID, strings.Join(routers, ", ")),
 				"These routers also send it messages that it does not need. No message is lost, but the traffic is higher.",
-				"This is normal for a moment after a router has started or stopped. If it lasts, check the CPU usage of the edge and of these routers with skein top.",
+				"This is normal for a moment after a router has started or stopped. If it lasts, check the CPU usage of the edge and of these routers with skein top. "+
+					mtuAdvice,
 			))
 		}
 	}
 	return all
 }
+
+// mtuAdvice names a cause that a test of the connection does not reveal.
+const mtuAdvice = "If connections open and then stall, check the MTU: a tunnel or an overlay network may drop " +
+	"large packets."
 
 // readiness finds edges that are full or not ready.
 func readiness(f Fleet) []Finding {

@@ -95,6 +95,8 @@ spec:
         # fail. Other topics work.
         #
         # **Check.** `skein doctor` names the router and its address. Try to connect to this address from the edge's machine.
+        # If connections open and then stall, check the MTU. A tunnel such as WireGuard can drop large packets while small ones
+        # pass, so the MTU of the containers' network must not exceed that of the tunnel.
         #
         # **Fix.** Repair the network. If the address is wrong, set `grpc_advertise` of the router. Until then, stop the router,
         # so that other routers take over its topics.

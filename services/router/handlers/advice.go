@@ -11,6 +11,9 @@ import (
 const raiseTimeout = "Raise timeout in the namespace above the handler's usual time, or respond at once and move the " +
 	"work to a job that publishes its result."
 
+const readItsLog = "Skein reaches it, so the cause is in the backend or in a service that it needs, such as its " +
+	"database. Read its log."
+
 // adviceForTimeout returns what to do about a handler that is reachable, but slow. uses are those of [Config.uses].
 func adviceForTimeout(problem string, uses []string) string {
 	if strings.Contains(problem, "returned status") {
@@ -48,6 +51,12 @@ func adviceFor(problem string) string {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(problem, part) })
 	}
 	switch {
+	// Responses come first, because they can quote the errors of the backend's own connections.
+	case has("returned status 500", "NOT_SERVING"):
+		return readItsLog
+	case has("returned status 503"):
+		return "It, or a proxy in front of it, reports an outage, so read its log. If only one message causes that, " +
+			"respond with a rejection instead: send repeats the message, and its later ones wait."
 	case has("connection refused") && has("tcp 127.", "tcp [::1]") && proc.InContainer():
 		return "Check that the backend runs, and its address: in a container, localhost is the container itself. " +
 			"Use the name of the backend's service, or host.docker.internal for a backend on the host, which must " +
@@ -69,9 +78,6 @@ func adviceFor(problem string) string {
 			"with grpcs://. For an HTTP handler, use http:// or https://. Otherwise read its log."
 	case has("HTTPS server", "HTTPS port"):
 		return "Its port needs TLS. Begin its address with https://."
-	case has("returned status 503"):
-		return "It, or a proxy in front of it, reports an outage, so read its log. If only one message causes that, " +
-			"respond with a rejection instead: send repeats the message, and its later ones wait."
 	case has("malformed HTTP"):
 		return "Its port does not respond with HTTP/1. Begin its address with grpc:// for gRPC, or https:// for TLS."
 	}

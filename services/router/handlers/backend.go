@@ -114,8 +114,20 @@ func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply an
 		return webhook.UnsentError{Message: s.GetMessage()}
 	}
 	s.Message = headers.Hide(s.GetMessage())
-	return status.ErrorProto(s)
+	if p.Addr == nil {
+		return status.ErrorProto(s)
+	}
+	return reachedError{status.FromProto(s)}
 }
+
+// reachedError is the error of a gRPC call that had a working connection to its backend.
+type reachedError struct{ status *status.Status }
+
+// Error implements error.
+func (e reachedError) Error() string { return e.status.String() }
+
+// GRPCStatus is for [status.FromError].
+func (e reachedError) GRPCStatus() *status.Status { return e.status }
 
 // Check implements transport. Any response proves that the backend is alive, even
 // UNIMPLEMENTED.

@@ -142,8 +142,12 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
 			all = append(all, saturated(state))
 		}
-		if s, limits := b.queue.state(); s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
-			all = append(all, queued(target, s.Workers))
+		s, limits := b.queue.state()
+		if s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
+			all = append(all, queued(b.target, s.Workers))
+		}
+		if s.ShedsLoad {
+			all = append(all, shedsLoad(b.target, limits.Calls))
 		}
 		all = append(all, b.slow.findings(b.target)...)
 		all = append(all, b.doubts()...)

@@ -3,12 +3,14 @@ package handlers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/checks"
@@ -46,6 +48,7 @@ type backendHealth struct {
 	since     time.Time // when the backend began to fail; zero while it does not
 	problem   string    // of the latest failed call
 	cause     outcome   // of that call
+	ownError  bool      // that call has reached a gRPC backend that knows its method
 
 	// Failures also expire when the calls stop, so the log waits for a sign of recovery.
 	outage time.Time // when the first failure since the last recovery was logged
@@ -70,6 +73,7 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 	case timeout, unavailable, overloaded, crashed, invalidResponse:
 		h.current.failed++
 		h.problem, h.cause = reasonOf(err), o
+		h.ownError = errors.As(err, new(reachedError)) && status.Code(err) != codes.Unimplemented
 		h.works, h.faulty = false, h.faulty || o == crashed || o == invalidResponse
 	case cancelled, unconfigured, skipped, refused:
 		return
@@ -97,6 +101,7 @@ func (h *backendHealth) checked(ctx context.Context, err error) {
 	case err != nil:
 		h.current.failed++
 		h.problem, h.cause, h.works = reasonOf(err), unavailable, false
+		h.ownError = false
 	case h.unchecked: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
 		h.works = !h.faulty
@@ -184,6 +189,8 @@ func (h *backendHealth) advice() string {
 		return cmp.Or(adviceForResponse(h.problem),
 			"Correct the response; docs/reference/handler-fields.md lists its fields. If it does not come from "+
 				"your handler, check the URL, or set the Host in handler_headers.")
+	case h.ownError && !h.unchecked: // otherwise a proxy may have responded
+		return readItsLog
 	}
 	return adviceFor(h.problem)
 }

@@ -96,6 +96,18 @@ func queued(target string, workers int) *adminv1.Finding {
 	})
 }
 
+// shedsLoad describes a handler that has rejected a part of a burst, which could have waited at the router.
+func shedsLoad(target string, limit int) *adminv1.Finding {
+	return checks.HandlerShedsLoad.Finding(checks.Details{
+		Subject: target,
+		Text:    fmt.Sprintf("handler %s has rejected the pushes of several users while it was busy with others", target),
+		Meaning: "This was within the last 10 minutes. Plain pushes have failed, whereas send has tried again.",
+		Advice: fmt.Sprintf("If your app accepts only a fixed number of calls at once, lower handler_calls from %d to "+
+			"that number, divided by the number of routers. Further calls then wait in Skein. "+
+			"If it limits these users on purpose, change nothing.", limit),
+	})
+}
+
 // observe registers the metrics of the schedulers.
 func (p *Proxy) observe(meter metric.Meter) error {
 	all := gauges.New(meter)

@@ -26,7 +26,8 @@ type State struct {
 	Deferred  int           // refused callers that have yet to return
 	Refused   uint64
 	Saturated bool
-	Workers   int // that the backend seemed to have when a burst queued in it lately; 0 if none did
+	Workers   int  // that the backend seemed to have when a burst queued in it lately; 0 if none did
+	ShedsLoad bool // the backend has lately refused the pushes of several callers while it served others
 	Busiest   []turns.Tenant
 }
 
@@ -35,7 +36,7 @@ func (s *Scheduler) State(now time.Time) State {
 	state := State{
 		Capacity: s.capacity(), InFlight: s.flights.count, Rate: s.rate(), Latency: s.limit.typical.value,
 		Bytes: s.queue.Bytes(), Deferred: s.refusals.deferred(now), Refused: s.refusals.count, Busiest: s.callers.Busiest(now),
-		Workers: s.limit.pool.size(now),
+		Workers: s.limit.pool.size(now), ShedsLoad: now.Sub(s.rests.full) < reportPoolFor,
 	}
 	for class := range turns.Classes {
 		n, since := s.queue.Waiting(class)

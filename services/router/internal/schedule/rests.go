@@ -15,6 +15,10 @@ type rests struct {
 	began, latest time.Time    // of the refusals that follow each other without a pause
 	served        time.Time    // when the latest of the successful calls was sent
 	selective     bool         // these refusals concern their callers, and not the load
+
+	// crowded is when the backend last refused a further caller. If it then answers a call that it had at that time,
+	// it was full and not down, and full gets that time. Only operators need these two.
+	crowded, full time.Time
 }
 
 // refused notes that the backend has refused a call. The place does not rest in these cases:
@@ -30,12 +34,16 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	if c.Class != turns.Push || caller == r.caller {
 		return
 	}
-	if now.Sub(r.latest) > maxSilence {
+	continues := now.Sub(r.latest) <= maxSilence
+	if !continues {
 		r.began, r.selective = now, false
 	}
 	r.caller, r.latest = caller, now
 	if c.flight.load == 1 && r.stillServes() {
 		r.ends, r.selective = nil, true
+	}
+	if continues && !r.selective {
+		r.crowded = now
 	}
 	if othersWait && !r.selective && now.Sub(r.began) < c.Timeout {
 		r.ends = append(r.ends, now.Add(maxSilence))
@@ -52,6 +60,9 @@ func (r *rests) advance(now time.Time) {
 func (r *rests) answered(f *flight, scout bool) {
 	if f.sent.After(r.served) {
 		r.served = f.sent
+	}
+	if !f.sent.After(r.crowded) {
+		r.full = r.crowded
 	}
 	if scout {
 		r.ends = nil
