@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-const smallBackendPage = "docs/small-backend.md"
+const smallBackendPage = "docs/handlers.md"
 
 // smallBackend saves the Python of that page as it is printed, and uses all its routes.
 func smallBackend(r *reader) {

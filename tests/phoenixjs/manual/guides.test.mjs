@@ -80,7 +80,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
 
   test(`a small backend: ${version}`, async (t) => {
     const seen = [];
-    const { room } = run("docs/small-backend.md", "new Socket", { Socket: sockets(t), console: { log: (payload) => seen.push(payload) } }, "room");
+    const { room } = run("docs/handlers.md", "new Socket", { Socket: sockets(t), console: { log: (payload) => seen.push(payload) } }, "room");
     await eventually("the own message", () => seen.length);
     await offline(room);
     await fleet.publish(room.topic, "message", { id: 1 });

@@ -1,6 +1,11 @@
 // Assembles the files that a reader of docs/your-web-app.md and of its second page has after each step.
 
 const secondPage = "edits-and-logouts.md";
+/** This section of docs/members.md continues the app. */
+const recipeHeading = "## Keep members joined\n";
+
+/** @type {(text: string) => string[]} */
+const sectionsOf = (text) => text.split(/^(?=## )/m);
 
 /** @type {(text: string, language: string) => string[]} */
 function fenced(text, language) {
@@ -26,7 +31,8 @@ function append(code, block) {
 export function tutorial(read, step) {
   const first = read("docs/your-web-app.md");
   const whole = first + (first.includes(`](${secondPage})`) ? read(`docs/${secondPage}`) : "");
-  const sections = whole.split(/^(?=## )/m);
+  const recipe = sectionsOf(read("docs/members.md")).filter((section) => section.startsWith(recipeHeading));
+  const sections = [...sectionsOf(whole), ...recipe];
   const last = step ? sections.findIndex((section) => section.startsWith(`## ${step}\n`)) : sections.length;
   if (last < 0) throw new Error(`the tutorial has no section "${step}"`);
   const text = sections.slice(0, last + 1).join("");
