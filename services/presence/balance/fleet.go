@@ -69,6 +69,7 @@ type fleet struct {
 	pools   []*pool
 	rollout *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
 	paused  bool
+	gone    string // group whose absence has ended the last rollout, or ""
 }
 
 // rollingFor is the time after the start of an edge during which a pool with several
@@ -85,6 +86,7 @@ const maxCount = 1 << 31
 // newFleet prepares a sample. factor returns the factor for the share of an edge.
 func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 	f := &fleet{at: s.At, paused: s.Overrides.GetPaused(), rollout: s.Overrides.GetRollout()}
+	f.gone = s.Overrides.GetEndedRollout().GetGone()
 	for _, e := range s.Edges {
 		n := &node{
 			Edge: e, count: int(min(e.GetConnections(), maxCount)),
@@ -151,7 +153,8 @@ func (f *fleet) findPools() {
 		highest = max(highest, p.count)
 	}
 	for _, p := range f.pools {
-		if len(f.pools) > 1 && float64(p.count) < idleShare*float64(highest) {
+		unused := float64(p.count) < idleShare*float64(highest) || highest == 0 && f.hasReturned(p)
+		if len(f.pools) > 1 && unused {
 			p.idle()
 		}
 	}
@@ -161,6 +164,17 @@ func (f *fleet) findPools() {
 	for _, p := range f.pools {
 		p.roll()
 	}
+}
+
+// hasReturned reports whether a pool is the group that had gone, and has started again beside older
+// edges. In a fleet without clients, nothing else shows that it waits for a rollout.
+func (f *fleet) hasReturned(p *pool) bool {
+	if f.gone == "" || p.nodes[0].GetGroup() != f.gone {
+		return false
+	}
+
+	oldest := slices.MaxFunc(f.serving(), func(a, b *node) int { return cmp.Compare(a.GetUptimeMs(), b.GetUptimeMs()) })
+	return oldest.GetGroup() != f.gone
 }
 
 // idle stops moves of a pool, and lowers its weights to the minimum.

@@ -87,6 +87,11 @@ func Check(o *fleetv1.Overrides) error {
 			return fmt.Errorf("overrides: the drain of %s has no incarnation", d.GetEdge())
 		}
 	}
+	if ended := o.GetEndedRollout(); ended != nil {
+		if err := cmp.Or(checkRollout(ended.GetRollout()), cluster.CheckID(ended.GetGone())); err != nil {
+			return fmt.Errorf("overrides: ended rollout: %w", err)
+		}
+	}
 	if o.GetRollout() == nil {
 		return nil
 	}
@@ -126,6 +131,7 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	next := &fleetv1.Overrides{
 		Seq: latest.GetSeq() + 1, Instance: by.Instance, Author: strings.ToValidUTF8(by.Author[:min(len(by.Author), maxAuthor)], ""), Changed: timestamppb.New(by.At),
 		Paused: latest.GetPaused(), Rollout: latest.GetRollout(), Drains: current(latest.GetDrains(), edges),
+		EndedRollout: latest.GetEndedRollout(),
 	}
 	f := fleet{edges, next}
 	var err error
@@ -198,12 +204,16 @@ func (f fleet) rollout(r *fleetv1.Rollout) error {
 		return &Error{Invalid, err.Error()}
 	}
 	before := f.overrides.GetRollout()
+	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
+		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
+	}
 	f.overrides.Rollout = r
+	f.overrides.EndedRollout = nil
 	known := func(group string) bool {
 		return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
 	}
 	switch same := before.GetFrom() == r.GetFrom() && before.GetTo() == r.GetTo(); {
-	case same: // the emptied edges may have stopped already
+	case same && (r.GetPaused() || known(r.GetTo())): // the emptied edges may have stopped already
 	case !known(r.GetFrom()):
 		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
 	case !known(r.GetTo()):

@@ -162,6 +162,9 @@ func (e *events) commands(s Sample) {
 	if text := rolloutChange(before.GetRollout(), now.GetRollout()); text != "" {
 		e.add(at, "rollout", "fleet", text, by)
 	}
+	if ended := now.GetEndedRollout(); ended != nil && before.GetRollout() != nil {
+		e.add(at, "rollout", "fleet", "The rollout ended, because group "+ended.GetGone()+" has gone", "")
+	}
 }
 
 // rolloutChange describes the difference between two rollouts; "" if there is none.

@@ -31,6 +31,7 @@ type fleetState struct {
 	hints      map[string]hint      // by edge id, of this term
 	hinted     time.Time            // time of the planner's step
 	overrides  *fleetv1.Overrides   // the latest overrides, or nil; immutable
+	rollout    rolloutWatch         // of the overrides
 	drained    time.Time            // of the last report of a draining edge with clients
 	responders map[uint64]responder // by number of the stream
 	version    uint64               // of the reports, at the last change
@@ -86,8 +87,9 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
 		b.drained = time.Now()
 	}
+	b.rollout.hear(e, time.Now())
 	if later > 0 {
-		b.setOverrides(e.GetOverrides())
+		b.setOverrides(e.GetOverrides(), b.rollout.changedAt(e.GetOverrides(), time.Now()))
 	}
 	return nil
 }
@@ -148,7 +150,9 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 	if b.planner != b.self {
 		return balance.Sample{}, b.term, false
 	}
-	return balance.Sample{At: now, Edges: b.reports.Edges(now), Overrides: b.overrides, Drained: b.drained}, b.term, true
+	edges := b.reports.Edges(now)
+	inEffect, _ := b.inEffect(edges, now)
+	return balance.Sample{At: now, Edges: edges, Overrides: inEffect, Drained: b.drained}, b.term, true
 }
 
 // decide stores the hints that a planner computed from a sample, unless its term has
@@ -204,38 +208,6 @@ func (b *fleetState) vanished(now time.Time) []load.Vanished {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.reports.Vanished(now)
-}
-
-// override applies a request of an operator, and returns the new overrides.
-func (b *fleetState) override(req *fleetv1.OverrideRequest, author string) (*fleetv1.Overrides, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	edges := b.reports.Edges(time.Now())
-	if len(edges) == 0 {
-		return nil, errNoEdge
-	}
-	next, err := overrides.Next(req, b.overrides, edges, overrides.Change{Instance: b.self, Author: author, At: time.Now()})
-	if err == nil && next != b.overrides {
-		b.setOverrides(next)
-	}
-	return next, err
-}
-
-// latest returns the latest overrides.
-func (b *fleetState) latest() *fleetv1.Overrides {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.overrides
-}
-
-// setOverrides stores new overrides and sends them to all edges immediately. The caller
-// holds mu.
-func (b *fleetState) setOverrides(o *fleetv1.Overrides) {
-	b.overrides = o
-	for _, a := range b.responders {
-		_ = a.queue.Push(struct{}{}) // full: a response is already pending
-	}
-	b.renew()
 }
 
 // notify wakes up readers if the reports have changed. The caller holds mu.

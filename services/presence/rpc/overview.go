@@ -129,7 +129,7 @@ func (o *overviews) plannerStatus(ctx context.Context) *fleetv1.Status {
 	if o.status != nil {
 		now = proto.CloneOf(o.status)
 	}
-	now.Overrides = o.service.fleetState.latest()
+	now.Overrides = o.service.fleetState.shownOverrides()
 	return now
 }
 

@@ -63,6 +63,11 @@ func (p *planning) run(ctx context.Context) error {
 
 // step runs one step of the planner, and publishes the result.
 func (p *planning) step(ctx context.Context, now time.Time) {
+	if e := p.fleetState.endRollout(now); e != nil {
+		p.log.InfoContext(ctx, "rollout ended because a group has gone",
+			"from", e.GetRollout().GetFrom(), "to", e.GetRollout().GetTo(), "gone", e.GetGone())
+	}
+
 	sample, term, leads := p.fleetState.sample(now)
 	if !leads {
 		p.mu.Lock()

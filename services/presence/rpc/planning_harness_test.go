@@ -195,6 +195,7 @@ type fakeEdge struct {
 	t *testing.T
 
 	// Static after construction.
+	started  time.Time
 	balancer func(moved uint64) // connects moved clients to another edge; nil disconnects them
 
 	// mu guards the fields below.
@@ -207,7 +208,7 @@ type fakeEdge struct {
 
 func newFakeEdge(t *testing.T, now *fleetv1.Edge) *fakeEdge {
 	t.Helper()
-	return &fakeEdge{t: t, now: now, weightSince: time.Now(), answers: map[string]*meshv1.ReportResponse{}}
+	return &fakeEdge{t: t, now: now, started: time.Now(), weightSince: time.Now(), answers: map[string]*meshv1.ReportResponse{}}
 }
 
 // reports sends reports to an instance until the stream ends.
@@ -218,6 +219,7 @@ func (l *fakeEdge) reports(i *instance) *edge {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.endLease()
+		l.now.UptimeMs = uint64(time.Since(l.started).Milliseconds())
 		l.now.WeightAgeMs = uint64(time.Since(l.weightSince).Milliseconds())
 		return e.stream.Send(&meshv1.ReportRequest{Edge: proto.CloneOf(l.now)})
 	}

@@ -77,7 +77,7 @@ func (s rebalance) Status(ctx context.Context, req *fleetv1.StatusRequest) (*fle
 		return nil, err
 	}
 	now = proto.CloneOf(now)
-	now.Planner, now.Overrides = s.fleetState.self, s.fleetState.latest()
+	now.Planner, now.Overrides = s.fleetState.self, s.fleetState.shownOverrides()
 	return &fleetv1.StatusResponse{Status: now}, nil
 }
 

@@ -33,7 +33,8 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Short:                      "Move connections from one group of edges to another",
 		Long: "Moves all clients from one group of edges to another, such as from blue to green, and shows the progress. The load\n" +
 			"balancer sends new clients to the new group immediately. Run it again to change the rate. The edges store the\n" +
-			"rollout, so that it survives a restart of presence. The edge flag --group sets the group of an edge.",
+			"rollout, so that it survives a restart of presence. It ends when either group has gone.\n" +
+			"The edge flag --group sets the group of an edge.",
 		Example: "  skein rollout --from blue --to green --rate 500/s\n" +
 			"  skein rollout pause\n" +
 			"  skein rollout abort\n" +
@@ -110,13 +111,16 @@ func roll(ctx context.Context, out *output.Printer, api *command.Client, r *flee
 	})
 }
 
-// latestRollout returns the latest rollout.
-func latestRollout(ctx context.Context, c command.Fleet) (*fleetv1.Rollout, error) {
+// latestRollout returns the rollout in effect, or with orEnded also one that has ended.
+func latestRollout(ctx context.Context, c command.Fleet, orEnded bool) (*fleetv1.Rollout, error) {
 	status, err := c.PlannerStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r := status.GetOverrides().GetRollout()
+	if r == nil && orEnded {
+		r = status.GetOverrides().GetEndedRollout().GetRollout()
+	}
 	if r == nil {
 		return nil, errors.New("there is no rollout; start one with: skein rollout --from GROUP --to GROUP")
 	}
@@ -130,7 +134,7 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 		Args:  command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
-				r, err := latestRollout(cmd.Context(), c)
+				r, err := latestRollout(cmd.Context(), c, false)
 				if err != nil {
 					return err
 				}
@@ -156,7 +160,7 @@ func abortCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var back *fleetv1.Rollout
 			err := api.WithFleet(cmd.Context(), func(c command.Fleet) error {
-				r, err := latestRollout(cmd.Context(), c)
+				r, err := latestRollout(cmd.Context(), c, true)
 				back = &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()}
 				return err
 			})

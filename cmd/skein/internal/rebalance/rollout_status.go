@@ -71,6 +71,9 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) er
 	}
 	overrides, groups, versions := newOverrides(status.GetOverrides()), parts(edges, (*fleetv1.Edge).GetGroup), parts(edges, (*fleetv1.Edge).GetVersion)
 	text := []any{"No rollout was requested. Versions:", "", output.RowsOr(versions, "No edges.")}
+	if ended := status.GetOverrides().GetEndedRollout(); ended != nil {
+		text[0] = endedLine(ended) + " Versions:"
+	}
 	if overrides.Rollout != nil {
 		var t tracker
 		text = []any{t.update(edges, status, time.Now()).Line, "", output.RowsOr(groups, "No edges.")}
@@ -90,13 +93,26 @@ func watchRollout(ctx context.Context, c command.Fleet, t *tracker) (output.Upda
 		return output.Update{}, err
 	}
 	overrides := newOverrides(status.GetOverrides())
+	ended := status.GetOverrides().GetEndedRollout()
 	switch r := overrides.Rollout; {
 	case overrides.Seq < t.seq: // the planner has not received the override yet
 		return output.Update{Line: "Waiting for the planner to receive the rollout.", View: overrides}, nil
+	case ended != nil:
+		update := output.Update{Line: endedLine(ended), View: overrides, Done: true}
+		if ended.GetGone() == t.rollout.GetTo() {
+			update.Failure = fmt.Errorf("group %s has gone; start its edges, and repeat the rollout", ended.GetGone())
+		}
+		return update, nil
 	case r == nil || r.From != t.rollout.GetFrom() || r.To != t.rollout.GetTo():
 		return output.Update{Line: "Another operator replaced the rollout: " + overrides.String(), View: overrides, Done: true}, nil
 	}
 	return unlessStalled(t.update(edges, status, time.Now()), status), nil
+}
+
+// endedLine says why a rollout has ended.
+func endedLine(e *fleetv1.EndedRollout) string {
+	r := e.GetRollout()
+	return fmt.Sprintf("The rollout from %s to %s ended when no %s edge was left.", r.GetFrom(), r.GetTo(), e.GetGone())
 }
 
 // rolledView is the progress of a rollout.

@@ -813,7 +813,7 @@ type Overrides struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Seq increases with every change.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Instance that received the change from the operator.
+	// Instance that received the change from the operator; "-" if a rollout ended by itself.
 	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
 	// Paused stops all moves, and resets all weights.
 	Paused bool `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -828,7 +828,9 @@ type Overrides struct {
 	// PausedBy is the author of the change that set paused; empty if paused is false.
 	PausedBy string `protobuf:"bytes,8,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	// PausedSince is the time of this change.
-	PausedSince   *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=paused_since,json=pausedSince,proto3" json:"paused_since,omitempty"`
+	PausedSince *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=paused_since,json=pausedSince,proto3" json:"paused_since,omitempty"`
+	// EndedRollout is the latest rollout, if it has ended. It moves no connections.
+	EndedRollout  *EndedRollout `protobuf:"bytes,10,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -926,7 +928,69 @@ func (x *Overrides) GetPausedSince() *timestamppb.Timestamp {
 	return nil
 }
 
-// Rollout moves the connections of one group of edges to another.
+func (x *Overrides) GetEndedRollout() *EndedRollout {
+	if x != nil {
+		return x.EndedRollout
+	}
+	return nil
+}
+
+// EndedRollout is a rollout that has ended because one of its groups has gone.
+type EndedRollout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Rollout is what the operator had requested.
+	Rollout *Rollout `protobuf:"bytes,1,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	// Gone is the name of that group.
+	Gone          string `protobuf:"bytes,2,opt,name=gone,proto3" json:"gone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndedRollout) Reset() {
+	*x = EndedRollout{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndedRollout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndedRollout) ProtoMessage() {}
+
+func (x *EndedRollout) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndedRollout.ProtoReflect.Descriptor instead.
+func (*EndedRollout) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EndedRollout) GetRollout() *Rollout {
+	if x != nil {
+		return x.Rollout
+	}
+	return nil
+}
+
+func (x *EndedRollout) GetGone() string {
+	if x != nil {
+		return x.Gone
+	}
+	return ""
+}
+
+// Rollout moves the connections of one group of edges to another. It ends when either group has gone.
 type Rollout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// From is the group that loses its connections.
@@ -943,7 +1007,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1019,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1032,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rollout) GetFrom() string {
@@ -1012,7 +1076,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1088,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1101,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Drain) GetEdge() string {
@@ -1114,7 +1178,7 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\"<\n" +
 	"\rWatchResponse\x12+\n" +
-	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\"\xdd\x02\n" +
+	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\"\xa0\x03\n" +
 	"\tOverrides\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x16\n" +
@@ -1124,7 +1188,12 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x06author\x18\x06 \x01(\tR\x06author\x124\n" +
 	"\achanged\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\achanged\x12\x1b\n" +
 	"\tpaused_by\x18\b \x01(\tR\bpausedBy\x12=\n" +
-	"\fpaused_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\vpausedSince\"Y\n" +
+	"\fpaused_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\vpausedSince\x12A\n" +
+	"\rended_rollout\x18\n" +
+	" \x01(\v2\x1c.skein.fleet.v1.EndedRolloutR\fendedRollout\"U\n" +
+	"\fEndedRollout\x121\n" +
+	"\arollout\x18\x01 \x01(\v2\x17.skein.fleet.v1.RolloutR\arollout\x12\x12\n" +
+	"\x04gone\x18\x02 \x01(\tR\x04gone\"Y\n" +
 	"\aRollout\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -1162,7 +1231,7 @@ func file_skein_fleet_v1_fleet_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(EdgeState)(0),                // 0: skein.fleet.v1.EdgeState
 	(PaceLimit)(0),                // 1: skein.fleet.v1.PaceLimit
@@ -1174,34 +1243,37 @@ var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(*WatchRequest)(nil),          // 7: skein.fleet.v1.WatchRequest
 	(*WatchResponse)(nil),         // 8: skein.fleet.v1.WatchResponse
 	(*Overrides)(nil),             // 9: skein.fleet.v1.Overrides
-	(*Rollout)(nil),               // 10: skein.fleet.v1.Rollout
-	(*Drain)(nil),                 // 11: skein.fleet.v1.Drain
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-	(*Activity)(nil),              // 13: skein.fleet.v1.Activity
+	(*EndedRollout)(nil),          // 10: skein.fleet.v1.EndedRollout
+	(*Rollout)(nil),               // 11: skein.fleet.v1.Rollout
+	(*Drain)(nil),                 // 12: skein.fleet.v1.Drain
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*Activity)(nil),              // 14: skein.fleet.v1.Activity
 }
 var file_skein_fleet_v1_fleet_proto_depIdxs = []int32{
 	0,  // 0: skein.fleet.v1.Edge.state:type_name -> skein.fleet.v1.EdgeState
-	12, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
+	13, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
 	9,  // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
-	13, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
+	14, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
 	3,  // 4: skein.fleet.v1.Edge.pace:type_name -> skein.fleet.v1.Pace
 	1,  // 5: skein.fleet.v1.Pace.limit:type_name -> skein.fleet.v1.PaceLimit
 	2,  // 6: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
 	4,  // 7: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
 	4,  // 8: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	10, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
-	11, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
-	12, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
-	12, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
-	5,  // 13: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
-	7,  // 14: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
-	6,  // 15: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
-	8,  // 16: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
-	15, // [15:17] is the sub-list for method output_type
-	13, // [13:15] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
+	12, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
+	13, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
+	13, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
+	10, // 13: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
+	11, // 14: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
+	5,  // 15: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
+	7,  // 16: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
+	6,  // 17: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
+	8,  // 18: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
+	17, // [17:19] is the sub-list for method output_type
+	15, // [15:17] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_fleet_proto_init() }
@@ -1217,7 +1289,7 @@ func file_skein_fleet_v1_fleet_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_fleet_proto_rawDesc), len(file_skein_fleet_v1_fleet_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,118 @@
+package rpc
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/overrides"
+)
+
+// noOperator stands for the instance in overrides that only end a rollout. It is the lowest valid
+// id, so a command that another instance accepts at the same time wins.
+const noOperator = "-"
+
+// override applies a request of an operator, and returns the new overrides.
+func (b *fleetState) override(req *fleetv1.OverrideRequest, author string) (*fleetv1.Overrides, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	now := time.Now()
+	edges := b.reports.Edges(now)
+	if len(edges) == 0 {
+		return nil, errNoEdge
+	}
+
+	// A new version vouches for the groups of its rollout, so it must not inherit a doubtful one.
+	latest, _ := b.inEffect(edges, now)
+	next, err := overrides.Next(req, latest, edges, overrides.Change{Instance: b.self, Author: author, At: now})
+	if err == nil && next != b.overrides {
+		b.setOverrides(next, now)
+	}
+
+	return next, err
+}
+
+// endRollout ends the rollout if one of its groups has gone, and then returns it. Every instance
+// does so, because the planner may have a version that does not.
+func (b *fleetState) endRollout(now time.Time) *fleetv1.EndedRollout {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if b.overrides.GetRollout() == nil {
+		return nil
+	}
+
+	next, ended := b.inEffect(b.reports.Edges(now), now)
+	if !ended {
+		return nil
+	}
+	b.setOverrides(next, now)
+
+	return next.GetEndedRollout()
+}
+
+// inEffect returns the latest overrides, but without a rollout whose group seems to have gone.
+// ended reports that this is certain. The caller holds mu.
+func (b *fleetState) inEffect(edges []*fleetv1.Edge, now time.Time) (o *fleetv1.Overrides, ended bool) {
+	group, certain := b.rollout.judge(edges, now)
+	if group == "" {
+		return b.overrides, false
+	}
+
+	o = proto.CloneOf(b.overrides)
+	o.Seq++
+	o.Instance = noOperator
+	o.Author = ""
+	o.Changed = timestamppb.New(now)
+	o.EndedRollout = &fleetv1.EndedRollout{Rollout: o.GetRollout(), Gone: group}
+	o.Rollout = nil
+
+	return o, certain && overrides.Check(o) == nil // seq has a maximum
+}
+
+// latest returns the latest overrides.
+func (b *fleetState) latest() *fleetv1.Overrides {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	return b.overrides
+}
+
+// shownOverrides returns the latest overrides without the drains that a restart of their edge has ended.
+func (b *fleetState) shownOverrides() *fleetv1.Overrides {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if len(b.overrides.GetDrains()) == 0 {
+		return b.overrides
+	}
+
+	running := map[string]uint64{}
+	for _, e := range b.reports.Edges(time.Now()) {
+		running[e.GetId()] = e.GetIncarnation()
+	}
+
+	shown := proto.CloneOf(b.overrides)
+	shown.Drains = slices.DeleteFunc(shown.GetDrains(), func(d *fleetv1.Drain) bool {
+		incarnation, runs := running[d.GetEdge()]
+		return runs && incarnation != d.GetIncarnation()
+	})
+
+	return shown
+}
+
+// setOverrides stores overrides that were changed at the given time, and sends them to all edges
+// immediately. The caller holds mu.
+func (b *fleetState) setOverrides(o *fleetv1.Overrides, changed time.Time) {
+	b.overrides = o
+	b.rollout.begin(o.GetRollout(), changed)
+
+	for _, a := range b.responders {
+		_ = a.queue.Push(struct{}{}) // full: a response is already pending
+	}
+	b.renew()
+}

@@ -1,0 +1,165 @@
+package rpc
+
+import (
+	"slices"
+	"time"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/load"
+)
+
+const (
+	// reportSlack is how long an edge may have served after its last report.
+	reportSlack = 2 * time.Second
+	// allHeard is the time in which every running edge reports to an instance that it can reach.
+	allHeard = load.Lease
+	// longestAbsence limits the wait for edges that are stalled, unreachable or drained.
+	longestAbsence = time.Minute
+	// usedShare is the share of the other group's clients from which a group counts as being in use.
+	usedShare = 0.05
+)
+
+// rolloutWatch finds out when a group of the stored rollout has gone.
+//
+// A group lasts while each of its edges starts before the last one stops serving, as in a rolling
+// restart. Edges that start after a gap only have the same name, and no operator has asked to move
+// clients to them or away from them. Uptimes reveal such a gap, so the edges need not know about it.
+//
+// It does no I/O, and is not safe for concurrent use.
+type rolloutWatch struct {
+	listening time.Time // since when reports arrive without an interruption
+	heard     time.Time // the last report
+
+	groups  []*watchedGroup // the target and the source; nil without a rollout
+	doubted time.Time       // since when a group seems to have gone; zero if none does
+}
+
+// watchedGroup is one of the two groups of a rollout.
+type watchedGroup struct {
+	name, other string
+
+	served  time.Time         // the group has existed without a gap until this time
+	members map[string]uint64 // incarnations of its edges that have not begun to drain, by id
+	seen    bool              // it has had a member
+}
+
+// begin watches the rollout of new overrides, whose groups existed at the given time.
+func (w *rolloutWatch) begin(r *fleetv1.Rollout, at time.Time) {
+	w.groups = nil
+	w.doubted = time.Time{}
+	if r == nil {
+		return
+	}
+
+	w.groups = []*watchedGroup{
+		{name: r.GetTo(), other: r.GetFrom(), served: at, members: map[string]uint64{}},
+		{name: r.GetFrom(), other: r.GetTo(), served: at, members: map[string]uint64{}},
+	}
+}
+
+// changedAt returns when overrides that an edge has just reported were changed. It relies on the
+// clock of another instance only if this one was not listening at that time.
+func (w *rolloutWatch) changedAt(o *fleetv1.Overrides, now time.Time) time.Time {
+	changed := o.GetChanged().AsTime()
+	if now.Sub(w.listening) > allHeard || changed.After(now) {
+		return now
+	}
+
+	return changed
+}
+
+// hear processes a report.
+func (w *rolloutWatch) hear(e *fleetv1.Edge, now time.Time) {
+	if now.Sub(w.heard) > allHeard {
+		w.listening = now
+		w.doubted = time.Time{}
+	}
+	w.heard = now
+
+	for _, g := range w.groups {
+		if g.continuedBy(e, now) {
+			g.members[e.GetId()] = e.GetIncarnation()
+			g.served = now
+			g.seen = true
+		} else {
+			delete(g.members, e.GetId())
+		}
+	}
+}
+
+// judge returns the name of a group that seems to have gone, or "". It is certain of that when
+// every edge has had time to prove the opposite.
+func (w *rolloutWatch) judge(edges []*fleetv1.Edge, now time.Time) (group string, certain bool) {
+	gone := slices.IndexFunc(w.groups, func(g *watchedGroup) bool { return w.hasGone(g, edges, now) })
+	if gone < 0 || len(edges) == 0 {
+		w.doubted = time.Time{}
+		w.bridgeGaps(edges, now)
+		return "", false
+	}
+
+	if w.doubted.IsZero() {
+		w.doubted = now
+	}
+
+	return w.groups[gone].name, now.Sub(w.doubted) >= allHeard
+}
+
+func (w *rolloutWatch) hasGone(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
+	continued := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return g.continuedBy(e, now) })
+	if continued || w.restartedUnseen(g, edges, now) {
+		return false
+	}
+
+	replaced := slices.ContainsFunc(edges, g.servedBy)
+	reports := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == g.name })
+	stopped := g.seen && len(g.members) == 0 && !reports
+	absence := min(now.Sub(g.served), now.Sub(w.listening))
+
+	return replaced || stopped || absence > longestAbsence
+}
+
+// restartedUnseen reports whether a group seems to have had a rolling restart before this instance
+// was listening. Only the clients show that: a group that had stopped has lost them to the other one.
+func (w *rolloutWatch) restartedUnseen(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
+	clients := map[string]float64{}
+	unseen := false
+	for _, e := range edges {
+		clients[e.GetGroup()] += float64(e.GetConnections())
+		if g.servedBy(e) && startOf(e, now).Before(w.listening) {
+			unseen = true
+		}
+	}
+
+	return unseen && clients[g.name] >= usedShare*clients[g.other]
+}
+
+// bridgeGaps accepts the edges of unseen restarts as members, once the clients of all edges are known.
+func (w *rolloutWatch) bridgeGaps(edges []*fleetv1.Edge, now time.Time) {
+	if now.Sub(w.listening) < allHeard {
+		return
+	}
+
+	for _, g := range w.groups {
+		if g.served.Before(w.listening) && w.restartedUnseen(g, edges, now) {
+			g.served = w.listening
+		}
+	}
+}
+
+// servedBy reports whether an edge has the name of the group, and does not drain. An edge that has
+// lost its routers counts, because it keeps its clients.
+func (g *watchedGroup) servedBy(e *fleetv1.Edge) bool {
+	return e.GetGroup() == g.name && e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING
+}
+
+// continuedBy reports whether an edge serves in the group, and did not start after a gap.
+func (g *watchedGroup) continuedBy(e *fleetv1.Edge, now time.Time) bool {
+	member := g.members[e.GetId()] == e.GetIncarnation()
+
+	return g.servedBy(e) && (member || startOf(e, now).Before(g.served.Add(reportSlack)))
+}
+
+// startOf returns when an edge started, by the clock of this instance.
+func startOf(e *fleetv1.Edge, now time.Time) time.Time {
+	return now.Add(-time.Duration(e.GetUptimeMs()) * time.Millisecond) //nolint:gosec // bounded where it is received
+}
