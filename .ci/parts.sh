@@ -6,6 +6,7 @@ gate=(lint scenarios redis messages upgrade browser heavy)
 
 check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package release cost)
 rest=("${check[@]:1}")
+prerelease=("${check[@]}" releases)
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
 
@@ -78,6 +79,19 @@ restrict_path() {
   export PATH=$1
 }
 
+# follows PART: succeeds if the same command runs that part too. .ci/run names its further parts in LATER_PARTS.
+follows() { chosen "$1" || grep -qx "$1" <<<"${LATER_PARTS-}"; }
+
+redis_packages() { importers tests/redistest | grep -v '/tests/cluster$'; }
+
+# left_to_others: prints the packages whose short tests another part of the same command would repeat. A run with the
+# race detector is no repetition, because it has another build and another timing.
+left_to_others() {
+  if follows scenarios; then echo ./tests/cluster; fi
+  if follows redis; then redis_packages; fi
+  if follows cluster; then printf '%s\n' "${sequential[@]}"; fi
+}
+
 # With -short, a test that needs Redis, PostgreSQL or another program skips and says so. Go repeats only
 # the packages whose code or files have changed. It cannot see what other processes read, so tests/arch
 # always runs, and the tests with real processes have a checksum of their own.
@@ -88,7 +102,8 @@ part_test() {
       -o -type f -exec cksum {} + | sort | cksum)
     restrict_path "$root/.tools/path" # a new PATH would invalidate Go's results
   fi
-  packages=$(packages_except ./tests/{arch,conformance} "${heavy[@]}")
+  packages=$(packages_except ./tests/{arch,conformance} "${heavy[@]}" $(left_to_others))
+  follows scenarios || packages="./tests/cluster $packages" # the longest first
   (
     if $planning || ! grep -qsxF "$inputs" $passed; then
       SKEIN_BIN=$root/bin tests -short -count 1 ./tests/conformance
@@ -98,7 +113,7 @@ part_test() {
     fi
     tests -count 1 ./tests/arch
   ) &
-  tests -short -skip "$loads|$long" -p 4 ./tests/cluster $packages # the longest first
+  tests -short -skip "$loads|$long" -p 4 $packages
   wait $!
 }
 
@@ -116,7 +131,7 @@ part_scenarios() { tests -count 1 -skip "$loads" ./tests/cluster; }
 # competes with them. They wait most of the time.
 part_redis() {
   local packages
-  packages=$(importers tests/redistest | grep -v '/tests/cluster$')
+  packages=$(redis_packages)
   tests -count 1 -p 1 -parallel 6 $packages
 }
 
@@ -172,11 +187,22 @@ part_e2e() {
 
 part_fleet() {
   quietly .ci/tool jaeger --path # compiling would starve the processes of the tests
+  local packages=(./tests/{balancer,observability})
+  if ! chosen releases; then
+    packages+=(./tests/compat)
+    quietly .ci/baselines
+    suite -run "$bursts" ./tests/compat
+  fi
+
+  suite -parallel 3 ./tests/chaos -seed 1 &
+  suite -p 2 -parallel 3 -skip "$bursts" "${packages[@]}"
+  wait $!
+}
+
+part_releases() {
   quietly .ci/baselines
   suite -run "$bursts" ./tests/compat
-  suite -parallel 3 ./tests/chaos -seed 1 &
-  suite -p 2 -parallel 3 -skip "$bursts" ./tests/{balancer,compat,observability}
-  wait $!
+  suite -parallel 3 -skip "$bursts" ./tests/compat -all-releases
 }
 
 part_manual() {

@@ -14,7 +14,7 @@ jobs:
   check:
     uses: ./.github/workflows/parts.yml
     with:
-      list: check
+      list: prerelease
 
   publish:
     needs: check

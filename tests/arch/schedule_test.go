@@ -265,10 +265,10 @@ func mayCall(line string) bool {
 
 func TestEveryPartHasAWorkflow(t *testing.T) {
 	t.Parallel()
-	listed := ciTest(t, "--list", "gate", "nightly", "weekly")
+	listed := ciTest(t, "--list", "gate", "prerelease", "nightly", "weekly")
 	for _, match := range regexp.MustCompile(`(?m)^part_(\w+)\(`).FindAllStringSubmatch(fileText(t, ".ci/parts.sh"), -1) {
 		if !slices.Contains(listed, match[1]) {
-			t.Errorf("the part %s is in none of the lists gate, nightly and weekly", match[1])
+			t.Errorf("the part %s is in none of the lists gate, prerelease, nightly and weekly", match[1])
 		}
 	}
 	for _, match := range regexp.MustCompile(`(?m)^[^#\s]\S*`).FindAllString(fileText(t, ".ci/programs"), -1) {
@@ -280,12 +280,12 @@ func TestEveryPartHasAWorkflow(t *testing.T) {
 	}
 	const calls = "uses: ./.github/workflows/parts.yml\n    with:\n      list: "
 	for name, wanted := range map[string][]string{
-		".ci/run":                       {"\nmake test\n", "\n.ci/test gate\n"},
+		".ci/run":                       {") make test\n", "\n.ci/test gate\n"},
 		".github/workflows/ci.yml":      {"pull_request:", "run: .ci/run\n"},
 		".github/workflows/parts.yml":   {`.ci/test --list "$LIST"`, "make check PART=${{ matrix.part }}"},
 		".github/workflows/nightly.yml": {"schedule:", calls + "nightly\n"},
 		".github/workflows/weekly.yml":  {"schedule:", calls + "weekly\n"},
-		".github/workflows/release.yml": {"check:\n    " + calls + "check\n", "publish:\n    needs: check\n"},
+		".github/workflows/release.yml": {"check:\n    " + calls + "prerelease\n", "publish:\n    needs: check\n"},
 	} {
 		for _, text := range wanted {
 			if !strings.Contains(fileText(t, name), text) {

@@ -113,10 +113,10 @@ func observe(t *testing.T, a application, programs, config string) []string {
 	return results
 }
 
-// TestClientsSeeTheSameOfEachApplication runs slow and failing handlers behind every release.
+// TestClientsSeeTheSameOfEachApplication runs slow and failing handlers behind the releases.
 func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 	t.Parallel()
-	folders := releases(t)
+	folders := sampledReleases(t)
 	for _, a := range applications() {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()

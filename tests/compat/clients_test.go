@@ -17,17 +17,32 @@ import (
 func TestJavaScriptClientsAndServersMix(t *testing.T) {
 	t.Parallel()
 	const groups = "^(receiving|sending|tokens|store|users):"
-	eachRelease(t, func(t *testing.T, released string) {
-		if store, _ := filepath.Glob(released + "/../clients/js/src/store*"); len(store) == 0 { // a file or a folder
-			t.Skip("the reliable client began with 0.4.0")
-		}
-		const driver = "node drivers/js.mjs"
-		old := driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"
+	eachSampledRelease(t, func(t *testing.T, released string) {
+		old := releasedDriver(t, released)
 		clientSuite(t, released, "run.mjs", "--only", groups+"|^expected: (on an older|a stored|users share)", driver)
 		clientSuite(t, current(t), "run.mjs", "--only", groups, old)
-		clientSuite(t, current(t), "upgrade.mjs", old, driver)
+	})
+}
+
+// TestStoresOfJavaScriptClientsOpenWhole lets today's client take over the store of a released one, and share it.
+func TestStoresOfJavaScriptClientsOpenWhole(t *testing.T) {
+	t.Parallel()
+	eachRelease(t, func(t *testing.T, released string) {
+		clientSuite(t, current(t), "upgrade.mjs", releasedDriver(t, released), driver)
 		clientSuite(t, current(t), "old-tab.mjs", filepath.Dir(released)+"/clients/js/index.js")
 	})
+}
+
+// driver is the command with which the conformance suite runs today's JavaScript client.
+const driver = "node drivers/js.mjs"
+
+// releasedDriver returns the [driver] for the client of a release. It skips the test if the release has none.
+func releasedDriver(t *testing.T, released string) string {
+	t.Helper()
+	if minorOf(t, released) < 4 {
+		t.Skip("the reliable client began with 0.4.0")
+	}
+	return driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"
 }
 
 // clientSuite runs a script of tests/clients with the servers of a folder.

@@ -16,30 +16,6 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// releases returns the folder with the programs of each released version, oldest first. The parent
-// of that folder has their sources.
-func releases(t *testing.T) (folders []string) {
-	t.Helper()
-	if folder := os.Getenv("SKEIN_RELEASED_BIN"); folder != "" {
-		return []string{folder}
-	}
-	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/baselines"), "\n") {
-		folders = append(folders, filepath.Join(folder, "bin"))
-	}
-	return folders
-}
-
-// eachRelease runs a test for each of the [releases].
-func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
-	t.Helper()
-	for _, folder := range releases(t) {
-		t.Run(filepath.Base(filepath.Dir(folder)), func(t *testing.T) {
-			t.Parallel()
-			test(t, folder)
-		})
-	}
-}
-
 // current returns the folder with the programs under test.
 func current(t *testing.T) string {
 	t.Helper()

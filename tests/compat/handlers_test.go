@@ -35,7 +35,7 @@ func (announcer) Push(_ context.Context, req *handlerv1.PushRequest) (*handlerv1
 // router calls the handler for some rooms, and the other one owns the rest.
 func TestBroadcastsOfHandlersArriveOnceBeforeTheReply(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
+	eachSampledRelease(t, func(t *testing.T, released string) {
 		listener, err := net.Listen("tcp", process.Addresses(t, 1)[0])
 		if err != nil {
 			t.Fatal(err)

@@ -26,11 +26,11 @@ func TestKeysOfPushesSurviveAnUpgrade(t *testing.T) {
 		fmt.Fprint(w, `{"user":"ada"}`)
 	}))
 	t.Cleanup(app.Close)
-	all := releases(t)
+	last := releases(t, "--last")[0]
 	for name, store := range map[string]string{"memory": "memory", "redis": redistest.Start(t).Address()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startFleet(t, all[len(all)-1], fmt.Sprintf(`{history_store: %q, connect: handler, connect_handler: %q, namespaces: [
+			f := startFleet(t, last, fmt.Sprintf(`{history_store: %q, connect: handler, connect_handler: %q, namespaces: [
   {topics: "relayed:*", history: {size: 9}}, {topics: "handled:*", history: {size: 9}, push: handler, handler: %[2]q}]}`, store, app.URL))
 			for step, p := range f.processes {
 				sendAtEachEdge(t, f, step, `{"a":1.0,"b":"\/"}`, 1)

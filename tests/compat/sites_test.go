@@ -22,7 +22,7 @@ const rooms = 8
 // client of each one counts in several rooms.
 func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
+	eachSampledRelease(t, func(t *testing.T, released string) {
 		for _, store := range []string{"memory", "redis"} {
 			t.Run(store, func(t *testing.T) {
 				address := "redis://" + redistest.Start(t).Host + "/3"

@@ -5,7 +5,6 @@ package compat
 import (
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -46,13 +45,7 @@ func (s upgradeStep) check(t *testing.T, scenario func(t *testing.T, programs st
 // release returns the folder with the programs of a released commit.
 func release(t *testing.T, commit string) string {
 	t.Helper()
-	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/baselines"), "\n") {
-		if strings.HasSuffix(folder, commit) {
-			return filepath.Join(folder, "bin")
-		}
-	}
-	t.Fatalf("%s is not among the releases of .ci/lib.sh", commit)
-	return ""
+	return filepath.Join(run(t, process.Root()+"/.ci/baselines", commit), "bin")
 }
 
 // sources returns the checkout from which the programs of a folder are built.

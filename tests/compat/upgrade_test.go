@@ -16,7 +16,7 @@ import (
 // order. So each service runs with older and newer versions of the other services.
 func TestUpgradeLosesNoMessage(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
+	eachSampledRelease(t, func(t *testing.T, released string) {
 		for name, store := range map[string]string{"memory": "memory", "redis": redistest.Start(t).Address()} {
 			t.Run(name, func(t *testing.T) {
 				f := startFleet(t, released, withHistory+"history_store: "+store)

@@ -102,15 +102,9 @@ func TestRowsCloseChannelsAndDisconnect(t *testing.T) {
 
 // released returns the folder with the programs of a release.
 func released(t *testing.T, commit string) string {
-	folders, err := exec.Command(process.Root() + "/.ci/baselines").Output()
+	folder, err := exec.Command(process.Root()+"/.ci/baselines", commit).Output()
 	must(t, err)
-	for folder := range strings.FieldsSeq(string(folders)) {
-		if strings.Contains(folder, commit) {
-			return folder + "/bin"
-		}
-	}
-	t.Fatalf("%s is not among %s", commit, folders)
-	return ""
+	return strings.TrimSpace(string(folder)) + "/bin"
 }
 
 // A reader of 0.3.0 leaves a topic alone while it has a row that is no message.

@@ -1,0 +1,61 @@
+//go:build e2e
+
+package compat
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+var allReleases = flag.Bool("all-releases", false, "run the tests with traffic against every release")
+
+// releases returns the folder with the programs of each released version, oldest first. The parent
+// of that folder has their sources. The arguments are those of .ci/baselines.
+func releases(t *testing.T, args ...string) (folders []string) {
+	t.Helper()
+	if folder := os.Getenv("SKEIN_RELEASED_BIN"); folder != "" {
+		return []string{folder}
+	}
+
+	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/baselines", args...), "\n") {
+		folders = append(folders, filepath.Join(folder, "bin"))
+	}
+	return folders
+}
+
+// sampledReleases returns the oldest and the last two [releases], or with -all-releases all of them. It is for tests
+// with traffic, which take long. Tests of names and stored formats always use all releases.
+func sampledReleases(t *testing.T) []string {
+	t.Helper()
+	if *allReleases {
+		return releases(t)
+	}
+	return releases(t, "--sample")
+}
+
+// eachRelease runs a test for each of the [releases].
+func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
+	t.Helper()
+	eachOf(t, releases(t), test)
+}
+
+// eachSampledRelease runs a test for each of the [sampledReleases].
+func eachSampledRelease(t *testing.T, test func(t *testing.T, released string)) {
+	t.Helper()
+	eachOf(t, sampledReleases(t), test)
+}
+
+func eachOf(t *testing.T, folders []string, test func(t *testing.T, released string)) {
+	t.Helper()
+	for _, folder := range folders {
+		t.Run(filepath.Base(filepath.Dir(folder)), func(t *testing.T) {
+			t.Parallel()
+			test(t, folder)
+		})
+	}
+}
