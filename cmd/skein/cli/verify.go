@@ -126,6 +126,7 @@ func verified(r *verify.Result) []any {
 	}
 	text = append(text, "", fmt.Sprintf("%s published in %s, %d acknowledged.",
 		output.Counted(r.Published, "message"), time.Duration(r.Seconds*float64(time.Second)), r.Acknowledged))
+	text = append(text, reconnects(subscribers))
 	text = append(text, losses(subscribers)...)
 	text = append(text, resumes(r)...)
 	for _, reason := range slices.Sorted(maps.Keys(r.Errors)) {
@@ -136,6 +137,21 @@ func verified(r *verify.Result) []any {
 		result = "FAILED"
 	}
 	return append(text, fmt.Sprintf("%s: %s.", result, r.Summary))
+}
+
+// reconnects says how many clients have moved, which the table hides if there are many.
+func reconnects(subscribers []verify.Subscriber) string {
+	var clients, times int
+	for _, s := range subscribers {
+		clients += min(s.Reconnects, 1)
+		times += s.Reconnects
+	}
+
+	text := fmt.Sprintf("%d of %s reconnected", clients, output.Counted(len(subscribers), "client"))
+	if times > clients {
+		text += fmt.Sprintf(", %d times in all", times)
+	}
+	return text + "."
 }
 
 // resumes describes how the clients resumed.

@@ -21,7 +21,7 @@ func TestPrintVerified(t *testing.T) {
 		"resumed": {
 			OK: true, Summary: "nothing was lost", Seconds: 60, Published: 6000, Acknowledged: 6000, Resume: true, Reloads: 2, CatchUp: 1.2345,
 			Subscribers: []verify.Subscriber{
-				{Client: 1, Edge: "e1:4000", Received: 6000, Reconnects: 1},
+				{Client: 1, Edge: "e1:4000", Received: 6000, Reconnects: 2},
 				{Client: 2, Edge: "e2:4000", Received: 5990, Reconnects: 1, Missed: 10, Reloads: 2, ReloadedTopics: map[string]int{"verify:x:1": 2}},
 			},
 		},
