@@ -42,5 +42,5 @@ COPY --from=binaries /image/ /
 COPY --from=folders --chown=65532:65532 /image/ /
 USER 65532:65532
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["/skein", "healthcheck"]
+HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=5 CMD ["/skein", "healthcheck"]
 ENTRYPOINT ["/skein"]
