@@ -29,7 +29,6 @@ services:
   router:
     environment:
       <<: *rules
-      SKEIN_HANDLER_SECRET: ${SKEIN_HANDLER_SECRET:-}
 
   edge:
     environment:

@@ -4,7 +4,6 @@
 # This is backend.yaml without the example: it needs neither its image nor its public keys.
 
 x-rules: &rules
-  SKEIN_EVENTS_HANDLER: ${SKEIN_EVENTS_HANDLER:-}
   SKEIN_STRICT: "true" # handlers must consent explicitly
 
 services:
@@ -31,7 +30,7 @@ services:
 
   # The keys above take the place of those in .env, so presence must not accept these either.
   presence:
-    environment: {SKEIN_API_KEYS: ""}
+    env_file: [./env/no-api-keys.env]
 
   # With SKEIN_CONNECT: token, every client needs a token.
   edge:

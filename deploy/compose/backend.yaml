@@ -11,7 +11,6 @@
 # such as http://backend:8000/skein, and it calls https://router:5002.
 
 x-namespaces: &namespaces
-  SKEIN_EVENTS_HANDLER: ${SKEIN_EVENTS_HANDLER:-}
   SKEIN_STRICT: "true" # handlers must consent explicitly
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
@@ -49,7 +48,7 @@ services:
 
   # The keys above take the place of those in .env, so presence must not accept these either.
   presence:
-    environment: {SKEIN_API_KEYS: ""}
+    env_file: [./env/no-api-keys.env]
 
   # Edges verify the tokens of your clients. With SKEIN_CONNECT: token, every
   # client needs one.

@@ -10,7 +10,7 @@
 # Give every later command the same files. These add edges, and show the load of the fleet:
 #
 #   export SKEIN_EDGE_COUNT=5
-#   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml up -d --no-recreate
+#   deploy/compose/scale -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml
 #   docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml run --rm skein top
 #
 # Another "up" with new images or settings stops all routers at once. This command loses no message.
@@ -47,44 +47,22 @@ x-tls: &tls
 
 # Compose cannot set a variable for one profile. With #optional, services record no traces until the
 # name of the collector exists, so the profile "observability" is all that tracing needs.
-# A name without a value passes on the variable of your shell or of .env, if there is one.
 x-traces: &traces
   OTEL_EXPORTER_OTLP_ENDPOINT: "${OTEL_EXPORTER_OTLP_ENDPOINT:-http://collector:4317#optional}"
   OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-none}   # Prometheus scrapes the metrics
-  SKEIN_OTLP_ENDPOINT: ${SKEIN_OTLP_ENDPOINT:-}
-  SKEIN_TRACE_PERSONAL_DATA: ${SKEIN_TRACE_PERSONAL_DATA:-}
-  SKEIN_TRACE_RATIO:
-  SKEIN_TRACE_TOPICS:
-  SKEIN_TRACE_CLIENTS:
-  OTEL_TRACES_SAMPLER:
-  OTEL_TRACES_SAMPLER_ARG:
-  OTEL_TRACES_EXPORTER:
-  OTEL_SDK_DISABLED:
-  OTEL_RESOURCE_ATTRIBUTES:
-  OTEL_BSP_MAX_QUEUE_SIZE:
-  OTEL_METRIC_EXPORT_INTERVAL:
-  OTEL_EXPORTER_OTLP_PROTOCOL:
-  OTEL_EXPORTER_OTLP_HEADERS:
-  OTEL_EXPORTER_OTLP_INSECURE:
-  OTEL_EXPORTER_OTLP_CERTIFICATE:
-  OTEL_EXPORTER_OTLP_COMPRESSION:
-  OTEL_EXPORTER_OTLP_TIMEOUT:
-  OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:
-  OTEL_EXPORTER_OTLP_TRACES_PROTOCOL:
-  OTEL_EXPORTER_OTLP_TRACES_HEADERS:
-  OTEL_EXPORTER_OTLP_METRICS_ENDPOINT:
-  OTEL_EXPORTER_OTLP_METRICS_PROTOCOL:
-  OTEL_EXPORTER_OTLP_METRICS_HEADERS:
+
+# Each service extends a file in tags/ with its image, and with the options that it takes from your
+# shell or from .env. env/ lists those. Name none of them under "environment" here, which would
+# override a user's env_file. docs/decisions/0048-options-in-compose.md explains the paths.
+x-options: &options
+  options_file: podman   # only podman-compose expands a service's own variables
 
 # The settings of all services. Only containers of this file are in the network "mesh",
 # which has no access to other networks. So the calls to the handler "chat" may be
 # unencrypted. For TLS, the handler needs a certificate, and routers need
 # SKEIN_HANDLER_TLS_CA. The demo page chats in demo:*, and the edges trace each of its messages.
-# options.yaml lists the further variables that the services receive.
 x-fleet: &fleet
-  <<: [*tls, *traces]
-  SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
-  SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
+  <<: [*tls, *traces, *options]
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", history: {size: 1000}}
@@ -124,7 +102,7 @@ services:
   # The image is skein-router, with the tag SKEIN_ROUTER_TAG or else SKEIN_TAG. So it is for presence and edge.
   router:
     <<: *program
-    extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../images.yaml"}
+    extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../${options_file:-images}.yaml"}
     build:
       <<: *image
       args: {SERVICE: skein-router}
@@ -140,13 +118,13 @@ services:
     networks: [mesh]
     depends_on:
       keys: {condition: service_completed_successfully}
-    stop_grace_period: 30s
+    stop_grace_period: 60s
     cpus: 2
     mem_limit: 1g
 
   presence:
     <<: *program
-    extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../images.yaml"}
+    extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../${options_file:-images}.yaml"}
     build:
       <<: *image
       args: {SERVICE: skein-presence}
@@ -169,7 +147,7 @@ services:
 
   edge:
     <<: *program
-    extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../images.yaml"}
+    extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../${options_file:-images}.yaml"}
     build:
       <<: *image
       args: {SERVICE: skein-edge}
@@ -240,6 +218,7 @@ services:
   dashboard:
     <<: *program
     image: skein:${SKEIN_TAG:-local}
+    pull_policy: never   # the service "keys" builds or pulls this image
     command: [dashboard, --no-login, --no-browser, --insecure, --listen=dashboard-page:6002]
     healthcheck: {disable: true}
     environment:
@@ -267,26 +246,24 @@ services:
       <<: *image
       args: {SERVICE: skein, VERSION: "${SKEIN_TAG:-local}"}
     healthcheck: {disable: true}
+    env_file: [./env/skein.env]
     environment: *operator
     volumes: ["certs:/certs:ro"]
-    networks: [mesh]
+    networks: [front, mesh]
     mem_limit: 256m
 
   # Publishes the rows of a table in your PostgreSQL database. See docs/outbox.md.
   outbox:
     <<: *program
+    extends: {service: outbox, file: "tags/${options_file:-images}.yaml"}
     image: skein:${SKEIN_TAG:-local}
     profiles: [outbox]
     command: [outbox]
     healthcheck:
       test: [CMD, /skein, outbox, healthcheck]
     environment:
-      <<: [*operator, *traces]
-      SKEIN_DATABASE: ${SKEIN_DATABASE:-}
-      SKEIN_NOTIFY_DATABASE: ${SKEIN_NOTIFY_DATABASE:-}
+      <<: [*operator, *traces, *options]
       SKEIN_ADMIN: ":7001"
-      SKEIN_POLL:
-      SKEIN_LOG_LEVEL:
     volumes: ["certs:/certs:ro"]
     networks: [mesh, database]
     depends_on:

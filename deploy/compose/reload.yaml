@@ -12,7 +12,6 @@ x-watch: &watch
   SKEIN_CONFIG: /etc/skein/fleet.yaml
   SKEIN_WATCH_CONFIG: "true"
   SKEIN_NAMESPACES: ""
-  SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-}
 
 # The mount of a single file would keep the old one when an editor replaces it.
 x-folder: &folder ["${SKEIN_SETTINGS:-./settings}:/etc/skein:ro"]

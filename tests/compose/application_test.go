@@ -64,10 +64,10 @@ type project struct {
 	Networks map[string]struct{ Internal bool }
 }
 
-// withBothVersions runs a test with Debian's Compose, and with the current one.
-func withBothVersions(t *testing.T, test func(t *testing.T, shell func(dir, script string) (string, error))) {
+// withEachVersion runs a test with Compose 1 of Debian, with a late Compose 2, and with the current one.
+func withEachVersion(t *testing.T, test func(t *testing.T, shell func(dir, script string) (string, error))) {
 	for name, program := range map[string]string{
-		"Debian": "/usr/bin/docker-compose", "current": process.Root() + "/.ci/tool docker-compose",
+		"1": "/usr/bin/docker-compose", "2": process.Root() + "/.ci/tool docker-compose-2", "5": currentCompose(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -98,7 +98,7 @@ func parseProject(t *testing.T, text string, err error) project {
 
 func TestInitLeavesNoWayToAnExampleKey(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		home := t.TempDir()
 		dir := filepath.Join(home, "my fleet #1")
 		text, err := shell(home, `umask 077; "$ROOT/deploy/compose/init" 'my fleet #1' >&2; cd my*
@@ -139,7 +139,7 @@ func TestInitLeavesNoWayToAnExampleKey(t *testing.T) {
 
 func TestVariablesReachTheServices(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		const config = " docker compose -f compose.yaml --profile observability --profile outbox config"
 		for _, c := range []struct{ setting, variable, want string }{
 			{"", "OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4317#optional"},

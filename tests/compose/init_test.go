@@ -17,7 +17,7 @@ const initScript = `"$ROOT/deploy/compose/init" `
 
 func TestEachFolderOfInitIsAProject(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		home := t.TempDir()
 		seen := map[string]bool{}
 		for _, dir := range []string{"production/fleet", "staging/fleet", "_Ünï.code", "日本"} {
@@ -36,7 +36,7 @@ func TestEachFolderOfInitIsAProject(t *testing.T) {
 // A folder of 0.7.0 lists backend.yaml, and names no project.
 func TestFolderOfInitDiffersFromAnEarlierOneOnlyInTheExample(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		home := t.TempDir()
 		services := func(script string) map[string]map[string]any {
 			var p struct{ Services map[string]map[string]any }
@@ -66,7 +66,7 @@ func TestFolderOfInitDiffersFromAnEarlierOneOnlyInTheExample(t *testing.T) {
 // BuildKit prefers such a file to the .dockerignore of the context.
 func TestInitExcludesItsKeysBesideADockerfileInASubfolder(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		const file = "docker/api.Dockerfile.dockerignore"
 		got, err := shell(t.TempDir(), "mkdir .git docker; touch "+file+"; "+initScript+"fleet >&2; cat "+file)
 		if err != nil || !strings.HasSuffix(got, "\n/fleet/.env\n/fleet/secrets\n") {

@@ -19,26 +19,32 @@ var setByFiles = regexp.MustCompile(`^(id|listen|admin|agent|routers|join|http|a
 	`|^(insecure|namespaces|watch_config|token_keys)$|^(grpc|gossip|tls|public_tls|proxy|dashboard|kubernetes)(_|$)` +
 	`|_(file|ca)$`)
 
-// TestOptionsInEnvFileReachTheirServices fails when a new option is missing in options.yaml.
-func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
-	t.Parallel()
-	var options map[string]map[string]any
+// optionsOfServices returns the names of the options of each service.
+func optionsOfServices(t *testing.T) (options map[string]map[string]any) {
+	t.Helper()
 	text, err := os.ReadFile(root + "/deploy/helm/skein/files/options.yaml")
 	if err != nil || yaml.Unmarshal(text, &options) != nil {
 		t.Fatal("read the list of options: ", err)
 	}
-	variable := func(option string) string { return "SKEIN_" + strings.ToUpper(option) }
+	return options
+}
+
+func variableOf(option string) string { return "SKEIN_" + strings.ToUpper(option) }
+
+func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
+	t.Parallel()
+	options := optionsOfServices(t)
 	services, env := []string{"edge", "router", "presence"}, "SKEIN_ROUTER_TAG=own\n"
 	for _, service := range services {
 		for option := range options[service] {
-			env += variable(option) + "=given\n"
+			env += variableOf(option) + "=given\n"
 		}
 	}
 	file := filepath.Join(t.TempDir(), ".env")
 	if err := os.WriteFile(file, []byte(env), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		config := func(name string) map[string]service {
 			text, err := shell(process.Root()+"/deploy/compose", "docker compose --env-file "+file+" -f "+name+" config")
 			return parseProject(t, text, err).Services
@@ -46,8 +52,8 @@ func TestOptionsInEnvFileReachTheirServices(t *testing.T) {
 		fleet := config("compose.yaml")
 		for _, service := range services {
 			for option := range options[service] {
-				if got := fleet[service].Environment[variable(option)]; (got == "given") == setByFiles.MatchString(option) {
-					t.Errorf("%s has %s=%s", service, variable(option), got)
+				if got := fleet[service].Environment[variableOf(option)]; (got == "given") == setByFiles.MatchString(option) {
+					t.Errorf("%s has %s=%s", service, variableOf(option), got)
 				}
 			}
 		}

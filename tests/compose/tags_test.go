@@ -13,7 +13,7 @@ import (
 
 func TestEachServiceHasItsOwnTag(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		for _, c := range []struct{ variables, router, presence, edge string }{
 			{"", "local", "local", "local"},
 			{"SKEIN_TAG=1.0 SKEIN_ROUTER_TAG=2.0 SKEIN_EDGE_TAG=", "2.0", "1.0", "1.0"},
@@ -33,7 +33,7 @@ func TestEachServiceHasItsOwnTag(t *testing.T) {
 
 func TestFileForSitesNeedsNoOtherFile(t *testing.T) {
 	t.Parallel()
-	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
 		text, err := shell(t.TempDir(), `cp "$ROOT/deploy/compose/sites.yaml" .
 			SKEIN_TAG=1.0 docker compose -f sites.yaml config`)
 		if got := parseProject(t, text, err).Services["eu-router"].Image; got != "skein-router:1.0" {

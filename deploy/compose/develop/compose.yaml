@@ -48,7 +48,6 @@ services:
       SKEIN_GRPC: ":5000"
       SKEIN_ADMIN: ":5001"
       SKEIN_HTTP: ":5002"
-      SKEIN_HANDLER_SECRET: ${SKEIN_HANDLER_SECRET:-}
     volumes: *folder
     ports:
       - 127.0.0.1:${SKEIN_GRPC_PORT:-5000}:5000

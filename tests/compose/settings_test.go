@@ -1,0 +1,189 @@
+//go:build e2e
+
+package compose
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// releasesWithSettings passed settings in different ways, and each has users who rely on its way.
+var releasesWithSettings = map[string]string{"0.10.0": "77ca150c", "0.11.0": "75830970"}
+
+// setup is a way in which users give settings to the containers. Its scripts run in a folder with the checkout
+// "skein", and with the files of [writeSettings].
+type setup struct {
+	name    string
+	prepare string // runs once, with the checkout of 0.10.0
+	config  string // prints the resolved configuration
+	winner  string // the source whose values the services must get
+	modern  bool   // Compose 1 does not have the feature
+}
+
+var setups = []setup{
+	{name: "the shell", config: "set -a; . ./shell.env; config -f $D/compose.yaml -f $D/backend.yaml", winner: "shell"},
+	{name: ".env", config: "cp dotenv.env $D/.env; config -f $D/compose.yaml", winner: "dotenv"},
+	{name: "env_file", config: "config -f $D/compose.yaml -f $D/backend.yaml -f files.yaml", winner: "file"},
+	{
+		name:   "env_file against .env, with tags and reload.yaml",
+		config: "SKEIN_EDGE_TAG=a config --env-file dotenv.env -f $D/compose.yaml -f files.yaml -f $D/reload.yaml",
+		winner: "file",
+	},
+	{
+		name:   "environment against env_file",
+		config: "config -f $D/compose.yaml -f files.yaml -f environment.yaml", winner: "environment",
+	},
+	{name: "an override file", config: "cp files.yaml $D/compose.override.yaml; cd $D; config", winner: "file"},
+	{
+		name: "an earlier folder of init", prepare: "$D/init fleet; cat dotenv.env >>fleet/.env",
+		config: "cd fleet; config", winner: "dotenv",
+	},
+	{
+		name: "a new folder of init with env_file",
+		config: `rm -rf fleet; $D/init fleet >&2; cd fleet
+			sed -i -E 's#^  (edge|router):#&\n    env_file: ${SKEIN_FOLDER}/../file.env#' app.yaml; config`,
+		winner: "file",
+	},
+	{
+		name: "include with .env", prepare: `cp dotenv.env .env; echo "include: [$D/compose.yaml]" >compose.yaml`,
+		config: "config", winner: "dotenv", modern: true,
+	},
+	{
+		name: "include with an override", prepare: `echo "include: [path: [$D/compose.yaml, files.yaml]]" >compose.yaml`,
+		config: "config", winner: "file", modern: true,
+	},
+	{
+		name: "include of a folder of init",
+		prepare: `$D/init fleet; cat dotenv.env >>fleet/.env; echo >compose.yaml \
+			"include: [{path: [$D/compose.yaml, $D/application.yaml, fleet/app.yaml], env_file: fleet/.env}]"`,
+		config: "config", winner: "dotenv", modern: true,
+	},
+	{
+		name: "extends",
+		prepare: `echo "services: {canary: {extends: {file: $PWD/$D/compose.yaml, service: edge},
+			env_file: $PWD/file.env}}" | tr -d '\t' >canary.yaml`,
+		config: "config --env-file dotenv.env -f $D/compose.yaml -f canary.yaml", winner: "dotenv", modern: true,
+	},
+	{name: "development with .env", config: "config --env-file dotenv.env -f $D/develop/compose.yaml"},
+	{name: "development with env_file", config: "config -f $D/develop/compose.yaml -f files.yaml"},
+}
+
+// userValue marks a value with its source, and has characters that Compose could expand or cut off.
+func userValue(source string) string { return "user-" + source + ` "a" #b $c` }
+
+func sourceOf(value string) string {
+	source, found := strings.CutPrefix(strings.Split(value, " ")[0], "user-")
+	if !found {
+		return ""
+	}
+	return source
+}
+
+// writeSettings creates a file for each source. Each has a value for every option.
+func writeSettings(t *testing.T, dir string) {
+	t.Helper()
+	variables := []string{
+		"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_HEADERS", "OTEL_METRICS_EXPORTER", "OTEL_TRACES_SAMPLER",
+	}
+	for _, options := range optionsOfServices(t) {
+		for option := range options {
+			variables = append(variables, variableOf(option))
+		}
+	}
+	slices.Sort(variables)
+
+	files := map[string]string{
+		"files.yaml": fmt.Sprintf("services: {edge: &a {env_file: %q}, router: *a, presence: *a, "+
+			"outbox: {<<: *a, image: skein}}", dir+"/file.env"),
+		"environment.yaml": "x-all: &all\n  environment:\n",
+	}
+	for _, variable := range slices.Compact(variables) {
+		for _, source := range []string{"shell", "dotenv", "file"} {
+			files[source+".env"] += fmt.Sprintf("%s='%s'\n", variable, userValue(source))
+		}
+		files["environment.yaml"] += "    - " + variable + "=user-environment\n"
+	}
+	files["environment.yaml"] += "services: {edge: *all, router: *all, presence: *all}"
+
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestSettingsOfUsersReachTheContainers resolves each setup with the files of earlier releases and with today's.
+func TestSettingsOfUsersReachTheContainers(t *testing.T) {
+	t.Parallel()
+	const functions = `D=skein/deploy/compose
+		config() { docker compose "$@" --profile outbox config; }
+		checkout() {
+			rm -rf skein; mkdir -p skein/deploy
+			if [ "$1" = today ]; then cp -R "$ROOT/deploy/compose" $D
+			else git -C "$ROOT" archive "$1" deploy/compose | tar -x -C skein; fi
+		}
+	`
+	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		isFirst := strings.HasSuffix(t.Name(), "/1")
+		for _, s := range setups {
+			if s.modern && isFirst {
+				continue
+			}
+			t.Run(s.name, func(t *testing.T) {
+				dir := t.TempDir()
+				writeSettings(t, dir)
+				if out, err := shell(dir, functions+"checkout "+releasesWithSettings["0.10.0"]+"\n"+s.prepare); err != nil {
+					t.Fatal(err, out)
+				}
+				resolve := func(commit string) project {
+					text, err := shell(dir, functions+"checkout "+commit+"\n"+s.config)
+					return parseProject(t, text, err)
+				}
+
+				today := resolve("today")
+				for release, commit := range releasesWithSettings {
+					if lost := lostSettings(resolve(commit), today); len(lost) > 0 {
+						t.Errorf("lost %d values that %s passed, such as %s", len(lost), release, lost[0])
+					}
+				}
+				if s.winner != "" {
+					wantSource(t, today, s.winner)
+				}
+			})
+		}
+	})
+}
+
+// lostSettings lists the user's values that are gone. Only the user's env_file may replace a value.
+func lostSettings(released, today project) (lost []string) {
+	for name, was := range released.Services {
+		for variable, value := range was.Environment {
+			got := today.Services[name].Environment[variable]
+			yielded := sourceOf(got) == "file" && slices.Contains([]string{"shell", "dotenv"}, sourceOf(value))
+			if sourceOf(value) != "" && got != value && !yielded {
+				lost = append(lost, fmt.Sprintf("%s of %s: got %q, want %q", variable, name, got, value))
+			}
+		}
+	}
+	slices.Sort(lost)
+	return lost
+}
+
+// wantSource checks variables of each kind, including those that no release took from an env_file.
+func wantSource(t *testing.T, p project, source string) {
+	t.Helper()
+	for name, variables := range map[string]string{
+		"edge":   "SKEIN_CONNECT SKEIN_CHECK_ORIGIN SKEIN_EVENTS_HANDLER SKEIN_LOG_LEVEL OTEL_TRACES_SAMPLER",
+		"router": "SKEIN_HISTORY_STORE SKEIN_HANDLER_SECRET SKEIN_CLUSTER SKEIN_OTLP_ENDPOINT SKEIN_TRACE_RATIO",
+	} {
+		for variable := range strings.FieldsSeq(variables) {
+			if got := p.Services[name].Environment[variable]; sourceOf(got) != source {
+				t.Errorf("%s of %s: got %q, want the value from %s", variable, name, got, source)
+			}
+		}
+	}
+}
