@@ -18,7 +18,7 @@ import (
 func TestFleet(t *testing.T) {
 	e := startEngine(t)
 	e.importHAProxy(t)
-	e.importGo(t)
+	e.loadFleetImages(t)
 	s := up(t, e)
 	for service, n := range map[string]int{"router": 3, "presence": 2, "edge": 3} {
 		s.healthy(t, service, n)

@@ -33,6 +33,8 @@ type machine struct {
 	pid  int    // of the engine
 	home string // contains the checkout, as the folder "skein"
 	dir  string // where commands run
+
+	session string // the variables and functions that pasted blocks have defined
 }
 
 func startMachine(t *testing.T) *machine {
@@ -70,7 +72,8 @@ go() { (cd "$ROOT" && command go "$@"); }
 `
 
 func (m *machine) command(ctx context.Context, script string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", "--net", "--target", strconv.Itoa(m.pid), "bash", "-c", prelude+script)
+	script = prelude + m.session + script
+	cmd := exec.CommandContext(ctx, "nsenter", "--net", "--target", strconv.Itoa(m.pid), "bash", "-c", script)
 	cmd.Dir, cmd.Env = m.dir, slices.Concat(m.env, []string{"ROOT=" + process.Root(), "PWD=" + m.dir, "no_proxy=*"})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -93,6 +96,16 @@ func (m *machine) run(t *testing.T, script string) string {
 	out, err := m.attempt(t.Context(), script)
 	if err != nil {
 		t.Fatal(err)
+	}
+	return out
+}
+
+// paste runs a block as in a reader's shell, which keeps its variables and functions for later commands.
+func (m *machine) paste(t *testing.T, script string) string {
+	t.Helper()
+	out := m.run(t, script)
+	for _, definition := range regexp.MustCompile(`(?m)^(export |\w+\(\) ).*`).FindAllString(script, -1) {
+		m.session += definition + "\n"
 	}
 	return out
 }
@@ -177,18 +190,11 @@ func (e *engine) importJaeger(t *testing.T) {
 	})
 }
 
-// importBackend creates an image with the example backend, as its Dockerfile does. That also
-// downloads and compiles what "go run" needs on a machine without a network.
+// importBackend creates an image with the example backend, as its Dockerfile does.
 func (e *engine) importBackend(t *testing.T, name string) {
 	t.Helper()
-	dir := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", dir, root+"/examples/go-chat/...")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	changes := []string{`ENTRYPOINT ["/go-chat"]`, "USER 65532:65532", "ENV CHAT_LISTEN=:50051"}
-	e.importImage(t, name, changes, func(i image) { i.executable(dir+"/go-chat", "/go-chat") })
+	e.importImage(t, name, changes, func(i image) { i.executable(builtChat(t), "/go-chat") })
 }
 
 // executable adds a static program at another path.

@@ -4,7 +4,6 @@ package compose
 
 import (
 	"archive/tar"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -15,38 +14,12 @@ func (m *machine) browse(t *testing.T, steps ...string) string {
 	return m.run(t, `node "$ROOT/tests/phoenixjs/web/demo-visit-main.mjs" `+strings.Join(steps, " "))
 }
 
-// fakeGo takes the place of the compiler, which would need minutes and a network: it copies the program from bin/.
-const fakeGo = `#!/bin/sh
-[ "$1" = build ] || exit 0
-while [ "$1" != -o ]; do shift; done
-PATH=$PATH:/src/bin:/opt
-mkdir -p /image && cp "$(command -v "${3##*/}")" "$2"
-`
-
-// startReader returns a machine on which "up --build" works with the supplied Compose files and Dockerfiles.
+// startReader returns a machine with the images that the fleet of the README would pull.
 func startReader(t *testing.T) *machine {
 	t.Helper()
 	m := startMachine(t)
 	m.removeContainers(t)
-	m.env = append(m.env, "SKEIN_NOFILE=4096") // works on any machine
-	m.run(t, `mkdir proto client internal examples examples/go-chat && touch go.mod go.sum
-		cp "$ROOT/examples/go-chat/Dockerfile" examples/go-chat`)
-	chat := t.TempDir() + "/go-chat"
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", chat, root+"/examples/go-chat")
-	build.Env = append(build.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	m.importImage(t, "golang:1.26-bookworm", []string{"ENV PATH=/bin"}, func(i image) {
-		for _, program := range []string{"/bin/sh", "/bin/mkdir", "/bin/cp"} {
-			i.program(program)
-		}
-		i.executable(chat, "/opt/go-chat")
-		i.header(&tar.Header{Name: "bin/go", Mode: 0o755, Size: int64(len(fakeGo))})
-		if _, err := i.tar.Write([]byte(fakeGo)); err != nil {
-			t.Fatal(err)
-		}
-	})
+	m.env = append(m.env, "SKEIN_NOFILE=4096", "COMPOSE=docker-compose") // works on any machine
 	m.importHAProxy(t)
 	m.importValkey(t)
 	return m
@@ -76,6 +49,7 @@ func (m *machine) importObservability(t *testing.T) {
 // TestOtherFilesServeTheirPages opens the pages of the Compose files that the README does not start.
 func TestOtherFilesServeTheirPages(t *testing.T) {
 	m := startReader(t)
+	m.loadFleetImages(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=2", "SKEIN_EDGE_COUNT=2", "SKEIN_PRESENCE_COUNT=1")
 	const loudPage = "loud=" + dashboardPage
 	for _, c := range []struct {
@@ -93,7 +67,7 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 		t.Run(c.files, func(t *testing.T) {
 			files := strings.ReplaceAll(" "+c.files, " ", " -f deploy/compose/")
 			compose := c.variables + " docker compose" + files
-			m.run(t, compose+" up --build -d")
+			m.run(t, compose+" up --no-build -d")
 			m.until(t, `! docker ps | grep -E 'starting|unhealthy'`)
 			m.browse(t, c.steps...)
 			m.run(t, compose+" down --volumes --timeout 1")
@@ -104,9 +78,10 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 // TestBalancerFitsItsLimitOfDescriptors gives HAProxy more clients than it has descriptors for, and then the default.
 func TestBalancerFitsItsLimitOfDescriptors(t *testing.T) {
 	m := startReader(t)
+	m.loadFleetImages(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_PRESENCE_COUNT=1")
 	const compose = "docker compose -f deploy/compose/compose.yaml "
-	m.run(t, "SKEIN_MAX_CLIENTS=20000 "+compose+"up --build -d")
+	m.run(t, "SKEIN_MAX_CLIENTS=20000 "+compose+"up --no-build -d")
 	m.until(t, compose+"logs balancer | grep 'Cannot raise FD limit'")
 	m.until(t, compose+"ps balancer | grep -i restarting")
 	m.run(t, compose+"up -d")

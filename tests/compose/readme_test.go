@@ -19,16 +19,20 @@ const (
 	twoTabs       = "chat=" + demoPage + "," + demoPage
 )
 
-// commandsOfReadme returns the commands that start the fleet, add traces, update the routers and stop the fleet.
-func commandsOfReadme(t *testing.T) []string {
+// commandsOfReadme returns the blocks that use Docker.
+func commandsOfReadme(t *testing.T) (commands []string) {
 	t.Helper()
 	page, err := os.ReadFile(root + "/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`(?m)^(docker compose|deploy/compose/replace) .*`).FindAllString(string(page), -1)
-	if len(commands) != 4 {
-		t.Fatalf("the README has the commands %q, want four", commands)
+
+	blocks := regexp.MustCompile("(?s)```sh\n((?:docker |deploy/compose/|export SKEIN_EDGE).*?)\n```")
+	for _, found := range blocks.FindAllStringSubmatch(string(page), -1) {
+		commands = append(commands, found[1])
+	}
+	if len(commands) != 7 {
+		t.Fatalf("the README has the commands %q, want seven", commands)
 	}
 	return commands
 }
@@ -36,10 +40,11 @@ func commandsOfReadme(t *testing.T) []string {
 // TestReadme runs the Compose commands of the README in their order, and uses each page in a browser.
 func TestReadme(t *testing.T) {
 	m := startReader(t)
+	m.prepareBuilds(t)
 	m.importObservability(t)
 	commands := commandsOfReadme(t)
-	start, trace := commands[0], commands[1]
-	update, stop := commands[2], commands[3]
+	start, addEdge, trace := commands[0], commands[2], commands[4]
+	update, stop := commands[5], commands[6]
 
 	m.run(t, start)
 	m.until(t, "curl -fsS "+demoPage)
@@ -51,6 +56,12 @@ func TestReadme(t *testing.T) {
 	}
 	m.run(t, say)
 	m.doctorIsQuiet(t, start)
+	m.paste(t, block(t, deployPage, "skein()"))
+
+	m.openClients(t)
+	m.paste(t, addEdge)
+	m.awaitBalance(t, 4)
+	m.closeClients(t, readmeClients/4)
 
 	const listFleet = "docker ps -q --filter name=edge --filter name=balancer"
 	before := m.run(t, listFleet)
@@ -59,9 +70,9 @@ func TestReadme(t *testing.T) {
 	m.until(t, `for c in $(docker ps -q --filter name=edge --filter name=router); do
 		docker logs $c 2>&1 | grep 'found the optional collector'; done`)
 	m.chatIsTraced(t)
-	m.until(t, `curl -fsS 'http://127.0.0.1:9090/api/v1/query?query=sum(up)' | grep '"8"'`)
+	m.until(t, `curl -fsS 'http://127.0.0.1:9090/api/v1/query?query=sum(up)' | grep '"9"'`)
 
-	m.run(t, "export COMPOSE=docker-compose; "+update)
+	m.run(t, update)
 	m.browse(t, twoTabs, "calm="+dashboardPage)
 	m.doctorIsQuiet(t, trace)
 	if after := m.run(t, listFleet); after != before {

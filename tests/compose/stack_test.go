@@ -22,7 +22,7 @@ type stack struct {
 	files   []string // compose files; later ones override earlier ones
 }
 
-// up builds the images, and starts all services that need no registry. They stop with the
+// up starts all services that need no registry. They stop with the
 // test.
 func up(t *testing.T, e *engine) *stack {
 	t.Helper()
@@ -42,7 +42,6 @@ func up(t *testing.T, e *engine) *stack {
 			t.Error(err)
 		}
 	})
-	s.compose(t, "build", "router", "presence", "edge", "skein", "chat")
 	s.compose(t, "up", "-d", "--no-build")
 	return s
 }
