@@ -72,12 +72,12 @@ func call[Req, Resp any](
 			broken++
 		}
 		if ctx.Err() != nil || !unavailable && (!repeat || !o.uncertain || broken > maxBroken) {
-			return o.resp, conclude(o.err, done)
+			return o.resp, conclude(withContextError(ctx, o.err), done)
 		}
 		c.failover(o.at)
 		// After all routers have failed, wait before the next round.
 		if done && !repeat || tries%len(c.routers) == 0 && !pause(ctx, tries/len(c.routers)) {
-			return o.resp, conclude(o.err, done)
+			return o.resp, conclude(withContextError(ctx, o.err), done)
 		}
 	}
 }

@@ -12,6 +12,9 @@
 // [Options].AllowDuplicates. A message with a key, like every other idempotent call,
 // is also sent to the next router if the first one does not respond for four seconds.
 //
+// If a call is cancelled or runs out of time, its error matches [context.Canceled] or
+// [context.DeadlineExceeded], and still has the gRPC status of the last attempt.
+//
 // After a pause of 1 to 5 seconds, the client checks its connection before it uses it again, so
 // it can be kept between the invocations of a serverless function.
 package client

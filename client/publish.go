@@ -56,7 +56,7 @@ func (c *Client) PublishMessage(ctx context.Context, message Message) (Receipt, 
 		}
 		done = done || errors.Is(err, ErrUncertain)
 		if !c.again(m, err) || !pause(ctx, tries) {
-			return Receipt{}, failed(m, conclude(err, done))
+			return Receipt{}, failed(m, conclude(withContextError(ctx, err), done))
 		}
 	}
 }
@@ -194,6 +194,9 @@ func (c *Client) publishWithRetries(ctx context.Context, messages []*routerv1.Pu
 	for tries := 1; ; tries++ {
 		indexes := c.unfinished(messages, results)
 		if len(indexes) == 0 || !pause(ctx, tries) {
+			for _, i := range indexes {
+				results[i].Err = withContextError(ctx, results[i].Err)
+			}
 			return results
 		}
 		rest := make([]*routerv1.PublishRequest, len(indexes))
@@ -246,7 +249,7 @@ func (c *Client) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 		r := resp.GetResults()[i]
 		results[i].Receipt = Receipt{r.GetOwner(), r.GetCursor(), r.GetWarning()}
 		if err := statusOf(r.GetError()).Err(); err != nil {
-			results[i].Err = failed(m, conclude(err, uncertain(err)))
+			results[i].Err = failed(m, conclude(withContextError(ctx, err), uncertain(err)))
 		}
 	}
 	return results
