@@ -104,7 +104,9 @@ func (w *walker) named(t *types.Named) {
 // newPackages returns the public packages that no release has. Generated ones follow the protos, and may be new.
 func (m *module) newPackages(released map[string]bool) (added []string) {
 	for _, p := range m.public {
-		if folder := m.relative(p); !released[p.Path()] && !strings.HasPrefix(folder, "proto/gen/") {
+		folder := m.relative(p)
+		forBackends := folder == "client/handler" || folder == "client/skeintest"
+		if !released[p.Path()] && !forBackends && !strings.HasPrefix(folder, "proto/gen/") {
 			added = append(added, folder)
 		}
 	}

@@ -1,0 +1,115 @@
+package handler
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"syscall"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Temporary marks an error after which the client should send its message again. The client's later messages wait
+// meanwhile, so mark only errors that do not depend on the message. Temporary returns nil if err is nil.
+//
+// These errors are temporary without a mark, even if they are wrapped:
+//
+//   - network errors, timeouts and ended contexts;
+//   - the gRPC statuses UNAVAILABLE, DEADLINE_EXCEEDED, ABORTED and RESOURCE_EXHAUSTED, except for a size limit;
+//   - a failure of pgx to connect, and [driver.ErrBadConn];
+//   - errors whose method SQLState reports a shutdown, a start, a failover, a lack of resources, a timeout, a deadlock
+//     or a serialization failure.
+//
+// [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
+// Each process therefore allows one message eight retries after these errors, and then fails it.
+func Temporary(err error) error {
+	if err == nil {
+		return nil
+	}
+	return temporaryError{err}
+}
+
+type temporaryError struct{ error }
+
+// Unwrap is for [errors.Is].
+func (e temporaryError) Unwrap() error { return e.error }
+
+// anyCause reports whether test is true for err, or for an error that it wraps. [errors.As] would stop at the first
+// error of a type.
+func anyCause(err error, test func(error) bool) bool {
+	if err == nil {
+		return false
+	}
+	if test(err) {
+		return true
+	}
+
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return slices.ContainsFunc(joined.Unwrap(), func(cause error) bool { return anyCause(cause, test) })
+	}
+	return anyCause(errors.Unwrap(err), test)
+}
+
+// isTemporary cannot test for [net.Error], because a missing file and a malformed URL implement it too.
+func isTemporary(err error) bool {
+	switch cause := err.(type) { //nolint:errorlint // anyCause unwraps
+	case temporaryError, *net.DNSError:
+		return true
+	case *net.OpError:
+		_, malformed := errors.AsType[*net.AddrError](cause)
+		return !malformed
+	case *url.Error:
+		return cause.Timeout() || isAny(cause, io.EOF, io.ErrUnexpectedEOF)
+	case interface{ SQLState() string }:
+		return isTemporaryState(cause.SQLState())
+	case interface{ GRPCStatus() *status.Status }:
+		code := cause.GRPCStatus().Code()
+		return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Aborted
+	case interface{ Timeout() bool }:
+		if cause.Timeout() {
+			return true
+		}
+	}
+
+	// Behind a proxy or during a failover, this error wraps only an EOF or a text. It has no method of its own, and
+	// importing its type would make every backend depend on pgx.
+	cannotConnect := fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
+	broken := isAny(err, driver.ErrBadConn, net.ErrClosed, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE)
+	return cannotConnect || broken || isAny(err, context.Canceled, context.DeadlineExceeded)
+}
+
+func isTemporaryState(state string) bool {
+	prefixes := []string{
+		"08",    // the connection has failed; PgBouncer reports all its errors in this class
+		"25006", // the server is read-only, as after a failover
+		"40001", // serialization failure
+		"40003", // the result of the statement is unknown
+		"40P01", // deadlock
+		"53",    // the server lacks connections, memory or disk space
+		"55P03", // lock timeout
+		"57",    // statement timeout, shutdown, crash or start
+	}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
+}
+
+// isDoubtful recognizes errors that a broken connection causes, but that can also recur with every attempt.
+func isDoubtful(err error) bool {
+	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
+	return unusableConnection || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+}
+
+// isOverload excludes gRPC's size limits, which have the same code.
+func isOverload(err error) bool {
+	return status.Code(err) == codes.ResourceExhausted && !strings.Contains(err.Error(), "larger than max")
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
