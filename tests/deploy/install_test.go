@@ -50,8 +50,9 @@ func TestGoClientInheritsNoDependencyOfTheServices(t *testing.T) {
 	modules := printed(t, "sh", "-ec", `mkdir "$0/my app" && cd "$0/my app" && go mod init app
 		echo 'package main; import "`+module+`/client"; var _ client.Client; func main() {}' >main.go
 		{ `+commands+commands+` } >&2
+		go -C third_party/skein build ./client/... && test -f third_party/skein/client/skeintest/parent_other.go || exit
 		go mod tidy && go build && cat go.mod third_party/skein/go.mod && go mod graph | grep ^`+module, projects)
-	if !strings.Contains(modules, "google.golang.org/grpc") || regexp.MustCompile(`k8s\.io|envoyproxy|hashicorp|gofiber`).MatchString(modules) {
+	if !strings.Contains(modules, "google.golang.org/grpc") || regexp.MustCompile(`k8s\.io|envoyproxy|hashicorp|gofiber|jackc|fasthttp`).MatchString(modules) {
 		t.Errorf("the backend requires:\n%s", modules)
 	}
 }
