@@ -6,14 +6,13 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"regexp"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/client/handler"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
 const (
@@ -30,8 +29,6 @@ var (
 // chat implements the rules of the chat. It keeps all rooms in memory, so run only one
 // instance.
 type chat struct {
-	handlerv1.UnimplementedChannelHandlerServer // Connect and CheckOrigin, which Skein does not call here
-
 	secret []byte // signs tokens; changes with each start
 
 	// mu guards the fields below.
@@ -60,39 +57,45 @@ type assigns struct {
 	Name string `json:"name"`
 }
 
-func newChat(secret []byte) *chat {
-	return &chat{secret: secret, names: map[string]bool{}, rooms: map[string]*room{}}
+// claims is empty, because this chat does not use Skein's tokens.
+type claims struct{}
+
+func newChat(secret []byte) handlerv1.ChannelHandlerServer {
+	c := &chat{secret: secret, names: map[string]bool{}, rooms: map[string]*room{}}
+	return handler.New(
+		handler.OnJoin("*", c.join),
+		handler.OnPush("*", "say", c.say),
+		handler.OnPush("*", "invite", c.invite),
+		handler.OnPush("*", "*", func(context.Context, *handler.Push[claims], input) error {
+			return handler.Reject("unknown event: use say or invite")
+		}),
+	)
 }
 
-// Join decides whether a client may join a room. The params are {"name": ..., "token":
-// ...}. The first join with a name needs no token, and the reply contains one.
-func (c *chat) Join(_ context.Context, r *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	var p struct {
-		Name  string `json:"name"`
-		Token string `json:"token"`
-	}
-	if json.Unmarshal([]byte(r.GetParams().GetJson()), &p) != nil || !goodName.MatchString(p.Name) {
-		return reject("the name must have 1 to 20 characters: a to z, 0 to 9 and _"), nil
-	}
+// join decides whether a client may join a room. The first join with a name needs no
+// token, and the reply contains one.
+func (c *chat) join(_ context.Context, join *handler.Join[claims], user login) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.Token == "" && c.names[p.Name] {
-		return reject("this name is in use: join with its token"), nil
+
+	if user.Token == "" && c.names[user.Name] {
+		return handler.Reject("this name is in use: join with its token")
 	}
-	if p.Token != "" && !hmac.Equal([]byte(p.Token), []byte(c.token(p.Name))) {
-		return reject("the token does not match the name"), nil
+	if user.Token != "" && !hmac.Equal([]byte(user.Token), []byte(c.token(user.Name))) {
+		return handler.Reject("the token does not match the name")
 	}
-	room := c.room(r.GetCaller().GetTopic(), p.Name)
-	if room.guests != nil && !room.guests[p.Name] {
-		return reject("this room is private: a member has to invite you"), nil
+
+	room := c.room(join.Topic, user.Name)
+	if room.guests != nil && !room.guests[user.Name] {
+		return handler.Reject("this room is private: a member has to invite you")
 	}
-	c.names[p.Name] = true
-	return &handlerv1.JoinResponse{
-		Reply:    payload(map[string]any{"token": c.token(p.Name)}),
-		Assigns:  encode(assigns{p.Name}),
-		Pushes:   []*handlerv1.Event{{Name: "history", Payload: payload(map[string]any{"messages": room.history})}},
-		Presence: &handlerv1.Presence{Key: p.Name, Meta: encode(map[string]any{"since": time.Now()})},
-	}, nil
+
+	c.names[user.Name] = true
+	join.Reply(map[string]any{"token": c.token(user.Name)})
+	join.Assign(assigns{user.Name})
+	join.Send("history", map[string]any{"messages": room.history})
+	join.Track(user.Name, map[string]any{"since": time.Now()})
+	return nil
 }
 
 // room returns the room of a topic, and creates it if necessary. The user who creates a
@@ -115,81 +118,49 @@ func (c *chat) token(name string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// Push processes an event that a client sends to a room.
-func (c *chat) Push(_ context.Context, r *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+// say broadcasts a text to all clients in the room, including the sender.
+func (c *chat) say(_ context.Context, push *handler.Push[claims], in input) error {
 	var from assigns
-	var p struct {
-		Text string `json:"text"` // of say
-		Name string `json:"name"` // of invite
+	if err := push.Assigns(&from); err != nil {
+		return err
 	}
-	if err := json.Unmarshal([]byte(r.GetCaller().GetAssigns()), &from); err != nil {
-		return nil, err // the client gets phx_error, and joins again
+
+	switch {
+	case in.Text == "" || len(in.Text) > longestText:
+		return handler.Reject("the text must have 1 to 500 bytes")
+	case banned.MatchString(in.Text):
+		return handler.Reject("the text contains a banned word")
 	}
-	if json.Unmarshal([]byte(r.GetPayload().GetJson()), &p) != nil {
-		return reply("error", "the payload must be an object"), nil
-	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	room := c.room(r.GetCaller().GetTopic(), from.Name)
-	switch r.GetEvent() {
-	case "say":
-		return room.send(from.Name, p.Text), nil
-	case "invite":
-		return room.invite(p.Name), nil
-	}
-	return reply("error", "unknown event: use say or invite"), nil
+
+	m := message{ID: rand.Text(), From: from.Name, Text: in.Text, At: time.Now()}
+	room := c.room(push.Topic, from.Name)
+	room.history = append(room.history, m)
+	room.history = room.history[max(0, len(room.history)-historyLength):]
+	push.Broadcast("said", m)
+	return nil
 }
 
-// send broadcasts a text to all clients in the room, including the sender.
-func (r *room) send(from, text string) *handlerv1.PushResponse {
+// invite lets another user join a private room.
+func (c *chat) invite(_ context.Context, push *handler.Push[claims], in input) error {
+	var from assigns
+	if err := push.Assigns(&from); err != nil {
+		return err
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	room := c.room(push.Topic, from.Name)
 	switch {
-	case text == "" || len(text) > longestText:
-		return reply("error", "the text must have 1 to 500 bytes")
-	case banned.MatchString(text):
-		return reply("error", "the text contains a banned word")
+	case room.guests == nil:
+		return handler.Reject("this room is public")
+	case !goodName.MatchString(in.Name):
+		return handler.Reject("invite needs a valid name")
 	}
-	m := message{ID: rand.Text(), From: from, Text: text, At: time.Now()}
-	r.history = append(r.history, m)
-	r.history = r.history[max(0, len(r.history)-historyLength):]
-	out := reply("ok", "")
-	out.Broadcasts = []*handlerv1.Broadcast{{Event: &handlerv1.Event{Name: "said", Payload: payload(m)}}}
-	return out
-}
 
-func (r *room) invite(name string) *handlerv1.PushResponse {
-	switch {
-	case r.guests == nil:
-		return reply("error", "this room is public")
-	case !goodName.MatchString(name):
-		return reply("error", "invite needs a valid name")
-	}
-	r.guests[name] = true
-	return reply("ok", "")
-}
-
-// Leave is called when a channel was closed. This chat ignores it, because Skein tracks
-// the online users.
-func (c *chat) Leave(context.Context, *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	return &handlerv1.LeaveResponse{}, nil
-}
-
-func reject(reason string) *handlerv1.JoinResponse {
-	return &handlerv1.JoinResponse{Rejection: &handlerv1.Rejection{Reason: reason}}
-}
-
-func reply(status, reason string) *handlerv1.PushResponse {
-	response := map[string]any{}
-	if reason != "" {
-		response["reason"] = reason
-	}
-	return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: status, Response: payload(response)}}
-}
-
-func payload(value any) *payloadv1.Payload {
-	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: encode(value)}}
-}
-
-func encode(value any) string {
-	text, _ := json.Marshal(value) //nolint:errchkjson // these types can always be encoded
-	return string(text)
+	room.guests[in.Name] = true
+	return nil
 }

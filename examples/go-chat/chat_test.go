@@ -7,13 +7,23 @@ import (
 	"testing"
 
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
-func join(t *testing.T, c *chat, topic, name, token string) *handlerv1.JoinResponse {
+func payload(t *testing.T, value any) *payloadv1.Payload {
+	t.Helper()
+	text, err := json.Marshal(value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(text)}}
+}
+
+func join(t *testing.T, c handlerv1.ChannelHandlerServer, topic, name, token string) *handlerv1.JoinResponse {
 	t.Helper()
 	r, err := c.Join(t.Context(), &handlerv1.JoinRequest{
 		Caller: &handlerv1.Caller{Topic: topic},
-		Params: payload(map[string]string{"name": name, "token": token}),
+		Params: payload(t, map[string]string{"name": name, "token": token}),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -22,10 +32,10 @@ func join(t *testing.T, c *chat, topic, name, token string) *handlerv1.JoinRespo
 }
 
 // push calls the handler as Skein does for an event of a client.
-func push(t *testing.T, c *chat, from *handlerv1.Caller, event string, sent any) *handlerv1.PushResponse {
+func push(t *testing.T, c handlerv1.ChannelHandlerServer, from *handlerv1.Caller, event string, sent any) *handlerv1.PushResponse {
 	t.Helper()
 	r, err := c.Push(t.Context(), &handlerv1.PushRequest{
-		Caller: from, Event: event, Payload: payload(sent),
+		Caller: from, Event: event, Payload: payload(t, sent),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +73,7 @@ func TestMessages(t *testing.T) {
 	}
 	for _, text := range []string{"", "a SCAM", strings.Repeat("x", longestText+1)} {
 		r := push(t, c, ada, "say", map[string]string{"text": text})
-		if r.GetReply().GetStatus() != "error" || len(r.GetBroadcasts()) != 0 {
+		if r.GetRejection() == nil || len(r.GetBroadcasts()) != 0 {
 			t.Errorf("%q was sent: %v", text, r)
 		}
 	}
