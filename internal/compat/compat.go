@@ -44,7 +44,8 @@ func (l Level) SpreadIsMaximum() bool { return l == v03 }
 func (l Level) StartsCautiously() bool { return l == v04 }
 
 // EndsCallsAtTimeout reports whether no call of a handler stays open after its timeout, so that each retry of a push
-// calls the handler again.
+// calls the handler again. 0.3 and 0.4 are left out, because configurations chose them for other reasons, and have
+// delivered slow messages with them.
 func (l Level) EndsCallsAtTimeout() bool {
-	return slices.Contains([]Level{v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9"}, l)
+	return slices.Contains([]Level{"0.5", "0.6", "0.7", "0.8", "0.9"}, l)
 }

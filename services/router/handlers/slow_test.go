@@ -343,7 +343,8 @@ func TestACopyThatCrashesTogetherWithTheLateCallIsNotFinal(t *testing.T) {
 }
 
 func TestEarlierReleasesEndCallsAtTheirTimeout(t *testing.T) {
-	for level, want := range map[compat.Level][]string{"0.3": nil, "0.9": nil, "0.10": {"slow plain", "slow"}} {
+	both := []string{"slow plain", "slow"}
+	for level, want := range map[compat.Level][]string{"0.3": both, "0.4": both, "0.5": nil, "0.9": nil, "0.10": both} {
 		withSlowApp(t, "http", 8, takes(7*second), func(_ *testing.T, a *slowApp) {
 			a.routes().settings.Compatibility = level
 			a.once(as("ann", 1), "slow plain", false)
