@@ -118,6 +118,11 @@ var (
 	// The calls succeed in the end.
 	HandlerSlow = note("handler-slow", notice, 0, "reference/handler-calls.md#timeouts-and-retries", asUnevenOptions)
 
+	// The app may not have stored these messages, and their senders have received timeout.
+	HandlerResultsDropped = note("handler-results-dropped", notice, 0,
+		"reference/handler-calls.md#lost-results", asUnevenOptions).
+		headline("Nothing fails now, but subscribers may have missed the broadcasts of slow pushes")
+
 	// An application may limit its users on purpose.
 	HandlerShedsLoad = note("handler-sheds-load", notice, 0,
 		"reference/handler-calls.md#rate-limiting-in-your-app", asUnevenOptions)

@@ -22,6 +22,8 @@ var unwatched = map[string]string{
 	"skein_fleet_edges":                    "the metric up of Prometheus counts the edges",
 	"skein_presence_watchers":              "it counts open dashboards and commands of operators",
 	"skein_rebalance_weight_percent":       "skein_edge_weight_percent has the same weights",
+
+	"skein_router_handler_results_dropped_total": "doctor and the dashboard report it, and timeouts have a panel",
 }
 
 func TestEveryMetricHasAPanelOrAnAlertOrAReason(t *testing.T) {

@@ -78,6 +78,7 @@ func (f *flight) end(ctx context.Context, err error) error {
 	}
 	if o := f.overtime; o != nil {
 		o.late, o.nearlyLate = outcome == timeout && !early, took >= f.edgeTimeout()*9/10
+		o.unanswered = o.late
 	}
 	retryAfter := f.backend.queue.done(f.ticket, load)
 	f.metrics.end(ctx, f.counted, outcome, took)

@@ -162,6 +162,7 @@ type backend struct {
 	outage      outage
 	leaves      missingRoute
 	slow        slowPushes
+	losses      losses
 	unreachable atomic.Bool // the latest attempt found no connection
 
 	mu     sync.Mutex // guards the fields below

@@ -150,6 +150,7 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 			all = append(all, shedsLoad(b.target, limits.Calls))
 		}
 		all = append(all, b.slow.findings(b.target)...)
+		all = append(all, b.losses.findings(b.target)...)
 		all = append(all, b.doubts()...)
 	}
 	return all

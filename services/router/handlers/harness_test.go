@@ -228,7 +228,7 @@ func (w *world) outcomes() (calls map[string]int64, inFlight int64) {
 		for _, p := range sum.DataPoints {
 			if label := func(key attribute.Key) string { v, _ := p.Attributes.Value(key); return v.AsString() }; m.Name == "skein.router.handler.calls" {
 				calls[label("method")+" "+label("outcome")] += p.Value
-			} else if ok {
+			} else if ok && !sum.IsMonotonic {
 				inFlight += p.Value
 			}
 		}

@@ -42,6 +42,7 @@ type incident struct {
 	messages int           // that meet the trouble, each from another user
 	spacing  time.Duration // between these
 	plain    bool          // they are plain pushes; unless they are only slow, their users go on pushing
+	left     bool          // they come from send instead, but count as plain because their pages have closed
 }
 
 func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
@@ -68,19 +69,25 @@ func newIncident(seed uint64) incident {
 	}
 	c.typing, c.warm, c.oneRoom = oneOf(r, 0, 0, second, second/5), r.IntN(3) > 0, r.IntN(2) == 0
 	if r.IntN(8) == 0 {
-		c.trouble, c.lasts, c.plain = "stall", time.Duration(6+r.IntN(8))*second, r.IntN(4) > 0
+		c.trouble, c.lasts, c.plain = "stall", time.Duration(6+r.IntN(40))*second, r.IntN(4) > 0
 	}
 	if c.plain && r.IntN(2) == 0 { // only these keep late plain pushes in numbers
 		c.over, c.calls = "http", DefaultCalls
 	}
+	c.left = c.plain && c.pushesOnce() && r.IntN(3) == 0
 	return c
+}
+
+// pushesOnce reports whether the user of a plain push makes no further one.
+func (c incident) pushesOnce() bool {
+	return c.trouble == "slow" || c.trouble == "stall"
 }
 
 func (c incident) String() string {
 	return fmt.Sprintf("seed %d: %s, %d routers of %d calls, pool %d, cancels %t, limit %s, duplicates %s, "+
-		"others every %s, typing every %s, warm %t, %d messages %s apart, one room %t, plain %t, %s for %s",
+		"others every %s, typing every %s, warm %t, %d messages %s apart, one room %t, plain %t, left %t, %s for %s",
 		c.seed, c.over, c.routers, c.calls, c.pool, c.cancels, c.limit, c.duplicate,
-		c.others, c.typing, c.warm, c.messages, c.spacing, c.oneRoom, c.plain, c.trouble, c.lasts)
+		c.others, c.typing, c.warm, c.messages, c.spacing, c.oneRoom, c.plain, c.left, c.trouble, c.lasts)
 }
 
 const (
@@ -106,6 +113,7 @@ type pooledApp struct {
 	mu       sync.Mutex // guards the fields below
 	requests map[string][]*request
 	working  map[string]int
+	stored   map[string]bool
 }
 
 // request is one call of a message. Its times count from the start of the application.
@@ -196,6 +204,7 @@ func (a *pooledApp) Push(ctx context.Context, req *handlerv1.PushRequest) (*hand
 	if err := a.work(ctx, func() time.Duration { return a.needs(req.GetCaller().GetTopic()) }); err != nil {
 		return nil, err
 	}
+	a.locked(func() { a.stored[message] = true })
 	return broadcasts(message), nil
 }
 

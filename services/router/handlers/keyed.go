@@ -16,6 +16,8 @@ import (
 const (
 	// rememberTime covers the longest pause of a client.
 	rememberTime = 2 * time.Minute
+	// retryTime covers the usual pauses of a client, and a reconnect.
+	retryTime = 20 * time.Second
 	// maxRemembered limits each of the two budgets for the pushes that have no call, and their results, in bytes.
 	maxRemembered = 32 << 20
 	pushOverhead  = 1 << 10
@@ -45,6 +47,10 @@ type keyedPush struct {
 	last pushed
 	// awaited is set once a result was kept because its call was late, or ran beside another one.
 	awaited bool
+	// unanswered is set once a call has ended without a response. settled is set once the push has a final result, or
+	// was counted as lost. Between the two, only a retry can bring its broadcasts, and noRetry waits for that.
+	unanswered, settled bool
+	noRetry             *time.Timer
 	// abortCopy ends the latest call that has begun beside another one, when that one succeeds. It may be nil.
 	abortCopy context.CancelFunc
 	// changed is closed when a call ends. It is nil unless a retry waits.
@@ -69,13 +75,49 @@ func (ps *keyedPushes) arrive(key string) *keyedPush {
 	return ps.byKey[key]
 }
 
-// depart forgets a push without users, at once unless a retry will need it.
-func (ps *keyedPushes) depart(p *keyedPush) {
+// depart forgets a push without users, at once unless a retry will need it. forgotten reports that there was no
+// memory for what the retry needs. After needsRetry, call awaitRetry.
+func (ps *keyedPushes) depart(p *keyedPush) (forgotten, needsRetry bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if p.users--; p.users > 0 {
+
+	p.users--
+	if p.users > 0 {
+		return false, false
+	}
+
+	hadResult := p.last.caller != nil
+	needsRetry = p.unanswered && !p.settled
+	ps.remember(p)
+	if ps.byKey[p.key] != p {
+		return hadResult || needsRetry, false
+	}
+	return hadResult && p.last.caller == nil, needsRetry
+}
+
+// awaitRetry calls lost, at most once for each push, if the push gets no further request for [retryTime].
+func (ps *keyedPushes) awaitRetry(p *keyedPush, lost func()) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+
+	if p.noRetry != nil {
+		p.noRetry.Reset(retryTime)
 		return
 	}
+	p.noRetry = time.AfterFunc(retryTime, func() {
+		ps.mu.Lock()
+		deserted := p.users == 0 && !p.settled
+		p.settled = p.settled || deserted
+		ps.mu.Unlock()
+
+		if deserted {
+			lost()
+		}
+	})
+}
+
+// remember keeps as much of a push without users as a retry needs and its budget allows. The caller holds mu.
+func (ps *keyedPushes) remember(p *keyedPush) {
 	if p.forget != nil {
 		p.forget.Stop()
 		*p.budget -= p.bytes

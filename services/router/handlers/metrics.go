@@ -17,6 +17,7 @@ import (
 type metrics struct {
 	calls    metric.Int64Counter
 	duration metric.Float64Histogram
+	dropped  metric.Int64Counter
 
 	mu     sync.Mutex // guards series and its values
 	series map[series]*counts
@@ -41,8 +42,11 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		metric.WithDescription("duration of calls to handlers, including retries"))
 	inFlight, err3 := meter.Int64ObservableUpDownCounter("skein.router.handler.in_flight",
 		metric.WithDescription("calls to handlers in flight"))
-	m := &metrics{calls: calls, duration: duration, series: map[series]*counts{}}
-	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+	dropped, err4 := meter.Int64Counter("skein.router.handler.results.dropped",
+		metric.WithDescription("results of slow pushes that were lost, by target and reason: "+
+			"plain_push, no_retry, unpublished or memory"))
+	m := &metrics{calls: calls, duration: duration, dropped: dropped, series: map[series]*counts{}}
+	_, err5 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for s, t := range m.series {
@@ -52,7 +56,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		}
 		return nil
 	}, inFlight)
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
 	return m, nil

@@ -31,6 +31,8 @@ type overtime struct {
 	late, open bool
 	// nearlyLate says that it has used most of the edge's time, which began earlier. Its result may come too late there.
 	nearlyLate bool
+	// unanswered says that it was late and has ended without a response, although the backend may finish it.
+	unanswered bool
 }
 
 // withOvertime makes an attempt that can outlast its timeout. It stays on the caller's goroutine, because nearly
@@ -102,6 +104,7 @@ func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
 func (f *flight) endLate(ctx context.Context, err error) error {
 	outcome, retryAfter := outcomeOf(ctx, err), callstream.RetryAfter(err)
 	f.backend.queue.ended(f.ticket, outcome == answered)
+	f.overtime.unanswered = outcome == timeout
 	if outcome == timeout { // its health has counted that
 		return outcome.explain(f.backend.target, err, retryAfter)
 	}

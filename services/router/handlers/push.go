@@ -64,6 +64,10 @@ func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 	if more.late && result.err != nil && !more.copy {
 		r.warnUnanswered(ctx, req, result.err)
 	}
+	if more.unanswered && req.GetKey() == "" {
+		r.countLoss(ctx, plainPushClosed)
+	}
+
 	waits := ctx.Err() == nil && !more.late
 	if len(result.resp.GetBroadcasts()) == 0 || !r.edge.Publish && waits { // an edge of an earlier version publishes them
 		return result
@@ -73,6 +77,7 @@ func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 	})
 	result.resp.Broadcasts = nil
 	if result.receipt.Failed != nil && !waits {
+		r.countLoss(ctx, unpublished)
 		r.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
 			"topic", req.GetCaller().GetTopic(), "error", result.receipt.Failed)
 	}

@@ -61,11 +61,17 @@ func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
 	return closed
 }
 
-// permit is [schedule.Scheduler.Permit]. Like finished, it leads to no decision.
+// permit is [schedule.Scheduler.Permit].
 func (q *queue) permit(m *schedule.Message, c *schedule.Call) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.scheduler.Permit(time.Now(), m, c)
+
+	now := time.Now()
+	if q.scheduler.Permit(now, m, c) {
+		return true
+	}
+	q.decide(now)
+	return false
 }
 
 // finished is [schedule.Scheduler.Finished].
@@ -103,6 +109,11 @@ func (q *queue) step(event func(now time.Time)) {
 	now := time.Now()
 	q.scheduler.SetLimits(q.limits())
 	event(now)
+	q.decide(now)
+}
+
+// decide carries out the decisions of the scheduler. The caller holds mu.
+func (q *queue) decide(now time.Time) {
 	decisions, wake := q.scheduler.Decide(now)
 	for _, d := range decisions {
 		decided, _ := d.Call.Owner.(verdict)

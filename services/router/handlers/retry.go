@@ -19,7 +19,7 @@ const permitInterval = 250 * time.Millisecond
 // waits for at most one timeout, so a slow message delays neither a drain nor the leave of its channel.
 func (r call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from origin) pushed {
 	p := r.keyed.arrive(from.scopedKey + from.content)
-	defer r.keyed.depart(p)
+	defer r.depart(ctx, p)
 	defer p.once.markDuplicate(trace.SpanFromContext(ctx))
 	from.once = &p.once
 	b, release := r.backends.hold(r.target)
@@ -64,6 +64,18 @@ func (r call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 	}
 }
 
+// depart ends a request for a push, and counts what is lost if it was the last one.
+func (r call) depart(ctx context.Context, p *keyedPush) {
+	forgotten, needsRetry := r.keyed.depart(p)
+	if forgotten {
+		r.countLoss(ctx, resultForgotten)
+	}
+	if needsRetry {
+		later := call{Proxy: r.Proxy, route: r.route} // so that the timer does not keep the request
+		r.keyed.awaitRetry(p, func() { later.countLoss(ctx, neverRetried) })
+	}
+}
+
 // next returns the result for a retry, or sets o.ctx if the retry has to make the call o, and then to call end.
 // Otherwise it returns a channel that is closed when a call has ended.
 func (ps *keyedPushes) next(
@@ -99,12 +111,14 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushed) (
 		outcome = schedule.Failed
 	}
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
+	p.unanswered = p.unanswered || o.unanswered
 	// A copy can fail only because of the first call, for example at a unique index, or share that call's late crash.
 	final := !result.temporary() && !result.succeeded()
 	ignored := final && o.copy
 	counts := result.succeeded() || final && !ignored && !p.last.succeeded()
 	// An edge that gives up just before a success arrives repeats the push. A retry has spent some of its time waiting.
 	mayMissEdge := result.succeeded() && (o.nearlyLate || o.ticket.Retry())
+	p.settled = p.settled || counts
 	if counts && (o.open || p.calls.Open > 0) {
 		p.last, p.awaited = result, true
 	} else if mayMissEdge {

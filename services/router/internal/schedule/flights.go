@@ -15,7 +15,6 @@ type flight struct {
 	load  int       // calls at the backend when it was sent, with itself
 	asked time.Time // when the client first tried, which can be long before it was sent
 	sent  time.Time
-	topic string
 	left  bool          // its caller has left, but the backend may still work on it
 	retry bool          // an earlier call of its message has timed out
 	place *list.Element // nil if it takes no place

@@ -107,19 +107,70 @@ func TestASilentBackendLosesItsLeastUsefulLateCallsFirst(t *testing.T) {
 	}
 }
 
-func TestPlainPushesOfAQuickKindOutlastOnlyAShortStall(t *testing.T) {
+func TestPlainPushesOutlastAStall(t *testing.T) {
 	b := newBench()
 	b.answerAnother()
+	for round := range 5 {
+		calls := b.pushes("", 2) // the same two channels in each round
+		open, closed := b.timeOut(calls...), b.closed(timeout)
+		if open < len(calls) || len(closed) > 0 {
+			t.Fatalf("round %d: %d of %d calls stayed open, and %d were closed", round, open, len(calls), len(closed))
+		}
+	}
+}
+
+func TestAChannelKeepsItsPlainPushesWhileTheQueueOfAStallEnds(t *testing.T) {
+	b := newBench()
+	first := b.pushes("", 2)
+	b.timeOut(first...)
+
+	next := b.push("", 1)
+	b.now = b.now.Add(timeout)
+	b.Ended(b.now, first[0], true)
+	if !b.Outlast(b.now, next, math.MaxInt) {
+		t.Error("the second push of a channel was closed")
+	}
+}
+
+// send makes a call of a message, and returns nil if it is not permitted.
+func (b *bench) send(m *Message) *Call {
+	c := &Call{Class: turns.Push, Channel: Channel{Connection: fmt.Sprintf("%p", m)}, Timeout: timeout, Latest: b.now}
+	if !b.Permit(b.now, m, c) {
+		return nil
+	}
+	b.Submit(b.now, c)
+	return c
+}
+
+func TestAMessageBeyondTheRoomStaysOpenUntilItsRetry(t *testing.T) {
+	b := newBench()
 	var calls []*Call
-	for _, channel := range "abcdefgh" {
-		calls = append(calls, b.call(turns.Push, true, string(channel)))
+	for range firstRoom + 2 {
+		calls = append(calls, b.send(&Message{}))
 	}
-	b.timeOut(calls...)
-	if early := b.closed(2 * timeout); len(early) > 0 {
-		t.Errorf("closed %d calls within three timeouts", len(early))
+	if open := b.timeOut(calls...); open != len(calls) {
+		t.Fatalf("%d calls stay open, want %d", open, len(calls))
 	}
-	if left := len(calls) - len(b.closed(timeout)); left > firstRoom || left == 0 {
-		t.Errorf("%d calls are left", left)
+
+	retried := calls[firstRoom]
+	b.send(calls[0].message)
+	b.send(retried.message)
+	if closed := b.closed(Overtime); !slices.Equal(closed, []*Call{retried}) {
+		t.Errorf("closed %v, want only %p", closed, retried)
+	}
+}
+
+func TestACutSparesAMessageWhoseSenderHasStoppedAsking(t *testing.T) {
+	b := newBench()
+	oldest, left, waits := b.send(&Message{}), b.send(&Message{}), b.send(&Message{})
+	b.timeOut(oldest, left, waits)
+	b.send(left.message)
+
+	b.now = b.now.Add(timeout)
+	b.send(waits.message)
+	b.pushes("", 2)
+	if closed := b.closed(4 * second); !slices.Equal(closed, []*Call{waits}) {
+		t.Errorf("closed %v, want only %p", closed, waits)
 	}
 }
 

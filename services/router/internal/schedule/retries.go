@@ -37,6 +37,10 @@ type Message struct {
 	// the message is not to blame, and the next response to anybody ends the rest.
 	rests  time.Time
 	outage bool
+	// asked is when its sender last asked for a call.
+	asked time.Time
+	// untilRetry is a late call that is open only because the sender may have left, or nil.
+	untilRetry *Call
 }
 
 // retries has what the messages of a backend share.
@@ -82,7 +86,14 @@ func (r *retries) takeTrial(now time.Time, m *Message) bool {
 
 // Permit reports whether a message gets a call now, and sets the times of that call. A retry counts as late after a
 // part of its timeout, so that it can be closed before others fail. After true, call [Scheduler.Finished].
+// After false, a decision may follow.
 func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
+	m.asked = now
+	if m.untilRetry != nil { // the sender is still there, so the message can wait for its turn
+		s.closeLate(m.untilRetry)
+		return false
+	}
+
 	if now.Before(m.rests) && (!m.outage || !s.flights.responded.After(m.began)) {
 		return false
 	}
@@ -101,6 +112,7 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 		c.Timeout, c.Overtime = c.Timeout-c.restOfTimeout, c.Overtime+c.restOfTimeout
 	}
 	m.began = cmp.Or(m.began, now)
+	c.message = m
 	c.flight.asked = m.began
 	if m.Open++; m.Open == 1 {
 		m.changed = now
@@ -116,9 +128,10 @@ func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
 	// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
 	waited := recovered && l.reserved == 0 && now.Sub(m.changed) > Overtime
 	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
+	exceedsRoom := (m.slow || waited) && l.mayExceedRoom(now, losesWork)
 	switch {
 	case s.acceptableLoss(now) != keepAll:
-	case m.Open == 0 && (l.forTurn.take(now, m, l.room-l.count()) || (m.slow || waited) && l.mayExceedRoom(now, c)):
+	case m.Open == 0 && (l.forTurn.take(now, m, l.room-l.count()) || exceedsRoom):
 		return turn
 	case lost && m.Open+m.failures == 1 && l.takeTrial(now, m): // only the second call of a message
 		return trial

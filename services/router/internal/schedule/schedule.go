@@ -53,8 +53,9 @@ type Call struct {
 	Owner   any           // for the caller
 
 	Overtime time.Duration // for which it may stay open after its timeout
-	Channel  Channel       // of a push; only one live call of each may be late
+	Channel  Channel       // of a push
 
+	message       *Message      // set by Permit; nil for a call without a key
 	role          role          // set by Permit
 	reserved      bool          // it counts in lateCalls.reserved
 	restOfTimeout time.Duration // the part of Overtime by which Permit has shortened Timeout
@@ -212,7 +213,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 	s.reclaim(now)
 	if s.queue.Len() > 0 { // time alone can raise the limit
 		wake = now.Add(min(s.queue.Expiry().Sub(now), moment/4))
-	} else if len(s.overdue.open) > firstRoom || len(s.overdue.open) > 1 && s.flights.count > 0 { // or show that calls starve
+	} else if len(s.overdue.open) > 1 && s.flights.count > 0 { // or show that calls starve
 		wake = now.Add(moment)
 	}
 	decisions := s.decisions
@@ -253,8 +254,9 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 
 func (s *Scheduler) begin(now time.Time, c *Call) {
 	s.flights.begin(now, c, s.flights.load() >= s.places())
-	c.flight.kind, c.flight.topic, c.flight.retry = s.limit.kind(c.Kind), c.Channel.Topic, c.Retry()
-	c.flight.kind.answers.sent(now)
+	c.flight.kind = s.limit.kind(c.Kind)
+	c.flight.retry = c.Retry()
+	c.flight.kind.answers.unanswered++
 }
 
 func (s *Scheduler) send(now time.Time, c *Call) {
