@@ -289,3 +289,21 @@ func TestASlowCallSaysNothingAboutALaterStall(t *testing.T) {
 		t.Errorf("got the state %d, want stalled", b.limit.state)
 	}
 }
+
+func TestAnOlderResponseDoesNotUndoTheSignOfAFreeWorker(t *testing.T) {
+	b := newBench()
+	b.answerAnother()
+	older := b.call(turns.Push, true, "older")
+	b.now = b.now.Add(10 * ms)
+
+	var slow []*Call
+	for _, channel := range "abcde" {
+		slow = append(slow, b.call(turns.Push, false, string(channel)))
+	}
+	b.answerAnother()
+	b.Done(b.now, older, Answered)
+
+	if open := b.timeOut(slow...); open != len(slow) {
+		t.Errorf("%d calls stay open, want %d", open, len(slow))
+	}
+}
