@@ -79,6 +79,14 @@ const isPromise = (value) => typeof Object(value).then === "function";
 
 const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
 
+function describeThrown(value) {
+  try {
+    return String(value);
+  } catch {
+    return "unknown error"; // such as an object without a prototype
+  }
+}
+
 function checkFunctions(caller, options) {
   for (const [name, value] of Object.entries(options)) {
     if (value !== undefined && value !== null && typeof value !== "function") {
@@ -198,8 +206,9 @@ function warnOfNoHistory(topic) {
 }
 
 function warnOnce(subject, text) {
-  if (!warnings.has(subject)) console.warn(text);
-  warnings.add(subject);
+  if (warnings.has(subject)) return;
+  warnings.add(subject); // first, because test setups let console.warn throw
+  console.warn(text);
 }
 
 function likeliest(name, known) {
@@ -583,12 +592,12 @@ class Reader {
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
-    this.listens = listens;
+    this.listens = () => guarded(report, listens) ?? true;
     this.isUserUndecided = isUserUndecided;
     this.hasLostLogin = hasLostLogin;
     this.ordered = ordered;
     this.stored = stored;
-    this.onProgress = onProgress;
+    this.onProgress = () => guarded(report, onProgress);
     this.onLoad = new Loader(this, "onLoad");
     this.loaders = [new Loader(this, "onGap"), this.onLoad];
 
@@ -694,10 +703,13 @@ class Reader {
       this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
       this.report(error);
     };
-    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
+
+    if (event === undefined) return [];
+    const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
+    return listeners.flatMap((listener) => {
       try {
         const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
-        return isPromise(result) ? [result.then(null, fail)] : [];
+        return isPromise(result) ? [Promise.resolve(result).then(null, fail)] : [];
       } catch (error) {
         fail(error);
         return [];
@@ -1608,7 +1620,7 @@ class StatusReporter {
     const cause = this.subject.cause();
     if (cause === null) return null;
     const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = String(fields.reason || fields.message || cause);
+    const reason = describeThrown(fields.reason || fields.message || cause);
     const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
     const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
     const { status } = Object(this.subject.refusal() ?? error);
@@ -2105,12 +2117,13 @@ class LiveList {
       this.badSort = null;
     } catch (error) {
       rows.sort(byId, { anew: true });
-      this.badSort ??= failure(`sort of "${this.channel.topic}": ${Object(error).message ?? error}`, { cause: error });
+      const problem = describeThrown(Object(error).message ?? error);
+      this.badSort ??= failure(`sort of "${this.channel.topic}": ${problem}`, { cause: error });
       if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
     }
     this.sortedBy = sort;
     const sorted = rows.sorted.map(({ item }) => item);
-    if (items.length === 0) warnOfUnknownField(this.channel.topic, sort, sorted);
+    if (items.length === 0) guarded(this.report, () => warnOfUnknownField(this.channel.topic, sort, sorted));
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
@@ -2148,7 +2161,8 @@ class LiveList {
     [this.channelState, this.hasJoined] = [state, response !== null];
     this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
-    if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
+    const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
+    if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
     if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
@@ -4453,7 +4467,7 @@ class Heartbeats {
   }
 
   announce() {
-    for (const listener of [...this.listeners]) listener();
+    for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
   }
 }
 
@@ -4755,7 +4769,7 @@ class Connection {
 
   identified() {
     for (const channel of this.channels) channel.identified();
-    for (const listener of [...this.userListeners]) listener();
+    for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 }
 
@@ -5362,6 +5376,9 @@ class PhoenixChannel {
     };
     // Not onMessage, so that the application can replace it.
     channel.trigger = (event, payload, ref = null, joinRef = null) => {
+      // phoenix.js keeps the timer of an interrupted join, but forgets the name of the event that it will trigger.
+      if (event === null) return;
+
       const { reader, exceptions } = this;
       const before = reader?.cursor ?? null;
       const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };

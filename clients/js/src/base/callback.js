@@ -9,6 +9,18 @@ export const isPromise = (value) => typeof Object(value).then === "function";
 export const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
 
 /**
+ * describeThrown returns a text for any value that a function can throw.
+ * @type {(value: unknown) => string}
+ */
+export function describeThrown(value) {
+  try {
+    return String(value);
+  } catch {
+    return "unknown error"; // such as an object without a prototype
+  }
+}
+
+/**
  * checkFunctions throws for an option that is set, but is no function.
  * @type {(caller: string, options: Record<string, unknown>) => void}
  */

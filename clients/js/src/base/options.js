@@ -91,8 +91,9 @@ export function warnOfNoHistory(topic) {
 
 /** @type {(subject: string, text: string) => void} */
 export function warnOnce(subject, text) {
-  if (!warnings.has(subject)) console.warn(text);
-  warnings.add(subject);
+  if (warnings.has(subject)) return;
+  warnings.add(subject); // first, because test setups let console.warn throw
+  console.warn(text);
 }
 
 /** @type {(name: string, known: string[]) => string | undefined} */

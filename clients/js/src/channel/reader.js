@@ -1,4 +1,4 @@
-import { isPromise, reportIfSlow } from "../base/callback.js";
+import { guarded, isPromise, reportIfSlow } from "../base/callback.js";
 import { Loader } from "./loader.js";
 
 /**
@@ -48,12 +48,12 @@ export class Reader {
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
-    this.listens = listens;
+    this.listens = () => guarded(report, listens) ?? true;
     this.isUserUndecided = isUserUndecided;
     this.hasLostLogin = hasLostLogin;
     this.ordered = ordered;
     this.stored = stored;
-    this.onProgress = onProgress;
+    this.onProgress = () => guarded(report, onProgress);
     this.onLoad = new Loader(this, "onLoad");
     this.loaders = [new Loader(this, "onGap"), this.onLoad];
 
@@ -192,7 +192,8 @@ export class Reader {
   }
 
   /**
-   * callListeners returns the promises of the listeners, which never reject.
+   * callListeners returns the promises of the listeners, which never reject. It never throws either, because all
+   * later messages would wait for this one.
    * @type {(message: Incoming) => PromiseLike<unknown>[]}
    */
   callListeners(message) {
@@ -203,10 +204,13 @@ export class Reader {
       this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
       this.report(error);
     };
-    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
+
+    if (event === undefined) return [];
+    const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
+    return listeners.flatMap((listener) => {
       try {
         const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
-        return isPromise(result) ? [result.then(null, fail)] : [];
+        return isPromise(result) ? [Promise.resolve(result).then(null, fail)] : [];
       } catch (error) {
         fail(error);
         return [];

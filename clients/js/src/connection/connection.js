@@ -282,7 +282,7 @@ export class Connection {
    */
   identified() {
     for (const channel of this.channels) channel.identified();
-    for (const listener of [...this.userListeners]) listener();
+    for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 }
 

@@ -1,3 +1,5 @@
+import { guarded } from "../base/callback.js";
+
 // An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
 const longReplay = 64 * 2 ** 10; // bytes or characters
 const replayPause = 250;
@@ -85,6 +87,6 @@ export class Heartbeats {
 
   /** @returns {void} */
   announce() {
-    for (const listener of [...this.listeners]) listener();
+    for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
   }
 }

@@ -1,4 +1,4 @@
-import { callListener } from "../base/callback.js";
+import { callListener, describeThrown, guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
@@ -259,12 +259,13 @@ export class LiveList {
       this.badSort = null;
     } catch (error) {
       rows.sort(byId, { anew: true });
-      this.badSort ??= failure(`sort of "${this.channel.topic}": ${Object(error).message ?? error}`, { cause: error });
+      const problem = describeThrown(Object(error).message ?? error);
+      this.badSort ??= failure(`sort of "${this.channel.topic}": ${problem}`, { cause: error });
       if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
     }
     this.sortedBy = sort;
     const sorted = rows.sorted.map(({ item }) => item);
-    if (items.length === 0) warnOfUnknownField(this.channel.topic, sort, sorted);
+    if (items.length === 0) guarded(this.report, () => warnOfUnknownField(this.channel.topic, sort, sorted));
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
@@ -315,7 +316,8 @@ export class LiveList {
     [this.channelState, this.hasJoined] = [state, response !== null];
     this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
-    if (state === "joined" && channel.loaded && channel.cursor === null) warnOfNoHistory(channel.topic);
+    const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
+    if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
     if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();

@@ -1,6 +1,6 @@
 // What queries and lists tell a page about their state.
 
-import { callListener } from "../base/callback.js";
+import { callListener, describeThrown } from "../base/callback.js";
 import { subscribe } from "../channel/screen.js";
 
 /** @import * as api from "../../index.js" */
@@ -60,7 +60,7 @@ export class StatusReporter {
     const cause = this.subject.cause();
     if (cause === null) return null;
     const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = String(fields.reason || fields.message || cause);
+    const reason = describeThrown(fields.reason || fields.message || cause);
     const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
     const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
     const { status } = Object(this.subject.refusal() ?? error);

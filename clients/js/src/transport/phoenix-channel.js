@@ -78,6 +78,9 @@ export class PhoenixChannel {
     };
     // Not onMessage, so that the application can replace it.
     channel.trigger = (event, payload, ref = null, joinRef = null) => {
+      // phoenix.js keeps the timer of an interrupted join, but forgets the name of the event that it will trigger.
+      if (event === null) return;
+
       const { reader, exceptions } = this;
       const before = reader?.cursor ?? null;
       const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
