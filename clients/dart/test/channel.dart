@@ -222,6 +222,24 @@ final Tests channelTests = {
     expect(room.presence.keys, <String>[]);
     expect(events, ['presence_count']);
   },
+  'an invalid presence entry stops no later diff': (scene) async {
+    final room = await scene.joined();
+    scene.socket
+      ..emit('presence_diff', {
+        'joins': {
+          'eve': {
+            'metas': [null, 7],
+          },
+        },
+      })
+      ..emit('presence_diff', {
+        'joins': _list({
+          'ada': ['1'],
+        }),
+      })
+      ..emit('presence_state', _list({}));
+    expect(room.presence.keys, ['ada']);
+  },
   'only the latest diffs wait for a state': (scene) async {
     final room = await scene.joined();
     for (var id = 1; id <= 300; id++) {

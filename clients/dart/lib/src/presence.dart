@@ -67,7 +67,9 @@ final class Presence {
     if (json is Map<String, Object?>)
       for (final MapEntry(:key, :value) in json.entries)
         key: List<Map<String, Object?>>.unmodifiable(
-          value.member<List<Object?>>('metas') ?? const [],
+          // A backend can publish any payload under the names of these events.
+          (value.member<List<Object?>>('metas') ?? const [])
+              .whereType<Map<String, Object?>>(),
         ),
   });
 }
