@@ -4,7 +4,7 @@ export type Params = object | (() => object);
 /** `closed` is the state before `connect` and after `disconnect`; `waiting` is the pause before the next attempt. */
 export type ConnectionState = "closed" | "connecting" | "open" | "waiting";
 
-/** A `waiting` channel joins when the connection is open and its pause is over. A `closed` one never joins again. */
+/** A `waiting` channel joins when the connection is open and its pause is over. A `closed` one never joins again, except by `reload` of its list. */
 export type ChannelStatus = "waiting" | "joining" | "joined" | "closed";
 
 /**
@@ -95,8 +95,11 @@ export interface SkeinQuery<Data = any> {
   readonly error: ListError | null;
   /** Calls the listener soon, and after changes of `data`, `status` or `error`. The result removes it. */
   onChange(listener: () => void): () => void;
-  /** Loads again without a pause, for example after the user's own change. */
-  reload(changes?: QueryChanges<Data>): void;
+  /**
+   * Loads again without a pause, for example after the user's own change, and joins closed channels again.
+   * The promise resolves when a load that began after the call has ended, or none can run. It never rejects.
+   */
+  reload(changes?: QueryChanges<Data>): Promise<void>;
   /** Ends the query. Other handles of its topics continue. */
   leave(): void;
 }
@@ -109,7 +112,7 @@ export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "o
   load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
-  /** The milliseconds from one load to the next, which repairs changes that nobody has published. By default, there is no refresh. */
+  /** The milliseconds from one load to the next, which repairs changes that nobody has published. Without it, a list neither refreshes nor refills after deletions. */
   refresh?: number;
 }
 
@@ -126,7 +129,8 @@ export type ListStatus = "loading" | "current" | "stale";
 export interface ListError {
   /** Such as `not connected`, `catching up`, `logged out`, the reason of a rejected join, or `/messages: status 500`. */
   readonly reason: string;
-  /** A failed request also has its `status`. */
+  /** The HTTP status of a failed request, as a number. In a rejected join, it is whatever your handler has sent. */
+  readonly status?: any;
   readonly [field: string]: unknown;
 }
 
@@ -140,8 +144,11 @@ export interface SkeinList<Item = any> {
   readonly channel: SkeinChannel;
   /** Calls the listener soon, and after changes of `items`, `status` or `error`. The messages of a burst share a call. The result removes it. */
   onChange(listener: () => void): () => void;
-  /** Loads again, from now on with another `load` if one is given. The items stay, and are stale meanwhile. */
-  reload(changes?: { load?: ListOptions<Item>["load"] }): void;
+  /**
+   * Loads again, from now on with another `load` if one is given. The items stay, and are stale meanwhile.
+   * A closed channel joins again. The promise is like that of a query.
+   */
+  reload(changes?: { load?: ListOptions<Item>["load"] }): Promise<void>;
   /** Ends the list, like `leave` of its channel. */
   leave(options?: { discard?: boolean }): void;
 }

@@ -759,6 +759,11 @@ class Reader {
     for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
 
+  reopen() {
+    this.forget();
+    this.finished = false;
+  }
+
   close() {
     this.finished = true;
     this.interrupt();
@@ -785,17 +790,22 @@ class Screen {
     this.listeners = (new Set());
     this.onUnheard = null;
     this.onProgress = null;
+    this.onChannelEvent = null;
+    this.reopen = () => {};
     this.observers = (new Set());
     this.shown = {};
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: (event) => {
         const listeners = this.listenersOf(event);
-        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        if (listeners.length === 0 && this.onUnheard && !this.topic.hears(event)) this.onUnheard(event);
         return listeners;
       },
       listens: hook?.listens ?? (() => this.listeners.size > 0),
-      isUserUndecided: () => !channel.ended && channel.connection.identity.compare(channel.login) === "undecided",
+      isUserUndecided: () => {
+        const { connection, ended, login } = this.channel;
+        return !ended && connection.identity.compare(login) === "undecided";
+      },
       hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
@@ -804,7 +814,26 @@ class Screen {
     const earlier = hook?.component.login;
     if (earlier) this.reader.started = true;
     if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
-    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+    this.unwatch = this.watchOutbox();
+  }
+
+  watchOutbox() {
+    const { onRestore } = this.options;
+    return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
+  }
+
+  moveTo(topic) {
+    this.unwatch?.();
+    this.topic = topic;
+    this.channel = topic.channel;
+    this.reader.reopen();
+    this.unwatch = this.watchOutbox();
+  }
+
+  rejoin() {
+    if (this.left) return;
+    this.reopen();
+    this.channel.askToReturn();
   }
 
   listenersOf(event) {
@@ -838,6 +867,7 @@ class Screen {
   }
 
   notify() {
+    this.onChannelEvent?.();
     const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
     if (this.left || (channelIsSame && !this.loadHasChanged)) return;
@@ -878,6 +908,7 @@ class Screen {
     this.reader.close();
     this.unwatch?.();
     this.topic.remove(this);
+    this.onChannelEvent?.();
     if (!discard) return;
     this.channel.store?.discard();
     this.channel.outbox.clear("channel closed");
@@ -890,20 +921,20 @@ function subscribe(set, element) {
 }
 
 function handleOf(screen) {
-  const { channel, reader, topic } = screen;
+  const { reader } = screen;
   return {
     topic: reader.topic,
     get state() {
       return screen.status;
     },
     get error() {
-      return screen.left ? null : channel.error;
+      return screen.left ? null : screen.channel.error;
     },
     get response() {
-      return channel.response;
+      return screen.channel.response;
     },
     get presence() {
-      return topic.presence.entries;
+      return screen.topic.presence.entries;
     },
     get cursor() {
       return reader.cursor;
@@ -922,6 +953,7 @@ function handleOf(screen) {
     onChange: (listener) => subscribe(screen.observers, () => listener()),
     send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
     enqueue(event, payload, options) {
+      const { channel } = screen;
       const message = screen.enqueue(event, payload, options);
       if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
       const cancel = () => channel.outbox.cancel(message);
@@ -1039,6 +1071,22 @@ class SharedTopic {
     this.reconcileSoon();
   }
 
+  takeOver(screen) {
+    const closed = screen.topic;
+    const isNew = this.fresh && this.screens.size === 0;
+    const companions = [...closed.screens].filter(({ hook }) => hook?.caller === "usePresence");
+
+    for (const each of [screen, ...companions]) {
+      closed.remove(each);
+      each.moveTo(this);
+      this.add(each);
+    }
+
+    if (!isNew) return;
+    this.sources = [...new Set(closed.sources)];
+    this.channel.isReturning = true;
+  }
+
   remove(screen) {
     this.screens.delete(screen);
     this.channel.readers.delete(screen.reader);
@@ -1073,7 +1121,7 @@ class SharedTopic {
       return channel.store?.mayAdd ? undefined : channel.wire.leave();
     }
     if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
-      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
+      this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
     }
     if (this.fresh) this.join();
     for (const screen of [...screens]) {
@@ -1250,7 +1298,8 @@ const refillSpread = 1200;
 const versionCheckSpread = 5000;
 
 class ListRefetchRules {
-  constructor(refetcher) {
+  constructor(refetcher, refresh) {
+    this.refresh = refresh;
     this.refetcher = refetcher;
     this.largest = 0;
     this.mayBeLimited = false;
@@ -1264,12 +1313,13 @@ class ListRefetchRules {
 
   counted(count) {
     const missing = this.largest - count;
-    if (!this.mayBeLimited || missing <= 0) return false;
+    if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
     this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
     return true;
   }
 
-  overruled(refresh) {
+  overruled() {
+    const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
     this.versionCheckedAt = now();
     this.refetcher.plan(versionCheckSpread);
@@ -1419,6 +1469,100 @@ function pageIsHiding() {
   return globalThis.window?.event?.type === "pagehide";
 }
 
+// src/live/reloads.js
+
+class Reloads {
+  constructor() {
+    this.waiting = [];
+    this.covered = [];
+  }
+
+  add() {
+    return new Promise((resolve) => this.waiting.push(resolve));
+  }
+
+  loadBegan() {
+    this.covered = this.covered.concat(this.waiting.splice(0));
+  }
+
+  loadEnded() {
+    for (const resolve of this.covered.splice(0)) resolve();
+  }
+
+  noLoadCanBegin() {
+    for (const resolve of this.waiting.splice(0)) resolve();
+  }
+}
+
+// src/live/crowd.js
+
+// Whether a page's loads wait behind those of other pages. This file only calculates.
+
+// A shorter queue is no reason to show changes later.
+const shortestQueue = 700;
+// A load that takes this much longer than the fastest one has waited in a queue.
+const normalVariation = 250;
+const fewestSamples = 3;
+const mostSamples = 10;
+// The part of the durations' variance that a queue need not explain, for each sample beyond two.
+const tolerance = 0.05;
+// The pages leave a third of the app's capacity to its other requests.
+const headroom = 1.5;
+const longestSpread = 30_000;
+const narrowing = 0.93;
+
+class Crowd {
+  constructor() {
+    this.spread = 0;
+    this.queue = 0;
+    this.samples = [];
+  }
+
+  loaded(sample, fastest, usualSpread) {
+    if (this.spread > 0) return this.adjust(sample.duration - fastest, usualSpread);
+
+    this.samples = [...this.samples, sample].slice(-mostSamples);
+    const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
+    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
+    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
+
+    // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
+    const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
+    const evidence = this.samples.slice(first);
+    // If the pages have opened together, even the fastest load has waited.
+    this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
+    if (this.queue === 0) return;
+
+    this.samples = [];
+    this.widen(usualSpread);
+  }
+
+  adjust(wait, usualSpread) {
+    if (wait > normalVariation) this.widen(usualSpread);
+    else this.spread *= narrowing;
+
+    const hasHelped = wait < this.queue / 2;
+    if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
+  }
+
+  widen(usualSpread) {
+    const timeToServeAll = usualSpread + this.queue;
+    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+  }
+}
+
+function queueIn(samples, withoutQueue) {
+  const waits = samples.map(({ duration }) => duration - withoutQueue);
+  const queue = sumOf(waits) / sumOf(samples.map(({ place }) => place));
+
+  const average = sumOf(waits) / waits.length;
+  const variance = sumOf(waits.map((wait) => (wait - average) ** 2));
+  const unexplained = sumOf(samples.map(({ place }, i) => (waits[i] - queue * place) ** 2));
+  return unexplained < tolerance * (samples.length - 2) * variance ? queue : 0;
+}
+
+const sumOf = (values) => values.reduce((sum, value) => sum + value, 0);
+
 // src/live/refusal.js
 
 // A page hides its data when the route refuses it, so no later problem may take that status out of its error.
@@ -1451,8 +1595,8 @@ const simultaneous = 20;
 const simultaneousWeight = 0.2;
 const shortestRest = 2000;
 const longestRest = 40_000;
-// A load that takes this much longer than the fastest one has waited in a queue.
-const normalVariation = 250;
+// After this long without a change, the other pages may have gone.
+const crowdMemory = 600_000;
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
@@ -1472,6 +1616,8 @@ class LoadSchedule {
     this.wasRefused = false;
     this.notBefore = -Infinity;
     this.random = Math.random();
+    this.placeOfLoad = null;
+    this.crowd = new Crowd();
   }
 
   get hasChanges() {
@@ -1503,6 +1649,7 @@ class LoadSchedule {
 
   changed(time) {
     if (this.isRequested) return; // that load begins later than now, and covers the change
+    if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
     this.changedAt = Math.min(this.changedAt, time);
   }
@@ -1523,7 +1670,12 @@ class LoadSchedule {
     this.endedAt = time;
   }
 
-  began() {
+  began(time) {
+    // A pause, a hidden tab or a request of the page can move a load away from those of the other pages.
+    const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
+    const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
+    this.placeOfLoad = isInTurn ? this.random : null;
+
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
     this.random = Math.random();
@@ -1535,6 +1687,9 @@ class LoadSchedule {
     // The first load says little, because it competes with the rest of the page, and finds all caches empty.
     this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+
+    const place = this.placeOfLoad;
+    if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
 
   failed(time, duration, error) {
@@ -1571,9 +1726,15 @@ class LoadSchedule {
   }
 
   get wantedAt() {
-    // The spread grows during a burst, before any page has seen a slow load.
-    const spread = changeSpread * (1 + this.busyness);
-    return Math.min(this.changedAt + this.random * spread, this.plannedAt);
+    return Math.min(this.turnAt, this.plannedAt);
+  }
+
+  get turnAt() {
+    return this.changedAt + this.random * Math.max(this.usualSpread, this.crowd.spread);
+  }
+
+  get usualSpread() {
+    return changeSpread * (1 + this.busyness);
   }
 
   get restedAt() {
@@ -1672,6 +1833,7 @@ class Refetcher {
   constructor(target) {
     this.target = target;
     this.schedule = new LoadSchedule();
+    this.reloads = new Reloads();
     this.running = null;
     this.failure = null;
     this.loadsToCatchUp = 0;
@@ -1705,6 +1867,11 @@ class Refetcher {
     this.schedule.request(now());
   }
 
+  reload() {
+    this.request();
+    return this.reloads.add();
+  }
+
   reconnected() {
     this.schedule.reconnected(now());
   }
@@ -1733,6 +1900,11 @@ class Refetcher {
     if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
     if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+
+    if (permission === "never" || pageIsHidden()) {
+      this.reloads.noLoadCanBegin();
+      if (!this.running) this.reloads.loadEnded(); // it was aborted
+    }
 
     const times = this.running ? [this.running.began + this.running.limit] : [];
     if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
@@ -1782,7 +1954,8 @@ class Refetcher {
       outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
     };
     this.running = running;
-    this.schedule.began();
+    this.schedule.began(began);
+    this.reloads.loadBegan();
     try {
       const show = await this.target.load(running.controller?.signal);
       if (running !== this.running) return;
@@ -1799,6 +1972,7 @@ class Refetcher {
     const time = now();
     const duration = durationOf(running, time);
     this.running = this.failure = null;
+    this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
     // The result of a load that has spanned a sleep is as old as its beginning.
@@ -1813,6 +1987,7 @@ class Refetcher {
     const time = now();
     this.running = null;
     this.failure = error;
+    this.reloads.loadEnded();
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }
@@ -1958,7 +2133,8 @@ class LiveList {
     this.sortedBy = options.sort;
     this.loads = 0;
     this.hasLoaded = false;
-    this.hasJoined = false;
+    this.loginOfData = null;
+    this.reloads = new Reloads();
     this.owesLoad = false;
     this.interrupted = false;
     this.badMessage = null;
@@ -1990,7 +2166,7 @@ class LiveList {
       },
       report: this.report,
     });
-    this.rules = new ListRefetchRules(this.refetcher);
+    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
     const { params, onRestore } = options;
     const onLoad = (signal) => {
       const loading = this.load(signal);
@@ -1999,7 +2175,12 @@ class LiveList {
     };
     const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
-    screen.onProgress = () => this.watchHold(screen.reader.waiting);
+    screen.onProgress = () => {
+      this.watchHold(screen.reader.waiting);
+      this.settleReloads();
+    };
+    screen.onChannelEvent = () => this.settleReloads();
+    this.screen = screen;
     this.channel = channel;
     this.channelState = channel.state;
     this.replayMark = () => screen.channel.replayMark;
@@ -2008,16 +2189,25 @@ class LiveList {
     channel.onChange(update);
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
+    this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
   }
 
   get isLive() {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
 
+  get mayLoadSoon() {
+    const { connector, heartbeats, identity, isOpen } = this.connection;
+    if (this.channel.state === "closed" || identity.hasLostLogin) return false;
+    if (!isOpen) return connector.state === "connecting";
+    return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
+  }
+
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
     const number = ++this.loads;
+    this.reloads.loadBegan();
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
@@ -2057,6 +2247,7 @@ class LiveList {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
     try {
       const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+      if (items === null) throw failure(`${source}: the result is not an array but null; return [] for an empty list`);
       if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
       return Array.from(items, (item) => rowOf(item, source));
     } catch (error) {
@@ -2069,14 +2260,26 @@ class LiveList {
     const { load } = changesOf("list.reload", argument);
     if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
     if (load !== undefined) this.options.load = load;
+
+    this.screen.rejoin();
+    const ended = this.reloads.add();
     this.channel.reload();
+    this.updateSoon();
+
+    // The listeners do not wait for further messages, because the caller expects the page to show the result.
+    return ended.then(() => this.reporter.notify({ statusOnly: false }));
+  }
+
+  settleReloads() {
+    if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
+    if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
 
   receive(payload) {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
     if (!row.item) row.deletedAt = now();
-    if (rows.isOverruled(row) && rules.overruled(this.options.refresh ?? Infinity)) this.updateSoon();
+    if (rows.isOverruled(row) && rules.overruled()) this.updateSoon();
     if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
     const ambiguous = rows.isAmbiguous(row);
     const { count } = rows;
@@ -2154,26 +2357,33 @@ class LiveList {
 
   update() {
     const { channel, connection, channelState } = this;
-    const { state, response } = channel;
-    if (this.hasJoined && response === null) this.forgetUser();
+    const { state } = channel;
+    this.followUser();
+    if (state === "joined") this.loginOfData = this.screen.channel.login;
+
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
-    [this.channelState, this.hasJoined] = [state, response !== null];
+    this.channelState = state;
     this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
     const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
     if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
-    if (state === "closed") for (const end of this.subscriptions) end();
+    if (this.screen.left) for (const end of this.subscriptions) end();
     if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
     this.refetcher.update();
+    this.settleReloads();
     this.reporter.notifySoon();
   }
 
-  forgetUser() {
+  followUser() {
+    if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
+
+    this.loginOfData = null;
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
     this.refetcher.reset();
+    this.reporter.notifySoon();
   }
 
   notifyLater() {
@@ -2197,7 +2407,7 @@ class LiveList {
 
 function arrayIn(text) {
   const value = jsonIn(text);
-  return Array.isArray(value) ? value : undefined;
+  return Array.isArray(value) || value === null ? value : undefined;
 }
 
 function handleOfList(list) {
@@ -2226,6 +2436,16 @@ const anyJSON = {
   expected: "JSON",
   read: (text, status) => (status === 204 ? null : jsonIn(text)),
 };
+
+const loadPermissions = ({
+  "left": "never",
+  "disconnected": "never",
+  "other login": "never",
+  "unreachable": "now",
+  "unconfirmed": "soon",
+  "joining": "soon",
+  "settled": "now",
+});
 
 function checkedTopics(topics) {
   const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
@@ -2264,7 +2484,7 @@ class LiveQuery {
     this.refetcher = new Refetcher({
       name: () => this.name,
       refresh: () => options.refresh ?? defaultRefresh,
-      mayLoad: () => this.mayLoad(),
+      mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
       onChange: () => this.update(),
       report: (error) => {
@@ -2286,19 +2506,35 @@ class LiveQuery {
     return this.result?.data;
   }
 
+  get loginOfData() {
+    return this.result?.login ?? null;
+  }
+
+  get state() {
+    if (this.hasLeft) return "left";
+    if (this.connection.connector.state === "closed") return "disconnected";
+    if (this.hasOtherLogin) return "other login";
+    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
+
+    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    return isSettled ? "settled" : "joining";
+  }
+
   reload(argument) {
     const { load, topics } = changesOf("query.reload", argument);
     const names = topics === undefined ? null : checkedTopics(topics);
     if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
-    if (this.hasLeft) return;
+    if (this.hasLeft) return Promise.resolve();
+
     if (load !== undefined) {
       this.options.load = load;
       this.restart();
     }
     if (names) this.setTopics(names);
-    this.rejoinClosed();
-    this.refetcher.request();
+    for (const { screen } of this.joins.values()) screen.rejoin();
+
     this.updateSoon();
+    return this.refetcher.reload();
   }
 
   leave() {
@@ -2346,15 +2582,6 @@ class LiveQuery {
     }
     for (const topic of topics) {
       if (!this.joins.has(topic)) this.addTopic(topic);
-    }
-  }
-
-  rejoinClosed() {
-    if (this.connection.connector.state === "closed") return;
-    for (const [topic, { channel }] of this.joins) {
-      if (channel.state !== "closed") continue;
-      channel.leave();
-      this.addTopic(topic);
     }
   }
 
@@ -2406,13 +2633,6 @@ class LiveQuery {
     this.updateSoon();
   }
 
-  mayLoad() {
-    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
-    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
-    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
-    return isSettled ? "now" : "soon";
-  }
-
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
     this.owesLoad = !confirmed;
@@ -2424,7 +2644,8 @@ class LiveQuery {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed };
       this.repaired = invalidations;
-      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      const hasAccessAgain = this.refusal !== null;
+      if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
       this.refusal = null;
     };
   }
@@ -2442,7 +2663,7 @@ class LiveQuery {
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
-    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
+    if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
       this.owesLoad = true;
       if (this.result?.confirmed === false) this.result = null;
@@ -2775,12 +2996,16 @@ class Authenticator {
   }
 
   async refresh() {
+    if (!(await this.renew())) return false;
+    await this.owner.pushToken();
+    return true;
+  }
+
+  async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
     await this.token.renewal; // it may have begun before the change that the caller knows of
     if (wasLoggedIn && !this.login.isLoggedIn()) return false;
-    if (!(await this.token.renew())) return false;
-    await this.owner.pushToken();
-    return true;
+    return this.token.renew();
   }
 
   async retryUntilRenewed() {
@@ -3031,6 +3256,11 @@ class Identity {
 
   mayShow(login) {
     return this.logins.mayShow(login);
+  }
+
+  isStillLoggedIn(login) {
+    if (this.logins.isOver || this.hasLostLogin) return false;
+    return this.logins.compare(login) === "same";
   }
 
   mustForget(login) {
@@ -5027,6 +5257,7 @@ class TokenRenewal {
     this.pace = new TokenPace();
     this.pushes = new Map();
     this.waiting = false;
+    this.freshToken = "not needed";
     this.timer = (undefined);
   }
 
@@ -5043,6 +5274,24 @@ class TokenRenewal {
     if (!tokens || this.inherits || this.buffered) return {};
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
+  }
+
+  requireFreshToken() {
+    if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
+  }
+
+  async requestFreshToken() {
+    const { owner } = this;
+    if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
+
+    this.freshToken = "requested";
+    const isRenewed = await owner.connection.identity.tokens?.renew();
+    this.freshToken = isRenewed ? "not needed" : "needed";
+    if (owner.ended) return;
+
+    if (isRenewed) owner.joinNow();
+    else owner.pause();
+    owner.onChange();
   }
 
   joinLacksToken() {
@@ -5144,6 +5393,7 @@ class ChannelState {
 
     this.wanted = false;
     this.deferred = false;
+    this.isReturning = false;
     this.failures = 0;
     this.timeLimit = new TimeLimit();
     this.retryAfter = new RetryAfter();
@@ -5167,6 +5417,10 @@ class ChannelState {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
 
+  get isPausing() {
+    return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
+  }
+
   write(event, payload, ref = this.connection.wire.makeRef()) {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
@@ -5185,12 +5439,23 @@ class ChannelState {
     if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
   }
 
+  askToReturn() {
+    const edgeIsBusy = this.error?.retry_after_ms !== undefined;
+    if (!this.isReturning || this.wire.status !== "waiting" || edgeIsBusy) return;
+
+    this.renewal.requireFreshToken();
+    this.joinNow();
+  }
+
   beginJoin() {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
     this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
-    return !this.deferred;
+    if (this.deferred) return false;
+
+    void this.renewal.requestFreshToken();
+    return this.renewal.freshToken === "not needed";
   }
 
   joinParams() {
@@ -5202,6 +5467,7 @@ class ChannelState {
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
     [this.failures, this.response, this.error] = [0, reply, null];
+    this.isReturning = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
     this.renewal.joined();
@@ -5814,6 +6080,10 @@ class PhoenixSocket {
     if (!conn || !ajax || conn === this.watched) return;
     this.watched = conn;
     const current = () => conn === this.socket.conn;
+    const giveUp = (error) => {
+      if (current()) this.connection.drop({ reason: "invalid response" });
+      this.connection.report(error);
+    };
     conn.ajax = (method, headers, body, onTimeout, callback) => {
       const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
@@ -5831,7 +6101,8 @@ class PhoenixSocket {
         if (!response && now() >= due) return timedOut();
         if (current()) this.polled(method, response);
         if (!current()) return;
-        callback(response);
+        // phoenix.js throws for JSON that it does not know, such as a gateway's error, and would never poll again.
+        guarded(giveUp, () => callback(response));
         // phoenix.js has closed the connection, and keeps the reason to itself.
         if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
@@ -5976,17 +6247,38 @@ class Client {
     checkJSON([name, params], `join "${name}": the topic or a parameter`);
 
     const topic = this.topics.get(name) ?? this.open(name);
-    const { channel } = topic;
     const report = reporter((error) => (options.onError ?? this.connection.report)(error));
-    const store = hook?.store ?? this.store;
-    if (store && !channel.wanted) {
-      const storeOptions = { prefix: this.prefix, report: hook?.store ? report : this.connection.report };
-      channel.store ??= new ChannelStore(channel, store, storeOptions);
-    }
+    this.addStore(topic, hook?.store ?? this.store, hook?.store ? report : this.connection.report);
     const screen = new Screen(topic, options, report, hook);
+    screen.reopen = () => this.reopen(name, screen);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
     return screen;
+  }
+
+  addStore({ channel }, store, report) {
+    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
+  }
+
+  reopen(name, screen) {
+    if (this.closed || !screen.channel.ended) return;
+
+    const existing = this.topics.get(name);
+    const topic = existing && !existing.channel.ended ? existing : this.open(name);
+    this.addStore(topic, this.store, this.connection.report);
+    topic.takeOver(screen);
+  }
+
+  watchUser(login, forget) {
+    const { connector, identity, userListeners } = this.connection;
+    const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
+    if (!isSameUser()) return null;
+
+    const check = () => {
+      if (!isSameUser()) forget();
+    };
+    const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
+    return () => subscriptions.forEach((end) => end());
   }
 
   list(name, options, hook) {
@@ -5997,9 +6289,12 @@ class Client {
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
     });
-    hook?.onOpen?.(() => {
-      checkLoadOptions(`list "${name}"`, options, "the items");
-      list.optionsChanged();
+    hook?.onOpen?.({
+      showOptions() {
+        checkLoadOptions(`list "${name}"`, options, "the items");
+        list.optionsChanged();
+      },
+      watchUser: (forget) => this.watchUser(list.loginOfData, forget),
     });
     return handleOfList(list);
   }
@@ -6013,9 +6308,12 @@ class Client {
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
       return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
     });
-    hook?.onOpen?.(() => {
-      checkLoadOptions(`query "${names}"`, options, "JSON");
-      query.updateSoon();
+    hook?.onOpen?.({
+      showOptions() {
+        checkLoadOptions(`query "${names}"`, options, "JSON");
+        query.updateSoon();
+      },
+      watchUser: (forget) => this.watchUser(query.loginOfData, forget),
     });
     return handleOfQuery(query);
   }

@@ -15,8 +15,13 @@ export interface PresenceOptions {
   params?: object;
 }
 
+/** An unsent message, whose payload has the type that `Outgoing` names for its event. */
+type Restored<Outgoing> = string extends keyof Outgoing ? RestoredMessage : {
+  [Event in keyof Outgoing & string]: RestoredMessage & { readonly event: Event; readonly payload: Outgoing[Event] };
+}[keyof Outgoing & string];
+
 /** `Incoming` maps the names of events to their payloads. */
-export interface ChannelOptions<Incoming = Record<string, unknown>> extends PresenceOptions {
+export interface ChannelOptions<Incoming = Record<string, unknown>, Unsent = RestoredMessage> extends PresenceOptions {
   /** The handlers of events. They can change with each render. `cursor` is the position to pass as `since` later. */
   on?: { [Event in keyof Incoming]?: (payload: Incoming[Event], cursor: string | null) => void };
   /** The position of the state that the component already has. It is read when the client or the topic changes. */
@@ -32,7 +37,7 @@ export interface ChannelOptions<Incoming = Record<string, unknown>> extends Pres
   /** Keeps the unsent messages of the topic across a reload, such as `sessionStorage`. It is read when the channel is opened. */
   store?: Store;
   /** Called for each unsent message of an earlier page, and with a SkeinClient also of an earlier component. */
-  onRestore?: (message: RestoredMessage) => void;
+  onRestore?: (message: Unsent) => void;
   /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `onError` of the client, or `console.error`. */
   onError?: (error: unknown) => void;
 }
@@ -67,15 +72,19 @@ type Arguments<Events, Rest extends unknown[]> = {
 export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
-  options?: ChannelOptions<Incoming>,
+  options?: ChannelOptions<Incoming, Restored<Outgoing>>,
 ): ChannelHandle<Outgoing>;
 
 export type ListHandle<Item = Record<string, unknown>, Outgoing = Record<string, object>> =
   Pick<SkeinList<Item>, "items" | "status" | "error"> & Pick<ChannelHandle<Outgoing>, "send" | "push"> & Reloadable;
 
 export interface Reloadable {
-  /** Loads again with the options of the latest render. It ignores its arguments, so it can be an `onClick`. */
-  readonly reload: () => void;
+  /**
+   * Loads again with the options of the latest render, and joins a closed channel again. It ignores its arguments, so
+   * it can be an `onClick`. The promise resolves when a load that began after the call has ended, or none can run.
+   * It never rejects, and an effect may return it.
+   */
+  readonly reload: () => Promise<void> & (() => void);
 }
 
 /**
@@ -85,7 +94,7 @@ export interface Reloadable {
 export function useList<Item = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
-  options: ListOptions<Item>,
+  options: Omit<ListOptions<Item>, "onRestore"> & { onRestore?: (message: Restored<Outgoing>) => void },
 ): ListHandle<Item, Outgoing>;
 
 export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "status" | "error"> & Reloadable;
@@ -94,7 +103,7 @@ export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "statu
  * Keeps the result of a route fresh while the component is mounted. The array of topics can be new in each render.
  * Another URL in `load` loads again. Without a client, or with null for the topics, the query is `loading`.
  */
-export function useQuery<Data = unknown>(
+export function useQuery<Data = SkeinQuery["data"]>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topics: Topics | null | undefined,
   options: QueryOptions<Data>,
@@ -107,4 +116,4 @@ export function usePresence<Meta = Record<string, unknown>>(
   options?: PresenceOptions,
 ): PresenceEntries<Meta>;
 
-export {}; // keeps Arguments private
+export {}; // keeps Arguments and Restored private

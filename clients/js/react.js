@@ -1,6 +1,6 @@
 // React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient. Rendering has no effect on the client.
 
-import { useEffect, useMemo, useSyncExternalStore } from "react";
+import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
 import { SkeinClient } from "./index.js";
 
 /**
@@ -18,6 +18,7 @@ import { SkeinClient } from "./index.js";
  * @typedef {import("./index.js").SkeinQuery} SkeinQuery
  * @typedef {Pick<SkeinQuery, "data" | "status" | "error">} QueryState
  * @typedef {import("./src/channel/screen.js").Hook} Hook
+ * @typedef {import("./src/channel/screen.js").HookControls} HookControls
  */
 
 const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
@@ -51,7 +52,7 @@ export function useChannel(source, topic, options = {}) {
 export function useList(source, topic, options) {
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
   useEffect(() => member.rendered(options));
-  const state = useSyncExternalStore(member.subscribe, () => member.listState, () => loading);
+  const state = useView(member);
   const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load); // until it is applied
   const { send, push, reload } = member;
   return useMemo(() => ({ ...state, ...(isOfOtherURL && catchingUp), send, push, reload }), [state, isOfOtherURL, member]);
@@ -67,7 +68,7 @@ export function useList(source, topic, options) {
 export function useQuery(source, topics, options) {
   const member = useMemo(() => new QueryMember(topics ? source : null, topics ?? [], options), [source, !topics]);
   useEffect(() => member.rendered(topics ?? [], options));
-  const state = useSyncExternalStore(member.subscribe, () => member.state, () => noData);
+  const state = useView(member);
   const change = member.changeTo(topics ?? [], options);
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
@@ -97,6 +98,30 @@ function useMember(caller, source, topic, options, given = options) {
   return member;
 }
 
+/**
+ * @template {ListState | QueryState} S
+ * @param {{ view: View<S>, subscribe: (render: () => void) => () => void }} member
+ * @returns {S}
+ */
+function useView({ view, subscribe }) {
+  // <Activity> ends all other kinds of effect when it hides a component, so only this one can tell an unmount.
+  useInsertionEffect(() => view.mount(), [view]);
+  return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
+}
+
+/**
+ * reloadSoon waits for the hook's own effect, which passes on the options of the same render as the caller's.
+ * Its promise is also a function that does nothing: after useEffect(() => reload()), React calls the result as the
+ * effect's cleanup, and would unmount the whole app if that failed.
+ * @type {(current: () => SkeinList | SkeinQuery | null) => Promise<void> & (() => void)}
+ */
+function reloadSoon(current) {
+  const promise = Promise.resolve().then(() => current()?.reload());
+  const cleanup = Object.setPrototypeOf(() => {}, Promise.prototype);
+  for (const name of /** @type {const} */ (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  return cleanup;
+}
+
 /** @type {WeakMap<object, SkeinClient>} */
 const clients = new WeakMap();
 
@@ -123,6 +148,92 @@ function statusOf({ state, error }) {
  */
 function keptIfEqual(before, next) {
   return Object.entries(next).every(([name, value]) => value === Object(before)[name]) ? before : next;
+}
+
+/** @type {(error: ListState["error"]) => boolean} */
+const deniesData = (error) => [403, 404, 410].includes(error?.status);
+
+/**
+ * View is what useList or useQuery shows. A hidden component has no list or query, so the view keeps the last data as
+ * stale, until the next list or query has loaded or the user may have changed.
+ * @template {ListState | QueryState} S
+ */
+class View {
+  /** @param {S} blank */
+  constructor(blank) {
+    this.blank = blank;
+    this.state = blank;
+    this.render = () => {};
+    /**
+     * The latest state of the list or query, which the kept data covers.
+     * @private
+     */
+    this.actual = blank;
+    /** @private */
+    this.isMounted = false;
+    /**
+     * It is set exactly while data is kept.
+     * @private
+     * @type {(() => void) | null}
+     */
+    this.unwatchUser = null;
+  }
+
+  /** @returns {() => void} */
+  mount() {
+    this.isMounted = true;
+    return () => {
+      this.isMounted = false;
+      this.release();
+    };
+  }
+
+  /** @type {(actual: S) => void} */
+  show(actual) {
+    this.actual = actual;
+    if (actual.status !== "loading") this.release();
+    this.state = keptIfEqual(this.state, this.unwatchUser ? this.keptState() : actual);
+    this.render();
+  }
+
+  /**
+   * keep precedes the end of the list or query.
+   * @type {(controls: HookControls | null) => void}
+   */
+  keep(controls) {
+    if (!this.isMounted) this.render = () => {};
+    if (controls && this.isMounted && this.actual.status !== "loading") {
+      this.unwatchUser = controls.watchUser(() => this.forget());
+    }
+    this.show(this.blank);
+  }
+
+  /** @returns {void} */
+  forget() {
+    this.release();
+    this.show(this.actual);
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  release() {
+    this.unwatchUser?.();
+    this.unwatchUser = null;
+  }
+
+  /**
+   * The status of a refusal stays, because the component would otherwise show the data again.
+   * @private
+   * @returns {S}
+   */
+  keptState() {
+    const { actual, state } = this;
+    const error = actual.error ?? catchingUp.error;
+    const staysDenied = deniesData(state.error) && !deniesData(error);
+    return { ...state, status: "stale", error: staysDenied ? { ...error, status: state.error?.status } : error };
+  }
 }
 
 /** Member is the part of one hook in a channel. React can subscribe and unsubscribe it several times. */
@@ -231,30 +342,30 @@ class ListMember extends Member {
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
-    this.listState = loading;
-    this.showOptions = () => {};
+    this.view = new View(loading);
+    this.controls = /** @type {HookControls | null} */ (null);
     /**
      * It is set while the hook is subscribed.
      * @type {SkeinList | null}
      */
     this.list = null;
     this.throttle = new ChangeThrottle("useList", () => this.applyURL());
-    // The caller's effect can precede that of the hook, which passes on the options of the same render.
-    this.reload = () => void Promise.resolve().then(() => this.list?.reload());
+    this.reload = () => reloadSoon(() => this.list);
 
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
       if (!source || !topic) return () => {};
       const list = this.open(source, topic);
       [this.list, this.channel] = [list, list.channel];
+      this.view.render = render;
       list.onChange(() => {
         const { items, status, error } = list;
         const isBlank = status === "loading" && items.length === 0;
-        this.listState = keptIfEqual(this.listState, { items: isBlank ? loading.items : items, status, error });
-        render();
+        this.view.show({ items: isBlank ? loading.items : items, status, error });
       });
       return () => {
-        [this.list, this.channel, this.listState] = [null, null, loading];
+        this.list = this.channel = null;
+        this.view.keep(this.controls);
         this.throttle.cancel();
         list.leave();
       };
@@ -267,7 +378,9 @@ class ListMember extends Member {
     const client = clientOf(source);
     this.follow();
     this.listOptions.load = /** @type {ListOptions} */ (this.options).load;
-    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen: (apply) => (this.showOptions = apply) });
+    /** @type {Hook["onOpen"]} */
+    const onOpen = (controls) => (this.controls = controls);
+    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
   }
 
   /**
@@ -290,13 +403,17 @@ class ListMember extends Member {
     this.options = options ?? {};
     this.follow();
     this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
-    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.showOptions();
+    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
   }
 
-  /** @returns {void} */
+  /**
+   * applyURL does not call the list's own reload, because a render must not join a closed channel again.
+   * @returns {void}
+   */
   applyURL() {
-    this.list?.reload({ load: /** @type {ListOptions} */ (this.options).load });
-    this.showOptions();
+    this.listOptions.load = /** @type {ListOptions} */ (this.options).load ?? this.listOptions.load;
+    this.channel?.reload();
+    this.controls?.showOptions();
   }
 }
 
@@ -332,20 +449,21 @@ class QueryMember {
     this.query = null;
     /** @private */
     this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
-    /** @private */
-    this.render = () => {};
-    /** @private */
-    this.showOptions = () => {};
-    this.state = noData;
+    /**
+     * @private
+     * @type {HookControls | null}
+     */
+    this.controls = null;
+    this.view = new View(noData);
 
-    // The caller's effect can precede that of the hook, which passes on the options of the same render.
-    this.reload = () => void Promise.resolve().then(() => this.query?.reload());
+    this.reload = () => reloadSoon(() => this.query);
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
-      this.render = render;
+      this.view.render = render;
       this.open();
       return () => {
         this.throttle.cancel();
+        this.view.keep(this.controls);
         this.close();
       };
     };
@@ -381,7 +499,7 @@ class QueryMember {
     const params = () => currentParams(this.latest.options);
     const isNewRefresh = !Object.is(refresh, this.options.refresh);
     Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
-    if (isNewRefresh) this.showOptions();
+    if (isNewRefresh) this.controls?.showOptions();
   }
 
   /**
@@ -395,11 +513,11 @@ class QueryMember {
       this.close();
       this.open();
     } else {
-      this.query?.reload(change === "URL" ? { load: options.load } : { topics });
+      void this.query?.reload(change === "URL" ? { load: options.load } : { topics });
       this.topicsKey = keyOf(topics);
       this.followOptions();
       // The latest render has shown the change as pending, so React must render even if the query's state is the same.
-      this.state = { ...this.state };
+      this.view.state = { ...this.view.state };
     }
     this.copyState();
   }
@@ -413,10 +531,11 @@ class QueryMember {
     /** @type {{ query(topics: Topics, options: QueryOptions, hook: Hook): SkeinQuery }} */
     const client = clientOf(this.source);
     const { topics, options } = this.latest;
+    if (this.changeTo(topics, options) === "other data") this.view.forget();
     this.topicsKey = keyOf(topics);
     this.followOptions();
     /** @type {Hook["onOpen"]} */
-    const onOpen = (apply) => (this.showOptions = apply);
+    const onOpen = (controls) => (this.controls = controls);
     this.query = client.query(topics, this.options, { caller: "useQuery", options, component: {}, stock: false, onOpen });
     this.query.onChange(() => this.copyState());
   }
@@ -428,7 +547,6 @@ class QueryMember {
   close() {
     this.query?.leave();
     this.query = null;
-    this.state = noData;
   }
 
   /**
@@ -437,8 +555,7 @@ class QueryMember {
    */
   copyState() {
     const { data, status, error } = this.query ?? noData;
-    this.state = keptIfEqual(this.state, { data, status, error });
-    this.render();
+    this.view.show({ data, status, error });
   }
 }
 

@@ -136,17 +136,45 @@ class Client {
     checkJSON([name, params], `join "${name}": the topic or a parameter`);
 
     const topic = this.topics.get(name) ?? this.open(name);
-    const { channel } = topic;
     const report = reporter((error) => (options.onError ?? this.connection.report)(error));
-    const store = hook?.store ?? this.store;
-    if (store && !channel.wanted) {
-      const storeOptions = { prefix: this.prefix, report: hook?.store ? report : this.connection.report };
-      channel.store ??= new ChannelStore(channel, store, storeOptions);
-    }
+    this.addStore(topic, hook?.store ?? this.store, hook?.store ? report : this.connection.report);
     const screen = new Screen(topic, options, report, hook);
+    screen.reopen = () => this.reopen(name, screen);
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
     return screen;
+  }
+
+  /** @type {(topic: SharedTopic, store: api.Store | undefined, report: (error: unknown) => void) => void} */
+  addStore({ channel }, store, report) {
+    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
+  }
+
+  /** @type {(name: string, screen: Screen) => void} */
+  reopen(name, screen) {
+    if (this.closed || !screen.channel.ended) return;
+
+    const existing = this.topics.get(name);
+    const topic = existing && !existing.channel.ended ? existing : this.open(name);
+    this.addStore(topic, this.store, this.connection.report);
+    topic.takeOver(screen);
+  }
+
+  /**
+   * watchUser guards the data of a hidden hook. Unlike a visible one, it can reappear in front of the next user, so
+   * a doubt is enough to drop it.
+   * @type {(login: import("./login/logins.js").Login | null, forget: () => void) => (() => void) | null}
+   */
+  watchUser(login, forget) {
+    const { connector, identity, userListeners } = this.connection;
+    const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
+    if (!isSameUser()) return null;
+
+    const check = () => {
+      if (!isSameUser()) forget();
+    };
+    const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
+    return () => subscriptions.forEach((end) => end());
   }
 
   /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
@@ -158,9 +186,12 @@ class Client {
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
     });
-    hook?.onOpen?.(() => {
-      checkLoadOptions(`list "${name}"`, options, "the items");
-      list.optionsChanged();
+    hook?.onOpen?.({
+      showOptions() {
+        checkLoadOptions(`list "${name}"`, options, "the items");
+        list.optionsChanged();
+      },
+      watchUser: (forget) => this.watchUser(list.loginOfData, forget),
     });
     return handleOfList(list);
   }
@@ -175,9 +206,12 @@ class Client {
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
       return this.addScreen(name, joinOptions, hook && { ...hook, component: {} });
     });
-    hook?.onOpen?.(() => {
-      checkLoadOptions(`query "${names}"`, options, "JSON");
-      query.updateSoon();
+    hook?.onOpen?.({
+      showOptions() {
+        checkLoadOptions(`query "${names}"`, options, "JSON");
+        query.updateSoon();
+      },
+      watchUser: (forget) => this.watchUser(query.loginOfData, forget),
     });
     return handleOfQuery(query);
   }

@@ -93,6 +93,9 @@ test("TypeScript finds the types from both kinds of modules", () => {
     query.reload({ topics: [] });
     export const onClick: (event: Event) => void = useQuery<number>(client, "a", { load: "/a", headers: async () => new Headers() }).reload;
     useList(client, "a", { event: "item", load: "/a", refresh: 60_000, credentials: "include" }).reload();
+    useList<object, Events>(client, "a", { event: "item", load: "/a", onRestore: (m) => m.event === "cursor" && m.payload.x });
+    export const reloaded: Promise<void> = query.reload();
+    export const effect: () => void | (() => void) = useQuery(client, "a", { load: "/a" }).reload;
     // @ts-expect-error there is no data while the query is loading
     useQuery<{ name: string }>(client, null, { load: "/a" }).data.name;`;
   for (const module of ["node16", "preserve"]) {

@@ -3,60 +3,14 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { test } from "node:test";
-import { act, createElement as h, StrictMode, useEffect } from "react";
+import { act, createElement as h, useEffect } from "react";
 import { blocks, evaluate } from "../lib/blocks.mjs";
-import { createRoot, renderToString, useList, useQuery } from "../react.mjs";
-import { Site, stateOf } from "../../../clients/js/src/testing/scripted-query.mjs";
+import { renderToString, useList, useQuery } from "../react.mjs";
+import { Page } from "./react-page.mjs";
 
-globalThis.IS_REACT_ACT_ENVIRONMENT = true;
 globalThis.Element ??= window.Element;
 globalThis.SVGElement ??= window.SVGElement;
 const Vue = await import("vue"); // it looks for the document when it is loaded
-
-/** Page is a site with a root of React. Its route responds with the URL and the value. */
-class Page extends Site {
-  container = document.createElement("div");
-  root = createRoot(this.container);
-  urls = [];
-  seen = [];
-  bodyOf = (url, value) => `${url}=${value}`;
-
-  constructor(t) {
-    super(t);
-    t.mock.method(globalThis, "fetch", async (url, { signal, headers }) => {
-      this.urls.push(url);
-      this.headers = headers;
-      const body = JSON.stringify(this.bodyOf(url, await this.load(signal)));
-      return { ok: true, status: 200, headers: new Headers(), text: async () => body };
-    });
-    this.complaints = t.mock.method(console, "error").mock;
-  }
-
-  async end() {
-    await act(async () => this.root.unmount());
-    await super.end();
-    const texts = this.complaints.calls.map(({ arguments: [text] }) => text);
-    assert.deepEqual([texts.filter((text) => !/ExperimentalWarning/.test(text)), this.errors], [[], []]);
-  }
-
-  Query = ({ topics = "project:1", ...options }) => {
-    this.result = useQuery(this.client, topics && [topics].flat(), { load: "/a", ...options });
-    this.seen.push(`${stateOf(this.result)} ${this.result.data}`);
-    return this.seen.at(-1);
-  };
-
-  /** after returns the text of the page. */
-  async after(milliseconds) {
-    for (let left = milliseconds; left >= 0; left -= 100) await act(() => this.pass(Math.min(left, 100)));
-    return this.container.textContent;
-  }
-
-  async render(props, component = this.Query) {
-    this.seen.length = 0;
-    await act(async () => this.root.render(h(StrictMode, null, h(component, props))));
-    return this.after(0);
-  }
-}
 
 test("new arrays and options in each render cause one join and one load", async (t) => {
   const page = new Page(t);

@@ -71,7 +71,7 @@ test("a page with a service worker uses a new URL at once", async (t) => {
 
 for (const [response, reason] of [
   [[500, "[]"], "/items: status 500"],
-  [[200, "null"], "/items: the response is not a JSON array"],
+  [[200, "null"], "/items: the result is not an array but null; return [] for an empty list"],
   [[200, '{"data": []}'], "/items: the response is not a JSON array"],
   [[200, "[{}]"], '/items: an item has no id; give each item the field "id", with a string or a number'],
   [

@@ -62,6 +62,8 @@ export class ChannelState {
     this.wanted = false;
     /** Whether the join waits for the store, or for the first frame. */
     this.deferred = false;
+    /** Whether the channel replaces one that the server has closed, and has yet to join. */
+    this.isReturning = false;
     /** The number of failed joins in a row. */
     this.failures = 0;
     /** The time limit of a join. */
@@ -109,6 +111,14 @@ export class ChannelState {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
 
+  /**
+   * Whether a join has failed, and the next one has yet to begin.
+   * @returns {boolean}
+   */
+  get isPausing() {
+    return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
+  }
+
   /** @type {(event: string, payload: unknown, ref?: string) => void} */
   write(event, payload, ref = this.connection.wire.makeRef()) {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
@@ -141,6 +151,19 @@ export class ChannelState {
   }
 
   /**
+   * askToReturn lets a returning channel join with a new token, and without a pause. The old token can still have
+   * the rights that the user has lost, or lack those that the user has regained.
+   * @returns {void}
+   */
+  askToReturn() {
+    const edgeIsBusy = this.error?.retry_after_ms !== undefined;
+    if (!this.isReturning || this.wire.status !== "waiting" || edgeIsBusy) return;
+
+    this.renewal.requireFreshToken();
+    this.joinNow();
+  }
+
+  /**
    * beginJoin reports whether the wire may write the join now.
    * @returns {boolean}
    */
@@ -149,7 +172,10 @@ export class ChannelState {
     this.wanted = true;
     this.outbox.interrupt();
     this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
-    return !this.deferred;
+    if (this.deferred) return false;
+
+    void this.renewal.requestFreshToken();
+    return this.renewal.freshToken === "not needed";
   }
 
   /** @returns {object} */
@@ -163,6 +189,7 @@ export class ChannelState {
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
     [this.failures, this.response, this.error] = [0, reply, null];
+    this.isReturning = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
     this.renewal.joined();

@@ -280,6 +280,15 @@ export class Reader {
   }
 
   /**
+   * reopen prepares a finished reader for another channel, whose first join is a gap.
+   * @returns {void}
+   */
+  reopen() {
+    this.forget();
+    this.finished = false;
+  }
+
+  /**
    * close ends all calls of the application.
    * @returns {void}
    */

@@ -15,11 +15,18 @@ import { Reader } from "./reader.js";
  * @property {object} options as the application has passed them
  * @property {(event: string) => MessageListener[]} [listenersOf]
  * @property {() => boolean} [listens]
- * @property {(apply: () => void) => void} [onOpen] gets a function that shows the effect of new options at once
+ * @property {(controls: HookControls) => void} [onOpen] is called for a query or a list
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
  * @property {{ login?: import("../login/logins.js").Login }} component keeps its state while it is hidden, and
  *   remembers whose that is
  * @property {api.Store} [store]
+ */
+
+/**
+ * @typedef {object} HookControls
+ * @property {() => void} showOptions shows the effect of new options at once
+ * @property {(forget: () => void) => (() => void) | null} watchUser calls forget when the present data may no longer
+ *   be the user's, even after leave. It returns a function that ends this, or null if that is the case already.
  */
 
 /** Screen is the part of one call of join in a channel. */
@@ -50,6 +57,13 @@ export class Screen {
      * @type {(() => void) | null}
      */
     this.onProgress = null;
+    /**
+     * It is called after each event of the channel, even if the observers would see no change.
+     * @type {(() => void) | null}
+     */
+    this.onChannelEvent = null;
+    /** It gives the screen another channel if the server has closed its own. The client sets it. */
+    this.reopen = () => {};
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
     /**
      * What the observers have seen last.
@@ -60,11 +74,14 @@ export class Screen {
       report,
       listenersOf: (event) => {
         const listeners = this.listenersOf(event);
-        if (listeners.length === 0 && this.onUnheard && !topic.hears(event)) this.onUnheard(event);
+        if (listeners.length === 0 && this.onUnheard && !this.topic.hears(event)) this.onUnheard(event);
         return listeners;
       },
       listens: hook?.listens ?? (() => this.listeners.size > 0),
-      isUserUndecided: () => !channel.ended && channel.connection.identity.compare(channel.login) === "undecided",
+      isUserUndecided: () => {
+        const { connection, ended, login } = this.channel;
+        return !ended && connection.identity.compare(login) === "undecided";
+      },
       hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
@@ -73,7 +90,35 @@ export class Screen {
     const earlier = hook?.component.login;
     if (earlier) this.reader.started = true;
     if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
-    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+    this.unwatch = this.watchOutbox();
+  }
+
+  /** @returns {(() => void) | undefined} */
+  watchOutbox() {
+    const { onRestore } = this.options;
+    return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
+  }
+
+  /**
+   * moveTo keeps the handle and its listeners, which the application may have passed on.
+   * @type {(topic: import("./topic.js").SharedTopic) => void}
+   */
+  moveTo(topic) {
+    this.unwatch?.();
+    this.topic = topic;
+    this.channel = topic.channel;
+    this.reader.reopen();
+    this.unwatch = this.watchOutbox();
+  }
+
+  /**
+   * rejoin follows a call of reload, with which the application says that its user may have access again.
+   * @returns {void}
+   */
+  rejoin() {
+    if (this.left) return;
+    this.reopen();
+    this.channel.askToReturn();
   }
 
   /** @type {(event: string) => MessageListener[]} */
@@ -120,6 +165,7 @@ export class Screen {
 
   /** @returns {void} */
   notify() {
+    this.onChannelEvent?.();
     const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
     if (this.left || (channelIsSame && !this.loadHasChanged)) return;
@@ -163,6 +209,7 @@ export class Screen {
     this.reader.close();
     this.unwatch?.();
     this.topic.remove(this);
+    this.onChannelEvent?.();
     if (!discard) return;
     this.channel.store?.discard();
     this.channel.outbox.clear("channel closed");
@@ -184,20 +231,20 @@ export function subscribe(set, element) {
  * @type {(screen: Screen) => api.SkeinChannel}
  */
 export function handleOf(screen) {
-  const { channel, reader, topic } = screen;
+  const { reader } = screen;
   return {
     topic: reader.topic,
     get state() {
       return screen.status;
     },
     get error() {
-      return screen.left ? null : channel.error;
+      return screen.left ? null : screen.channel.error;
     },
     get response() {
-      return channel.response;
+      return screen.channel.response;
     },
     get presence() {
-      return topic.presence.entries;
+      return screen.topic.presence.entries;
     },
     get cursor() {
       return reader.cursor;
@@ -216,6 +263,7 @@ export function handleOf(screen) {
     onChange: (listener) => subscribe(screen.observers, () => listener()),
     send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
     enqueue(event, payload, options) {
+      const { channel } = screen;
       const message = screen.enqueue(event, payload, options);
       if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
       const cancel = () => channel.outbox.cancel(message);

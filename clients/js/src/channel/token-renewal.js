@@ -31,6 +31,11 @@ export class TokenRenewal {
     this.pushes = new Map();
     /** Whether the channel is waiting for a new token. */
     this.waiting = false;
+    /**
+     * The new token without which the next join must not begin.
+     * @type {"not needed" | "needed" | "requested"}
+     */
+    this.freshToken = "not needed";
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
   }
 
@@ -52,6 +57,29 @@ export class TokenRenewal {
     if (!tokens || this.inherits || this.buffered) return {};
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
+  }
+
+  /** @returns {void} */
+  requireFreshToken() {
+    if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
+  }
+
+  /**
+   * requestFreshToken continues a join that needs one. A failed request counts as a failed join, with its pause.
+   * @returns {Promise<void>}
+   */
+  async requestFreshToken() {
+    const { owner } = this;
+    if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
+
+    this.freshToken = "requested";
+    const isRenewed = await owner.connection.identity.tokens?.renew();
+    this.freshToken = isRenewed ? "not needed" : "needed";
+    if (owner.ended) return;
+
+    if (isRenewed) owner.joinNow();
+    else owner.pause();
+    owner.onChange();
   }
 
   /** @returns {boolean} */

@@ -72,6 +72,27 @@ export class SharedTopic {
     this.reconcileSoon();
   }
 
+  /**
+   * takeOver moves a screen here from a topic that the server has closed. The hooks that only show presence come
+   * along, because they cannot ask for that themselves. A new channel joins with the parameters of the closed one.
+   * @type {(screen: Screen) => void}
+   */
+  takeOver(screen) {
+    const closed = screen.topic;
+    const isNew = this.fresh && this.screens.size === 0;
+    const companions = [...closed.screens].filter(({ hook }) => hook?.caller === "usePresence");
+
+    for (const each of [screen, ...companions]) {
+      closed.remove(each);
+      each.moveTo(this);
+      this.add(each);
+    }
+
+    if (!isNew) return;
+    this.sources = [...new Set(closed.sources)];
+    this.channel.isReturning = true;
+  }
+
   /** @type {(screen: Screen) => void} */
   remove(screen) {
     this.screens.delete(screen);
@@ -118,7 +139,7 @@ export class SharedTopic {
       return channel.store?.mayAdd ? undefined : channel.wire.leave();
     }
     if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
-      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
+      this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
     }
     if (this.fresh) this.join();
     for (const screen of [...screens]) {

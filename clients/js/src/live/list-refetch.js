@@ -5,10 +5,18 @@ const longestRefillSpread = 30_000;
 const refillSpread = 1200;
 const versionCheckSpread = 5000;
 
-/** ListRefetchRules decides when the messages of a list call for a load in the background. */
+/**
+ * ListRefetchRules decides when the messages of a list call for a load in the background. All pages of a topic would
+ * make that request, so a list without refresh makes none.
+ */
 export class ListRefetchRules {
-  /** @param {import("./refetcher.js").Refetcher} refetcher */
-  constructor(refetcher) {
+  /**
+   * @param {import("./refetcher.js").Refetcher} refetcher
+   * @param {() => number} refresh returns Infinity for a list without one
+   */
+  constructor(refetcher, refresh) {
+    /** @private */
+    this.refresh = refresh;
     /** @private */
     this.refetcher = refetcher;
     /**
@@ -44,7 +52,7 @@ export class ListRefetchRules {
    */
   counted(count) {
     const missing = this.largest - count;
-    if (!this.mayBeLimited || missing <= 0) return false;
+    if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
     this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
     return true;
   }
@@ -52,9 +60,10 @@ export class ListRefetchRules {
   /**
    * overruled follows a message with a lower version. It is usually just late, but the version may really have gone
    * down. A list with refresh finds out, at the cost of at most one more load in each period.
-   * @type {(refresh: number) => boolean}
+   * @returns {boolean}
    */
-  overruled(refresh) {
+  overruled() {
+    const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
     this.versionCheckedAt = now();
     this.refetcher.plan(versionCheckSpread);

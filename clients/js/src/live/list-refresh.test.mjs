@@ -11,7 +11,7 @@ const idsOf = (list) => list.items.map(({ id }) => id);
 async function opened(t, table, { limit = Infinity, ...options } = {}) {
   const site = Object.assign(new Site(t), { value: table });
   const load = async (signal) => (await site.load(signal)).slice(-limit);
-  const list = site.client.list("room:1", { event: "item", load, ...options });
+  const list = site.client.list("room:1", { event: "item", load, refresh: 3600_000, ...options });
   const seen = watch(list);
   await site.pass(100);
   seen.length = 0;
@@ -24,7 +24,7 @@ async function opened(t, table, { limit = Infinity, ...options } = {}) {
 }
 
 test("a list does not refresh by default", async (t) => {
-  const { site, seen, send } = await opened(t, rows(2));
+  const { site, seen, send } = await opened(t, rows(2), { refresh: undefined });
   send({ id: 1, version: 0 });
   await site.pass(600_000, 5000);
   assert.deepEqual([site.loads.length, seen], [1, []]);
@@ -100,6 +100,15 @@ test("a limited list fills up again, until the table has no more", async (t) => 
   assert.deepEqual(seen.filter((text) => !text.startsWith("current")), []);
 });
 
+for (const refresh of [undefined, Infinity]) {
+  test(`a list with the refresh ${refresh} does not refill`, async (t) => {
+    const { site, list, remove } = await opened(t, rows(8), { limit: 3, refresh });
+    remove(7, 8);
+    await site.pass(60_000, 5000);
+    assert.deepEqual([idsOf(list), stateOf(list), site.loads.length], [[6], "current", 1]);
+  });
+}
+
 test("a deletion during a refill causes another", async (t) => {
   const { site, list, remove } = await opened(t, rows(8), { limit: 3 });
   site.latency = 1500;
@@ -128,7 +137,7 @@ test("a list fills up if its route returns the deleted rows besides its limit", 
   const site = new Site(t);
   const table = rows(30);
   const load = () => [...table.filter((row) => !row.deleted).slice(-10), ...table.filter((row) => row.deleted)];
-  const list = site.client.list("room:1", { event: "item", load });
+  const list = site.client.list("room:1", { event: "item", load, refresh: 3600_000 });
   await site.pass(100);
   for (let id = 30; id > 25; id--) {
     site.publish("room:1", "item", (table[id - 1] = { id, version: 2, deleted: true }));

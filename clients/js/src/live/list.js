@@ -9,6 +9,7 @@ import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js"
 import { byId, orderOf } from "./order.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
+import { Reloads } from "./reloads.js";
 import { Rows, rowOf } from "./rows.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
 
@@ -55,7 +56,12 @@ export class LiveList {
     this.sortedBy = options.sort;
     this.loads = 0;
     this.hasLoaded = false;
-    this.hasJoined = false;
+    /**
+     * The login of the latest join, to which the items belong.
+     * @type {import("../login/logins.js").Login | null}
+     */
+    this.loginOfData = null;
+    this.reloads = new Reloads();
     /** Whether a load must begin as soon as the list is live. */
     this.owesLoad = false;
     /** Whether an attempt to connect or join has failed. */
@@ -99,7 +105,7 @@ export class LiveList {
       },
       report: this.report,
     });
-    this.rules = new ListRefetchRules(this.refetcher);
+    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
     const { params, onRestore } = options;
     /**
      * The channel learns of a success in the very next microtask.
@@ -112,7 +118,12 @@ export class LiveList {
     };
     const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
-    screen.onProgress = () => this.watchHold(screen.reader.waiting);
+    screen.onProgress = () => {
+      this.watchHold(screen.reader.waiting);
+      this.settleReloads();
+    };
+    screen.onChannelEvent = () => this.settleReloads();
+    this.screen = screen;
     this.channel = channel;
     this.channelState = channel.state;
     this.replayMark = () => screen.channel.replayMark;
@@ -121,6 +132,7 @@ export class LiveList {
     channel.onChange(update);
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
+    this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
   }
 
   /**
@@ -132,11 +144,23 @@ export class LiveList {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
 
+  /**
+   * Whether the list is live, or an attempt to connect or to join is under way. Each attempt has a time limit.
+   * @returns {boolean}
+   */
+  get mayLoadSoon() {
+    const { connector, heartbeats, identity, isOpen } = this.connection;
+    if (this.channel.state === "closed" || identity.hasLostLogin) return false;
+    if (!isOpen) return connector.state === "connecting";
+    return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
+  }
+
   /** @type {(signal: AbortSignal) => Promise<void>} */
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
     const number = ++this.loads;
+    this.reloads.loadBegan();
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
@@ -185,6 +209,7 @@ export class LiveList {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
     try {
       const items = await runLoad(this.connection, this.options, signal, { expected: "a JSON array", read: arrayIn });
+      if (items === null) throw failure(`${source}: the result is not an array but null; return [] for an empty list`);
       if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
       return Array.from(items, (item) => rowOf(item, source));
     } catch (error) {
@@ -193,12 +218,25 @@ export class LiveList {
     }
   }
 
-  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => void} */
+  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>} */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
     if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
     if (load !== undefined) this.options.load = load;
+
+    this.screen.rejoin();
+    const ended = this.reloads.add();
     this.channel.reload();
+    this.updateSoon();
+
+    // The listeners do not wait for further messages, because the caller expects the page to show the result.
+    return ended.then(() => this.reporter.notify({ statusOnly: false }));
+  }
+
+  /** @returns {void} */
+  settleReloads() {
+    if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
+    if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
 
   /** @type {(payload: unknown) => void} */
@@ -206,7 +244,7 @@ export class LiveList {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
     if (!row.item) row.deletedAt = now();
-    if (rows.isOverruled(row) && rules.overruled(this.options.refresh ?? Infinity)) this.updateSoon();
+    if (rows.isOverruled(row) && rules.overruled()) this.updateSoon();
     if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
     const ambiguous = rows.isAmbiguous(row);
     const { count } = rows;
@@ -309,30 +347,37 @@ export class LiveList {
    */
   update() {
     const { channel, connection, channelState } = this;
-    const { state, response } = channel;
-    if (this.hasJoined && response === null) this.forgetUser();
+    const { state } = channel;
+    this.followUser();
+    if (state === "joined") this.loginOfData = this.screen.channel.login;
+
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
-    [this.channelState, this.hasJoined] = [state, response !== null];
+    this.channelState = state;
     this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
     const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
     if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
-    if (state === "closed") for (const end of this.subscriptions) end();
+    if (this.screen.left) for (const end of this.subscriptions) end();
     if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
     this.refetcher.update();
+    this.settleReloads();
     this.reporter.notifySoon();
   }
 
   /**
-   * forgetUser drops the items, because another user has logged in. The channel shows that by dropping its response.
+   * followUser drops the items if another user has logged in.
    * @returns {void}
    */
-  forgetUser() {
+  followUser() {
+    if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
+
+    this.loginOfData = null;
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
     this.refetcher.reset();
+    this.reporter.notifySoon();
   }
 
   /** @returns {void} */
@@ -356,10 +401,13 @@ export class LiveList {
   }
 }
 
-/** @type {(text: string) => unknown[] | undefined} */
+/**
+ * arrayIn also returns null, which gets an error of its own, because Go encodes an empty slice that way.
+ * @type {(text: string) => unknown[] | null | undefined}
+ */
 function arrayIn(text) {
   const value = jsonIn(text);
-  return Array.isArray(value) ? value : undefined;
+  return Array.isArray(value) || value === null ? value : undefined;
 }
 
 /**

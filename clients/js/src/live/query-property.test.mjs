@@ -17,6 +17,7 @@ class World {
   changes = []; // each with the time by which a current page must show it
   screens = new Set();
   channels = [];
+  pendingReloads = 0;
   isHidden = false;
   route = "works";
 
@@ -62,6 +63,11 @@ class World {
     screen.live.onChange(() => assert.ok(this.random(4), "a listener fails"));
     screen.live.onChange(() => (screen.rendered = screen.view()));
     this.screens.add(screen);
+  }
+
+  reload(live) {
+    this.pendingReloads++;
+    live.reload().then(() => this.pendingReloads--);
   }
 
   withScreen(action) {
@@ -117,7 +123,8 @@ class World {
       [1, () => this.withScreen((screen) => (this.screens.delete(screen), (screen.left = true), screen.live.leave()))],
       [1, () => this.channels.push(site.client.join(this.pick(topics), { onLoad() {} }))],
       [1, () => this.channels.shift()?.leave()],
-      [1, () => this.withScreen(({ live }) => live.reload())],
+      [1, () => this.withScreen(({ live }) => this.reload(live))],
+      [1, () => site.joined.size > 0 && site.closeChannel(this.pick([...site.joined.keys()]))],
       [1, () => this.withScreen((screen) => screen.live.reload({ load: this.loaderOf(screen, ++screen.name) }))],
       [1, () => this.withScreen((screen) => {
         if (screen.isQuery) screen.live.reload({ topics: (screen.topics = topics.filter(() => this.random(2))) });
@@ -144,7 +151,8 @@ class World {
       return state === "current" && topics.every((topic) => row[topic] === this.counters[topic]);
     };
     // A load that hangs has a time limit of up to 320 s after several timeouts.
-    for (let seconds = 0; ![...this.screens].every(isRight); seconds++) {
+    for (let seconds = 0; ![...this.screens].every(isRight) || this.pendingReloads > 0; seconds++) {
+      for (const { live } of this.screens) if (live.error?.reason === "removed") this.reload(live);
       assert.ok(seconds < 400, JSON.stringify([...this.screens].map(({ rendered }) => rendered)));
       await this.pass(1000);
     }

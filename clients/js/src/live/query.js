@@ -21,6 +21,17 @@ const anyJSON = {
   read: (text, status) => (status === 204 ? null : jsonIn(text)),
 };
 
+/** When a load that is due may begin, for each state of a query. README.md in this folder gives the reasons. */
+const loadPermissions = /** @type {const} */ ({
+  "left": "never",
+  "disconnected": "never",
+  "other login": "never",
+  "unreachable": "now",
+  "unconfirmed": "soon",
+  "joining": "soon",
+  "settled": "now",
+});
+
 /**
  * checkedTopics returns each topic once, or throws.
  * @type {(topics: unknown) => string[]}
@@ -121,7 +132,7 @@ export class LiveQuery {
     this.refetcher = new Refetcher({
       name: () => this.name,
       refresh: () => options.refresh ?? defaultRefresh,
-      mayLoad: () => this.mayLoad(),
+      mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
       onChange: () => this.update(),
       report: (error) => {
@@ -145,20 +156,41 @@ export class LiveQuery {
     return this.result?.data;
   }
 
-  /** @type {(argument?: api.QueryChanges) => void} */
+  /** @returns {Login | null} */
+  get loginOfData() {
+    return this.result?.login ?? null;
+  }
+
+  /**
+   * The state follows from the connection and the channels, so it cannot get out of step with them.
+   * @returns {keyof typeof loadPermissions}
+   */
+  get state() {
+    if (this.hasLeft) return "left";
+    if (this.connection.connector.state === "closed") return "disconnected";
+    if (this.hasOtherLogin) return "other login";
+    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
+
+    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    return isSettled ? "settled" : "joining";
+  }
+
+  /** @type {(argument?: api.QueryChanges) => Promise<void>} */
   reload(argument) {
     const { load, topics } = changesOf("query.reload", argument);
     const names = topics === undefined ? null : checkedTopics(topics);
     if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
-    if (this.hasLeft) return;
+    if (this.hasLeft) return Promise.resolve();
+
     if (load !== undefined) {
       this.options.load = load;
       this.restart();
     }
     if (names) this.setTopics(names);
-    this.rejoinClosed();
-    this.refetcher.request();
+    for (const { screen } of this.joins.values()) screen.rejoin();
+
     this.updateSoon();
+    return this.refetcher.reload();
   }
 
   /** @returns {void} */
@@ -238,19 +270,6 @@ export class LiveQuery {
 
   /**
    * @private
-   * @returns {void}
-   */
-  rejoinClosed() {
-    if (this.connection.connector.state === "closed") return;
-    for (const [topic, { channel }] of this.joins) {
-      if (channel.state !== "closed") continue;
-      channel.leave();
-      this.addTopic(topic);
-    }
-  }
-
-  /**
-   * @private
    * @type {(topic: string) => void}
    */
   addTopic(topic) {
@@ -321,17 +340,6 @@ export class LiveQuery {
 
   /**
    * @private
-   * @returns {"now" | "soon" | "never"}
-   */
-  mayLoad() {
-    if (this.hasLeft || this.connection.connector.state === "closed" || this.hasOtherLogin) return "never";
-    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "now" : "soon";
-    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
-    return isSettled ? "now" : "soon";
-  }
-
-  /**
-   * @private
    * @type {(signal: AbortSignal) => Promise<() => void>}
    */
   async load(signal) {
@@ -345,7 +353,8 @@ export class LiveQuery {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed };
       this.repaired = invalidations;
-      if (this.refusal !== null) this.rejoinClosed(); // the user has access again
+      const hasAccessAgain = this.refusal !== null;
+      if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
       this.refusal = null;
     };
   }
@@ -372,7 +381,7 @@ export class LiveQuery {
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
-    if (this.hasOtherLogin || connector.state === "closed") refetcher.abort();
+    if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
       this.owesLoad = true;
       if (this.result?.confirmed === false) this.result = null;

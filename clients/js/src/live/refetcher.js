@@ -2,6 +2,7 @@ import { usualTimeLimit, tooSlow } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHidden, watchDevice } from "../base/device.js";
 import { TimeLimit } from "../base/time-limit.js";
+import { Reloads } from "./reloads.js";
 import { LoadSchedule } from "./schedule.js";
 import { catchingUp } from "./status.js";
 
@@ -40,6 +41,8 @@ export class Refetcher {
     this.target = target;
     /** @private */
     this.schedule = new LoadSchedule();
+    /** @private */
+    this.reloads = new Reloads();
     /**
      * @private
      * @type {RunningLoad | null}
@@ -129,6 +132,15 @@ export class Refetcher {
     this.schedule.request(now());
   }
 
+  /**
+   * reload is like request. Its promise resolves when that load has ended, or an update finds that it cannot begin.
+   * @returns {Promise<void>}
+   */
+  reload() {
+    this.request();
+    return this.reloads.add();
+  }
+
   /** @returns {void} */
   reconnected() {
     this.schedule.reconnected(now());
@@ -170,6 +182,11 @@ export class Refetcher {
     if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
     if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+
+    if (permission === "never" || pageIsHidden()) {
+      this.reloads.noLoadCanBegin();
+      if (!this.running) this.reloads.loadEnded(); // it was aborted
+    }
 
     const times = this.running ? [this.running.began + this.running.limit] : [];
     if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
@@ -240,7 +257,8 @@ export class Refetcher {
       outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
     };
     this.running = running;
-    this.schedule.began();
+    this.schedule.began(began);
+    this.reloads.loadBegan();
     try {
       const show = await this.target.load(running.controller?.signal);
       if (running !== this.running) return;
@@ -261,6 +279,7 @@ export class Refetcher {
     const time = now();
     const duration = durationOf(running, time);
     this.running = this.failure = null;
+    this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
     // The result of a load that has spanned a sleep is as old as its beginning.
@@ -279,6 +298,7 @@ export class Refetcher {
     const time = now();
     this.running = null;
     this.failure = error;
+    this.reloads.loadEnded();
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }

@@ -1,5 +1,6 @@
 // When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
 
+import { Crowd, normalVariation } from "./crowd.js";
 import { isRefusal } from "./refusal.js";
 
 // All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
@@ -15,15 +16,16 @@ const simultaneous = 20;
 const simultaneousWeight = 0.2;
 const shortestRest = 2000;
 const longestRest = 40_000;
-// A load that takes this much longer than the fastest one has waited in a queue.
-const normalVariation = 250;
+// After this long without a change, the other pages may have gone.
+const crowdMemory = 600_000;
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
 
 /**
  * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it
- * takes slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy.
+ * takes slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy,
+ * or as its Crowd has found a queue.
  */
 export class LoadSchedule {
   constructor() {
@@ -89,6 +91,14 @@ export class LoadSchedule {
      * @private
      */
     this.random = Math.random();
+    /**
+     * The place of the latest load, or null unless it began at that place after a change.
+     * @private
+     * @type {number | null}
+     */
+    this.placeOfLoad = null;
+    /** @private */
+    this.crowd = new Crowd();
   }
 
   /** @returns {boolean} */
@@ -140,6 +150,7 @@ export class LoadSchedule {
   /** @type {(time: number) => void} */
   changed(time) {
     if (this.isRequested) return; // that load begins later than now, and covers the change
+    if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
     this.changedAt = Math.min(this.changedAt, time);
   }
@@ -170,8 +181,13 @@ export class LoadSchedule {
     this.endedAt = time;
   }
 
-  /** @returns {void} */
-  began() {
+  /** @type {(time: number) => void} */
+  began(time) {
+    // A pause, a hidden tab or a request of the page can move a load away from those of the other pages.
+    const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
+    const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
+    this.placeOfLoad = isInTurn ? this.random : null;
+
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
     this.random = Math.random();
@@ -187,6 +203,9 @@ export class LoadSchedule {
     // The first load says little, because it competes with the rest of the page, and finds all caches empty.
     this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+
+    const place = this.placeOfLoad;
+    if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
 
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
@@ -242,9 +261,25 @@ export class LoadSchedule {
    * @returns {number}
    */
   get wantedAt() {
-    // The spread grows during a burst, before any page has seen a slow load.
-    const spread = changeSpread * (1 + this.busyness);
-    return Math.min(this.changedAt + this.random * spread, this.plannedAt);
+    return Math.min(this.turnAt, this.plannedAt);
+  }
+
+  /**
+   * This page's moment among all those that have received a change.
+   * @private
+   * @returns {number}
+   */
+  get turnAt() {
+    return this.changedAt + this.random * Math.max(this.usualSpread, this.crowd.spread);
+  }
+
+  /**
+   * The spread grows during a burst, before any page has seen a slow load.
+   * @private
+   * @returns {number}
+   */
+  get usualSpread() {
+    return changeSpread * (1 + this.busyness);
   }
 
   /**

@@ -6,7 +6,7 @@ import { Token } from "./token.js";
 
 /**
  * Tokens is the part of an Authenticator that other folders may use.
- * @typedef {Pick<Authenticator, "currentToken" | "joinToken" | "obtain" | "refresh" | "confirmLogin">} Tokens
+ * @typedef {Pick<Authenticator, "currentToken" | "joinToken" | "obtain" | "renew" | "refresh" | "confirmLogin">} Tokens
  */
 
 /**
@@ -191,12 +191,20 @@ export class Authenticator {
    * @returns {Promise<boolean>}
    */
   async refresh() {
+    if (!(await this.renew())) return false;
+    await this.owner.pushToken();
+    return true;
+  }
+
+  /**
+   * renew makes one request that begins later than now, and reports whether it has brought a token.
+   * @returns {Promise<boolean>}
+   */
+  async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
     await this.token.renewal; // it may have begun before the change that the caller knows of
     if (wasLoggedIn && !this.login.isLoggedIn()) return false;
-    if (!(await this.token.renew())) return false;
-    await this.owner.pushToken();
-    return true;
+    return this.token.renew();
   }
 
   /**

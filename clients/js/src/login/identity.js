@@ -167,6 +167,15 @@ export class Identity {
   }
 
   /**
+   * isStillLoggedIn reports whether nothing suggests that the user of a login has left.
+   * @type {(login: Login) => boolean}
+   */
+  isStillLoggedIn(login) {
+    if (this.logins.isOver || this.hasLostLogin) return false;
+    return this.logins.compare(login) === "same";
+  }
+
+  /**
    * mustForget reports whether what was received under a login belongs to another user. A blank login has nothing.
    * @type {(login: Login) => boolean}
    */

@@ -12,6 +12,7 @@ export class Site {
   histories = new Map();
   joined = new Map(); // the ref of each topic's join
   joins = [];
+  joinParams = null; // of the latest join
   epoch = 1;
   conn = null;
   errors = [];
@@ -21,14 +22,17 @@ export class Site {
   failure = null;
   loads = []; // the signal and the time of each
 
-  constructor(t, options = {}) {
+  /** With the option Socket, the client gets that class of phoenix.js instead of a URL. */
+  constructor(t, { Socket, ...options } = {}) {
     this.tick = mockClock(t);
     const dial = (url) => this.#dial(url);
     function transport(url) {
       return dial(url);
     }
     const onError = ({ message }) => this.errors.push(message);
-    this.client = new SkeinClient("http://edge/socket", { transport, onError, ...options });
+    this.client = Socket
+      ? new SkeinClient(new Socket("ws://edge/socket", { transport }), { onError, ...options })
+      : new SkeinClient("http://edge/socket", { transport, onError, ...options });
     this.client.connect();
     t.after(() => this.end());
   }
@@ -72,7 +76,14 @@ export class Site {
     const { conn } = this;
     this.conn = null;
     this.joined.clear();
+    if (conn) conn.readyState = 3;
     conn?.onclose?.({ code, reason });
+  }
+
+  /** closeChannel does what the backend's call of channels/close does. */
+  closeChannel(topic = "project:1") {
+    this.write(this.joined.get(topic), null, topic, "phx_close", { reason: "removed" });
+    this.joined.delete(topic);
   }
 
   /** crash also loses the histories. */
@@ -91,6 +102,7 @@ export class Site {
 
   #dial(url) {
     const conn = {
+      readyState: 0,
       send: (data) => conn === this.conn && this.#receive(JSON.parse(data)),
       close: () => conn === this.conn && ((this.conn = null), this.joined.clear()),
     };
@@ -98,6 +110,7 @@ export class Site {
     queueMicrotask(() => {
       if (conn !== this.conn) return;
       if (this.isDown) return this.drop();
+      conn.readyState = 1;
       conn.onopen();
       const expected = new URL(url).searchParams.get("_skein_user") ?? this.user;
       if (expected !== this.user) return this.drop(4403, '{"reason":"another user"}');
@@ -111,6 +124,7 @@ export class Site {
     if (event === "phx_leave") this.joined.delete(topic);
     if (event !== "phx_join") return reply({});
     this.joins.push(topic);
+    this.joinParams = payload;
     const rejection = this.rejections.get(topic);
     if (rejection !== undefined) return rejection && reply({ reason: rejection }, "error");
     this.joined.set(topic, joinRef);

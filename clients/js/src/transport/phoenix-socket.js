@@ -271,6 +271,11 @@ class PhoenixSocket {
     if (!conn || !ajax || conn === this.watched) return;
     this.watched = conn;
     const current = () => conn === this.socket.conn;
+    /** @type {(error: unknown) => void} */
+    const giveUp = (error) => {
+      if (current()) this.connection.drop({ reason: "invalid response" });
+      this.connection.report(error);
+    };
     conn.ajax = (method, headers, body, onTimeout, callback) => {
       const { isOpen, readTimeout } = this.connection;
       const usual = this.socket.longpollerTimeout;
@@ -289,7 +294,8 @@ class PhoenixSocket {
         if (!response && now() >= due) return timedOut();
         if (current()) this.polled(method, response);
         if (!current()) return;
-        callback(response);
+        // phoenix.js throws for JSON that it does not know, such as a gateway's error, and would never poll again.
+        guarded(giveUp, () => callback(response));
         // phoenix.js has closed the connection, and keeps the reason to itself.
         if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };

@@ -1,0 +1,105 @@
+// Whether a page's loads wait behind those of other pages. This file only calculates.
+
+/**
+ * @typedef {object} Sample a load that has followed a change
+ * @property {number} place when it began, from 0 for the first page of the topic to 1 for the last
+ * @property {number} duration
+ */
+
+// A shorter queue is no reason to show changes later.
+const shortestQueue = 700;
+// A load that takes this much longer than the fastest one has waited in a queue.
+export const normalVariation = 250;
+const fewestSamples = 3;
+const mostSamples = 10;
+// The part of the durations' variance that a queue need not explain, for each sample beyond two.
+const tolerance = 0.05;
+// The pages leave a third of the app's capacity to its other requests.
+const headroom = 1.5;
+const longestSpread = 30_000;
+const narrowing = 0.93;
+
+/**
+ * Crowd finds the time over which the pages of a topic must spread their loads. A slow load alone proves nothing,
+ * because the route or the network may be slow. But each page begins at a random place after a change, and only in a
+ * queue does a later place mean a longer wait. The page spreads its loads once its latest ones show that pattern.
+ */
+export class Crowd {
+  constructor() {
+    /** The time over which this page spreads its loads, or 0 while it knows of no queue. */
+    this.spread = 0;
+    /**
+     * The wait at the end of the queue that has caused the spread.
+     * @private
+     */
+    this.queue = 0;
+    /**
+     * The latest loads without a spread, oldest first.
+     * @private
+     * @type {Sample[]}
+     */
+    this.samples = [];
+  }
+
+  /**
+   * loaded takes a load, the duration of the fastest one, and the spread that pages have without a queue.
+   * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
+   */
+  loaded(sample, fastest, usualSpread) {
+    if (this.spread > 0) return this.adjust(sample.duration - fastest, usualSpread);
+
+    this.samples = [...this.samples, sample].slice(-mostSamples);
+    const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
+    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
+    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
+
+    // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
+    const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
+    const evidence = this.samples.slice(first);
+    // If the pages have opened together, even the fastest load has waited.
+    this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
+    if (this.queue === 0) return;
+
+    this.samples = [];
+    this.widen(usualSpread);
+  }
+
+  /**
+   * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
+   * @private
+   * @type {(wait: number, usualSpread: number) => void}
+   */
+  adjust(wait, usualSpread) {
+    if (wait > normalVariation) this.widen(usualSpread);
+    else this.spread *= narrowing;
+
+    const hasHelped = wait < this.queue / 2;
+    if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
+  }
+
+  /**
+   * @private
+   * @type {(usualSpread: number) => void}
+   */
+  widen(usualSpread) {
+    const timeToServeAll = usualSpread + this.queue;
+    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+  }
+}
+
+/**
+ * queueIn returns how long the last page waits, or 0 unless the waits are proportional to the places.
+ * @type {(samples: Sample[], withoutQueue: number) => number}
+ */
+function queueIn(samples, withoutQueue) {
+  const waits = samples.map(({ duration }) => duration - withoutQueue);
+  const queue = sumOf(waits) / sumOf(samples.map(({ place }) => place));
+
+  const average = sumOf(waits) / waits.length;
+  const variance = sumOf(waits.map((wait) => (wait - average) ** 2));
+  const unexplained = sumOf(samples.map(({ place }, i) => (waits[i] - queue * place) ** 2));
+  return unexplained < tolerance * (samples.length - 2) * variance ? queue : 0;
+}
+
+/** @type {(values: number[]) => number} */
+const sumOf = (values) => values.reduce((sum, value) => sum + value, 0);

@@ -1,0 +1,54 @@
+// Which pages spread their loads.
+
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { SimulatedCrowd, seeded } from "../testing/simulated-crowd.mjs";
+import { LoadSchedule } from "./schedule.js";
+
+beforeEach(() => void (Math.random = seeded(1)));
+
+const crowdOf = (options) => new SimulatedCrowd(LoadSchedule, { period: 60_000, ...options });
+const isDelayed = ({ began }) => began > 1210; // the usual spread, on a topic that is hardly busy
+
+for (const [pages, service] of [[200, 100], [1000, 20], [1000, 40]]) {
+  test(`${pages} pages stop stalling a route of ${service} ms after three changes`, () => {
+    const [first, , , ...later] = crowdOf({ pages, service }).changes(20);
+    assert.ok(first.wait > 3000, `${first.wait} ms`);
+    assert.deepEqual(later.filter(({ wait, shown }) => wait > 1000 || shown > 2 * first.shown), []);
+  });
+}
+
+test("a crowd that the app can serve is not delayed", () => {
+  assert.deepEqual(crowdOf({ pages: 200, service: 20 }).changes(20).filter(isDelayed), []);
+});
+
+for (const [name, changes, period] of [["30 fast loads", 30, 60_000], ["a long calm", 0, 700_000]]) {
+  test(`pages that remain of a crowd are prompt again after ${name}`, () => {
+    const crowd = crowdOf({ pages: 1000, service: 20 });
+    assert.ok(isDelayed(crowd.changes(4).at(-1)));
+    Object.assign(crowd, { pages: crowd.pages.slice(0, 20), period });
+    assert.ok(!isDelayed(crowd.changes(changes + 1).at(-1)));
+  });
+}
+
+// Each has the share of loads that may be delayed, because varying durations can look like a queue by chance.
+const networks = {
+  "is always slow": [0, () => 3000],
+  "is slow, and varies by half a second": [0, () => 2000 + 500 * Math.random()],
+  "is slow from the second load on": [0, (load) => (load > 0 ? 2000 : 50)],
+  "stalls once": [0, (load) => (load === 3 ? 5000 : 50)],
+  "becomes slow": [0.005, (load) => (load > 3 ? 2000 : 50)],
+  "varies from 0.1 to 3 s": [0.02, () => 100 + 2900 * Math.random()],
+  "stalls at every fifth load": [0.02, () => (Math.random() < 0.2 ? 3000 : 100)],
+};
+for (const [name, [allowed, durationOf]] of Object.entries(networks)) {
+  test(`a lone page stays prompt if its network ${name}`, (t) => {
+    const loads = Array.from({ length: 200 }).flatMap(() => {
+      let load = 0;
+      return crowdOf({ pages: 1, service: 0, network: () => durationOf(load++) }).changes(20);
+    });
+    const share = loads.filter(isDelayed).length / loads.length;
+    t.diagnostic(`${share} of the loads are delayed`);
+    assert.ok(share <= allowed, `${share}`);
+  });
+}
