@@ -13,7 +13,7 @@ const config = `
 token_keys: ${keyFile}
 namespaces:
   - {topics: "user:{sub}", push: deny, history: {size: 2}}
-  - {topics: "room:{rooms}"}`;
+  - {topics: "room:{rooms}", history: {size: 2}}`;
 
 test("a page joins and leaves the rooms of its user, also after a gap", async (t) => {
   const fleet = await new Fleet({ routers: 1, edges: 1, presence: 0, http: true, config }).start();
@@ -27,7 +27,8 @@ test("a page joins and leaves the rooms of its user, also after a gap", async (t
   const openRoom = (topic) => channels[channels.push({ topic, handle: client.join(topic) }) - 1].handle;
   const list = (topic, options) => client.list(topic, { ...options, load: () => [...rooms].map((id) => ({ id })) });
   const scope = { client: { list }, user: "ada", openRoom };
-  const { joined } = evaluate(blocks("docs/members.md", "js")[0], scope, "joined");
+  const [invitation, comeback] = blocks("docs/members.md", "js");
+  const { joined, rooms: roomList } = evaluate(invitation, scope, "joined, rooms");
 
   const open = () => channels.filter(({ handle }) => handle.state !== "closed")
     .map(({ topic, handle }) => `${topic} ${handle.state}`);
@@ -60,4 +61,19 @@ test("a page joins and leaves the rooms of its user, also after a gap", async (t
   for (const id of [3, 4]) await invite(id);
   client.connect();
   await has(3, 4);
+
+  await invite(7);
+  const { chat } = evaluate(comeback, { ...scope, rooms: roomList }, "chat");
+  await eventually("the chat", () => chat.status === "current");
+  for (const isImpatient of [false, true]) {
+    await remove(7);
+    await eventually("the removal", () => chat.channel.state === "closed" && !joined.has("room:7"));
+    if (isImpatient) {
+      await chat.reload(); // the old token would still allow the join
+      assert.equal(chat.error.reason, "not allowed for this user");
+    }
+    await invite(7);
+    await eventually("the return", () => chat.status === "current");
+    await chat.channel.send("typing");
+  }
 });
