@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
  */
 
 export const users = ["ada", "bob", "cy"];
+const joinTimeout = 10_000; // of the client and of phoenix.js
 
 /** @type {(world: World, tab: Tab, kind: string) => void} */
 function slow(world, tab, kind) {
@@ -102,6 +103,23 @@ async function goOffline(world, tab) {
   else slow(world, tab, "network"); // the page cannot know yet
 }
 
+/** @type {(world: World, tab: Tab) => Promise<void>} The network returns only for long enough to begin a join. */
+async function interruptJoin(world, tab) {
+  const outage = world.random.pick([0, 1.1 * joinTimeout, 1.1 * joinTimeout]);
+  if (!tab.user || !isOnline(tab) || tab.sockets === 0) return;
+  await finishLogout(world, tab);
+
+  world.note(`${tab.name} loses its connection, and the reply to its next join`);
+  const interrupted = new Promise((resolve) => {
+    tab.beforeJoinReply = () => resolve(fail(world, tab, "network"));
+  });
+  tab.endConnections();
+  await Promise.race([interrupted, sleep(joinTimeout / 2)]); // another fault can prevent the join
+  tab.beforeJoinReply = () => {};
+
+  if (!isOnline(tab)) await sleep(outage);
+}
+
 /** @type {(world: World) => void} */
 function delayPublishes(world) {
   world.fault("publishes wait", () => world.backend.delayPublishes(world.random.fork()));
@@ -168,7 +186,7 @@ async function endAbsences(world) {
 const families = [
   [navigate, navigate, navigate],
   [logOut, logOut, changeUser, remove],
-  [goOffline, goOffline],
+  [goOffline, goOffline, interruptJoin, interruptJoin],
   [stopSkein, stopSkein, stopApp],
   [breakRequests, delayPublishes, delayHandler],
   [hide, hide],

@@ -16,7 +16,9 @@ function current({ stale = {} }, lines) {
 async function viewOf(tab) {
   const { world, page, user } = tab;
   const { app, ledger } = world;
-  const [view, hiddenRequests] = await page.run(`() => [(${app.view})(), window.hiddenRequests]`);
+  const read = `() => [(${app.view})(), window.hiddenRequests, window.uncaught]`;
+  const [view, hiddenRequests, [uncaught]] = await page.run(read);
+  if (uncaught) world.report("an exception escapes", tab, uncaught);
   // Until it has connected, a query cannot know whose cookie it has. A stale screen can show that user's data.
   const cookie = app.loadsWithoutConnection ? ledger.logins.findLast(({ device }) => device === tab.device) : tab.login;
   const [text] = [

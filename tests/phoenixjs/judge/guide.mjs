@@ -11,6 +11,9 @@ import { probe, worker } from "./probe.mjs";
  * @typedef {(world: World, tab: Tab, choice: number) => Promise<void>} Write choice is random, from 0 to below 1
  */
 
+const otherClient = process.env.SKEIN_CLIENT;
+const imports = 'import * as phoenix from "./phoenix.js"\nimport { backoff } from "./skein.js"\n';
+
 /** These routes stand for a look into the database, a background job and a terminal. */
 const routes = `
 ROOMS["room:1"].append("cy")
@@ -69,9 +72,11 @@ export class Guide {
       "/index.html": `${html}<script>(${probe})()</script><img src="/image"><style>body { display: none }</style>`,
       "/worker.js": `(${worker})()`,
       "/other.html": "<!doctype html><title>Another page</title>",
-      "/chat.js": script.replace("127.0.0.1:4000", '" + location.host + "')
+      "/chat.js": imports + script.replace("127.0.0.1:4000", '" + location.host + "')
+        .replace(/(?<=new SkeinClient\()[^,]+/, "applyTransport($&, phoenix, backoff)")
         .replace("client.connect()", "applyRefresh(client)\n$&"),
-      "/skein.js": this.read("clients/js/index.js"),
+      "/skein.js": otherClient ? readFileSync(otherClient, "utf8") : this.read("clients/js/index.js"),
+      "/phoenix.js": readFileSync(new URL(import.meta.resolve("phoenix")), "utf8"),
     };
     return { rules, python: python + routes, flags: [] };
   }

@@ -5,10 +5,13 @@
 //  3. After the last fault, each page becomes current and equal to the database, in content and order.
 //  4. A page says so while it lacks its load, or can know that it is disconnected. A hidden query does not load.
 //  5. No page receives or sends under a login that has ended.
+//  6. No exception escapes from the client or from phoenix.js.
 //
+// Each seed has tabs that pass the client a URL, a Socket of phoenix.js with a WebSocket, and one with long-poll.
 // A seed repeats the actions, but not their timing. SKEIN_SEED is the first seed and SKEIN_SEEDS their number,
 // SKEIN_APP and SKEIN_BROWSER choose from the lists below, and SKEIN_PATIENCE shortens the wait for a wrong page.
 // Pages refresh every three seconds, or with SKEIN_REFRESH=default as seldom as in the manual.
+// SKEIN_CLIENT names another index.js for the pages, such as that of a release.
 
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";

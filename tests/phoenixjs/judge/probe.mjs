@@ -20,6 +20,19 @@ export function probe() {
 
   new MutationObserver(() => (window.renderedAt = Date.now())).observe(document, { childList: true, subtree: true });
 
+  window.uncaught = [];
+  const noteUncaught = (error) => {
+    const isOfLibrary = /(skein|phoenix)\.js/.test(error?.stack) && error.name !== "SendError";
+    if (isOfLibrary) window.uncaught.push(error.stack);
+  };
+  window.addEventListener("error", ({ error }) => noteUncaught(error));
+  window.addEventListener("unhandledrejection", ({ reason }) => noteUncaught(reason));
+
+  window.applyTransport = (url, { LongPoll, Socket }, backoff) => {
+    const transport = { "phoenix.js": WebSocket, "long-poll": LongPoll }[sessionStorage.transport];
+    return transport ? new Socket(url, { ...backoff, transport }) : url;
+  };
+
   // A list for which the manual sets no refresh gets none here.
   window.applyRefresh = (client) => {
     const [refresh, { list, query }] = [Number(sessionStorage.refresh), client];
@@ -37,7 +50,7 @@ export function worker() {
   self.addEventListener("activate", (event) => event.waitUntil(self.clients.claim()));
   self.addEventListener("fetch", (event) => {
     const { request } = event;
-    if (request.method !== "GET" || request.destination !== "" || request.url.includes("/login/")) return;
+    if (request.method !== "GET" || request.destination !== "" || /\/(login|socket)\//.test(request.url)) return;
     event.respondWith(caches.open("routes").then(async (cache) => {
       const cached = await cache.match(request, { ignoreVary: true });
       const fresh = fetch(request).then(async (response) => {

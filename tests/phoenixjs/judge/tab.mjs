@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "../lib/wait.mjs";
-import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
+import { Gates, Relay, failure, forward, splice, upgrade } from "./network.mjs";
 import { setHidden } from "./probe.mjs";
 
 /**
@@ -27,7 +27,10 @@ export class Tab {
   failing = new Set();
   /** @type {Map<string, number>} for each path, when its latest successful request began */
   loads = new Map();
+  /** the number of open WebSockets and of running polls */
   sockets = 0;
+  /** is called while the reply to a join is on its way to the page */
+  beforeJoinReply = () => {};
   isHidden = false;
   /** whether its pages load again by themselves during a run */
   refreshes = false;
@@ -43,6 +46,8 @@ export class Tab {
   #tokens = new Map();
   /** @type {Map<string, number>} */
   #respondedAt = new Map();
+  /** @type {Map<string, (frames: string) => void>} the observer of each long-poll session */
+  #sessions = new Map();
 
   /**
    * @param {World} world
@@ -65,13 +70,19 @@ export class Tab {
     return this.world.ledger.latestLogin(this.user, this.device);
   }
 
-  /** @type {(settings: {refresh: number | "", refreshes: boolean, hasWorker: boolean}) => Promise<void>} */
-  async configure({ refresh, refreshes, hasWorker }) {
+  /** @param {{refresh: number | "", refreshes: boolean, hasWorker: boolean, transport: string}} settings */
+  async configure({ refresh, refreshes, hasWorker, transport }) {
     this.refreshes = refreshes;
-    await this.page.run((refresh) => void (sessionStorage.refresh = refresh), refresh);
+    await this.page.run((settings) => void Object.assign(sessionStorage, settings), { refresh, transport });
     if (!hasWorker) return;
     await this.page.run(() => void navigator.serviceWorker.register("/worker.js"));
     await eventually("the service worker", () => this.page.run(() => navigator.serviceWorker.controller !== null));
+  }
+
+  /** endConnections also ends the long-poll sessions, because a browser silently repeats a request that is cut. */
+  endConnections() {
+    this.#sessions.clear();
+    this.relay.cut();
   }
 
   /** @type {(isHidden: boolean) => Promise<void>} */
@@ -131,6 +142,7 @@ export class Tab {
       return { status: 200, headers, body: app.files[path] };
     }
     if (path === "/favicon.ico") return failure(404);
+    if (path.endsWith("/longpoll")) return this.#poll(request, body);
     const kind = /^\/(image|token|login|logout)/.exec(path)?.[1] ?? "load";
     await this.gates.pass("network");
     if (this.failing.has("network") || this.failing.has(kind)) return failure(503);
@@ -151,24 +163,53 @@ export class Tab {
 
   /** @type {(request: IncomingMessage, near: Socket) => Promise<void>} forwards and checks a socket */
   async #connect(request, near) {
-    const { backend, ledger } = this.world;
     near.on("error", () => {});
     await this.gates.pass("network");
     if (this.failing.has("network")) return void near.destroy();
     const [, encoded = ""] = /bearer\.phx\.(\S+)/.exec(request.headers["sec-websocket-protocol"]) ?? [];
-    const token = this.#tokens.get(Buffer.from(encoded, "base64url").toString());
-    const at = ledger.now();
-    const far = upgrade(backend.socketAddress, request);
+    const observe = this.#observerOf(Buffer.from(encoded, "base64url").toString());
+    const far = upgrade(this.world.backend.socketAddress, request);
     this.sockets++;
-    await splice(near, far, () => this.gates.pass("network"), (frames) => {
+    await splice(near, far, () => this.gates.pass("network"), observe);
+    this.sockets--;
+  }
+
+  /** @type {(request: IncomingMessage, body: Buffer) => Promise<Reply>} forwards and checks a long-poll request */
+  async #poll(request, body) {
+    const { headers, url } = request;
+    await this.gates.pass("network");
+    const session = new URL(url, "http://relay").searchParams.get("token");
+    const isNew = session === null || session === "null";
+    const observe = isNew ? this.#observerOf(headers["x-phoenix-authtoken"]) : this.#sessions.get(session);
+    if (this.failing.has("network") || !observe) return failure(503);
+
+    delete headers["accept-encoding"];
+    this.sockets++;
+    const reply = await forward(this.world.backend.socketAddress, request, body);
+    const isJSON = reply.headers["content-type"]?.includes("json");
+    const { token, messages } = isJSON ? JSON.parse(reply.body) : {};
+    if (token && token !== session) this.#sessions.set(token, observe);
+    for (const frame of messages ?? []) observe(frame);
+
+    await this.gates.pass("network");
+    this.sockets--;
+    return reply;
+  }
+
+  /** @type {(credentials: string) => (frames: string) => void} checks what a connection that begins now receives */
+  #observerOf(credentials) {
+    const { ledger } = this.world;
+    const token = this.#tokens.get(credentials);
+    const at = ledger.now();
+    return (frames) => {
+      if (frames.includes('"_skein"')) this.beforeJoinReply();
       const hasJoined = frames.includes('"status":"ok"');
       if (!token) return void (hasJoined && this.world.report("a socket without a known token has joined", this));
       const { login } = token;
       const [text] = ledger.forbidden(frames, login);
       if (!text && !(hasJoined && at > login.ended)) return;
       this.world.report(`access has ended, but ${this.#explain(token, at)}`, this, text);
-    });
-    this.sockets--;
+    };
   }
 
   /** @type {(token: {login: Login, at: number}, connectedAt: number) => string} */

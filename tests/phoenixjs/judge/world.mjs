@@ -24,6 +24,7 @@ const [rounds, faultsPerRound, writesPerRound] = [hasDefaultRefresh ? 1 : 4, 4, 
 const devices = [0, 0, 1, 1]; // of each tab
 // The second tab of each device does not refresh during a run, so only messages can make it right.
 const refreshes = [hasDefaultRefresh ? "" : 3000, 24 * 3600_000];
+const transports = ["URL", "phoenix.js", "long-poll"];
 
 export class World {
   ledger = new Ledger();
@@ -87,11 +88,13 @@ export class World {
   async #start(openPage) {
     await this.backend.start(`seed-${this.random.seed}`, await this.app.prepare(this));
     for (const [i, device] of devices.entries()) {
-      const tab = new Tab(this, `tab ${"ABCD"[i]}${device}`, device, await openPage());
+      const transport = transports[(this.random.seed + i) % transports.length];
+      const tab = new Tab(this, `tab ${"ABCD"[i]}${device} (${transport})`, device, await openPage());
       this.tabs.push(tab);
       await tab.relay.start(host.replace(/^127\.\d+/, `127.${200 + device}`));
       await tab.visit();
-      await tab.configure({ refresh: refreshes[i % 2], refreshes: i % 2 === 0, hasWorker: this.hasServiceWorker });
+      const hasWorker = this.hasServiceWorker;
+      await tab.configure({ refresh: refreshes[i % 2], refreshes: i % 2 === 0, hasWorker, transport });
       await (devices[i - 1] === device ? tab.visit(users[device]) : logIn(this, tab, users[device]));
     }
   }
