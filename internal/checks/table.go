@@ -155,6 +155,9 @@ var (
 	// A burst can fill the queue of spans, and Prometheus may have the metrics.
 	TelemetryIncomplete = note("telemetry-incomplete", notice, 10*time.Second, "traces.md#lost-spans", asUnevenOptions)
 
+	// An edge may be a spare, or serve only clients that connect to it directly.
+	UnlistedEdge = note("unlisted-edge", notice, 15*time.Second, "rebalancing.md#adding-an-edge", asUnevenOptions)
+
 	// A topic can contain a star.
 	DoubtfulPattern = note("doubtful-pattern", notice, 0,
 		"troubleshooting.md#a-subscriber-gets-no-messages", asUnevenOptions)

@@ -62,12 +62,32 @@ func aboutBalancers(warning string) bool {
 	return strings.HasPrefix(warning, "load balancers ignore") || strings.HasPrefix(warning, "no load balancer reads")
 }
 
+// aboutStall reports whether a warning of the planner says that it has stopped moving clients.
+func aboutStall(f Fleet, warning string) bool {
+	return slices.ContainsFunc(f.Status.GetGates(), func(g *fleetv1.Gate) bool {
+		return g.GetName() == checks.StalledGate && g.GetReason() == warning
+	})
+}
+
+// aboutMoves reports whether a warning of the planner says that moved clients arrive at the wrong edges.
+func aboutMoves(f Fleet, warning string) bool {
+	return strings.HasPrefix(warning, "load balancers ignore") || aboutStall(f, warning)
+}
+
 // warnings returns the warnings of the planner.
 func warnings(f Fleet) []Finding {
 	var all []Finding
+	lacking := strings.Join(unlistedEdges(f), ", ")
 	for _, text := range f.Status.GetWarnings() {
-		isStalled := func(g *fleetv1.Gate) bool { return g.GetName() == checks.StalledGate && g.GetReason() == text }
-		if slices.ContainsFunc(f.Status.GetGates(), isStalled) {
+		if lacking != "" && aboutMoves(f, text) {
+			all = append(all, newFinding(
+				checks.IgnoredHints, "balancers", "the load balancer seems to lack edge "+lacking+": moved clients do not arrive there",
+				"Rebalancing and rollouts cannot fill it, so clients reconnect in vain.",
+				listingAdvice+" If it is listed, turn off sticky sessions. Then run: skein rebalance apply",
+			))
+			continue
+		}
+		if aboutStall(f, text) {
 			all = append(all, newFinding(
 				checks.IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", checks.StalledAdvice,
 			))
