@@ -18,6 +18,7 @@ export interface Origin {
 export interface Listener {
   state(state: State): void;
   origin(origin: Origin): void;
+  topicsChanged(): void;
 }
 
 const pingEvery = 5000;
@@ -53,10 +54,16 @@ export class Connection {
     if (this.opened && !document.hidden) this.socket.ping(() => {});
   }
 
-  // After a reconnect, another version may run.
+  // After a reconnect, another version may run, or a fleet that has other topics for the rooms.
   private async learnOrigin(): Promise<void> {
     const info = await loadInfo();
-    if (info) this.listener.origin({ edge: label(info.edge), version: label(info.version), dashboard: info.dashboard === true });
+    if (!info) return;
+    this.listener.origin({ edge: label(info.edge), version: label(info.version), dashboard: info.dashboard === true });
+
+    const rooms = label(info.rooms) || "room:";
+    if (rooms === document.body.dataset.rooms) return;
+    document.body.dataset.rooms = rooms;
+    this.listener.topicsChanged();
   }
 }
 

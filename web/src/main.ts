@@ -45,6 +45,7 @@ class Page {
       must<HTMLElement>("#dashboard").hidden = !origin.dashboard;
       this.showEdge(this.person.edge);
     },
+    topicsChanged: () => this.enterAgain(),
   });
 
   start(): void {
@@ -88,6 +89,14 @@ class Page {
       trip: (milliseconds) => this.trips.add(milliseconds),
     });
     this.room.join();
+  }
+
+  private enterAgain(): void {
+    if (!this.room) return;
+    saveBookmark(this.room.name, null); // a position in another topic means nothing
+    this.room.leave();
+    this.room = null;
+    this.enter();
   }
 
   private add(room: string, message: Message, missed: boolean): void {

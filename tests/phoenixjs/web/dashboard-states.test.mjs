@@ -258,10 +258,24 @@ test("the chart of a rebalance keeps its own times, target and names, until some
 test("the page does not call a fleet with an empty edge balanced", async () => {
   const scene = scenes.small({});
   scene.overview.edges = [0, 24, 24].map((connections, i) => ({ id: `e${i}`, state: "EDGE_STATE_READY", connections, target: 16 }));
-  await (await open(scene)).getByText("The edges differ, but no rebalance is planned.").waitFor();
+  scene.overview.rebalancing = { phase: "PHASE_BALANCED", reason: "a rebalance starts above 50 moves" };
+  await (await open(scene)).getByText("The edges differ, but no rebalance is planned: a rebalance starts above 50 moves.").waitFor();
   scene.overview.rebalancing = { phase: "PHASE_BALANCED", gates: [{ name: "suspect", reason: "e2 missed a report" }] };
   await (await open(scene)).getByText("The edges differ, but clients cannot be moved now: e2 missed a report.").waitFor();
   await (await open(scenes.healthy())).getByText("Balanced. No clients need to move.").waitFor();
+});
+
+test("the page does not call a group that waits, or one empty edge among many, balanced", async () => {
+  const scene = scenes.small({});
+  const ready = (edge, i) => ({ id: `e${i}`, state: "EDGE_STATE_READY", ...edge });
+  scene.overview.edges = [{ group: "blue", connections: 68, target: 68 }, { group: "green" }].map(ready);
+  await (await open(scene)).getByText("Group green gets no clients until a rollout to it.").waitFor();
+
+  scene.overview.edges = [68, 67, 67, undefined].map((target) => ({ connections: target, target })).map(ready);
+  await (await open(scene)).getByText("The edges differ, but no rebalance is planned.").waitFor();
+
+  scene.overview.edges = [{ target: 24 }, ...Array(24).fill({ connections: 25, target: 24 })].map(ready);
+  await (await open(scene)).getByText("The edges differ").waitFor();
 });
 
 test("Tab reaches every control, and the focus is visible", async () => {

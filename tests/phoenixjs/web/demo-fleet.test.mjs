@@ -60,6 +60,22 @@ test("tabs chat across edges, and only their messages are traced", async (t) => 
   await browser.closeTabs();
 });
 
+test("a tab that an earlier server has opened follows the topics of the fleet", async () => {
+  const [old, fresh] = [await browser.tab(balancer.url), await browser.tab(balancer.url)];
+  await old.page.addInitScript(`
+    document.addEventListener("readystatechange", () => (document.body.dataset.rooms = "room:"), { once: true })`);
+  const sent = [];
+  old.page.on("websocket", (socket) => socket.on("framesent", ({ payload }) => sent.push(payload)));
+  await old.page.reload();
+
+  const joins = (topic) => sent.some((frame) => frame.includes(`"${topic}","phx_join"`));
+  await eventually("the tab has tried both topics", () => joins("room:lobby") && joins("demo:lobby"));
+  await old.say("still here");
+  await fresh.hears("still here");
+  assert.ok(await old.page.locator("#notice").isHidden());
+  await browser.closeTabs();
+});
+
 test("each file that gives room:* to a backend keeps rooms for the demo", () => {
   const demo = (file) => namespaces(file).find((line) => line.includes('"demo:*"'));
   for (const file of ["backend.yaml", "settings/fleet.yaml"]) assert.equal(demo(file), demo("compose.yaml"), file);

@@ -17,7 +17,7 @@ export function fleetHead({ rebalancing = {}, edges = [] }: Overview): Child[] {
   const paused = rebalancing.overrides?.paused;
   return [
     el("h2", { id: "fleet-title" }, "Fleet"),
-    el("p", { title: rebalancing.reason }, planner(rebalancing, uneven(edges))),
+    el("p", { title: rebalancing.reason }, planner(rebalancing, edges.filter(({ gone }) => !gone))),
     el("div", { class: "tools" },
       groups.size > 1 && act("Start a rollout…", { action: "rollout" }, "button"),
       edges.length > 1 && /BALANCED|WAITING/.test(rebalancing.phase ?? "") && act("Rebalance now…", { action: "apply" }, "button"),
@@ -32,20 +32,40 @@ const phases: Record<string, string> = {
   PHASE_DRAINING: "Draining",
 };
 
-// uneven reports whether the table visibly contradicts the word "balanced": over 5 % of all clients are above a target.
+// uneven reports whether the table visibly contradicts the word "balanced": over 5 % of all clients are above a target,
+// an edge has less than half of its own, or the plan is older than an edge and has no target for it.
 function uneven(edges: Edge[]): boolean {
   const total = edges.reduce((sum, { connections = 0 }) => sum + connections, 0);
-  return edges.reduce((sum, { connections = 0, target = connections }) => sum + Math.max(0, connections - target), 0) > total * 0.05;
+  const surplus = edges.reduce((sum, { connections = 0, target = connections }) => sum + Math.max(0, connections - target), 0);
+  const underfilled = edges.some(({ connections = 0, target = 0 }) => connections < target / 2);
+
+  const busyGroups = new Set(edges.filter(({ target = 0 }) => target > 1).map(({ group }) => group));
+  const unplanned = edges.some(({ state, target, group }) => state === "EDGE_STATE_READY" && !target && busyGroups.has(group));
+
+  return surplus > total * 0.05 || underfilled || unplanned;
 }
 
-function planner({ phase, reason = "", gates = [], overrides, moved }: Rebalancing, differ: boolean): string {
+// unusedGroup describes a group that is meant to have no clients while others have some; "" if there is none.
+function unusedGroup(edges: Edge[]): string {
+  const used = new Set(edges.filter(({ target }) => target).map(({ group }) => group));
+  const unused = edges.find(({ group, state }) => state === "EDGE_STATE_READY" && !used.has(group));
+  if (!unused || used.size === 0) return "";
+  return unused.group ? `Group ${unused.group} gets no clients until a rollout to it.` : "Edges without a group get no clients.";
+}
+
+function planner({ phase, reason = "", gates = [], overrides, moved }: Rebalancing, edges: Edge[]): string {
+  const differ = uneven(edges);
+  const unused = unusedGroup(edges);
   if (phase === "PHASE_BALANCED" && gates.length > 0) {
-    const start = differ ? "The edges differ, but clients" : "Balanced. Clients";
+    const start = differ ? "The edges differ, but clients" : `${unused || "Balanced."} Clients`;
     return `${start} cannot be moved now: ${gates.map((gate) => gate.reason ?? gate.name).join("; ")}.`;
   }
   if (overrides?.paused) return overrides.pausedBy ? `Rebalancing is paused by ${overrides.pausedBy}.` : "Rebalancing is paused.";
-  if (phase === "PHASE_BALANCED" && differ) return "The edges differ, but no rebalance is planned.";
-  if (phase === "PHASE_BALANCED") return "Balanced. No clients need to move.";
+  if (phase === "PHASE_BALANCED" && differ) {
+    const explained = reason && edges.some(({ connections = 0, target = 0 }) => connections < target);
+    return `The edges differ, but no rebalance is planned${explained ? `: ${reason}` : ""}.`;
+  }
+  if (phase === "PHASE_BALANCED") return unused || "Balanced. No clients need to move.";
   const state = phases[phase ?? ""] ?? "No presence instance balances the edges";
   const why = [moved ? "" : reason, ...gates.map((gate) => gate.reason ?? gate.name)]; // the reason has the numbers of the start
   const texts = [...new Set(why)].filter(Boolean);
