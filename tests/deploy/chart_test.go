@@ -221,7 +221,7 @@ func TestAutoscalerAndGrafanaUseTheSameMetric(t *testing.T) {
 	f.decode(t, kustomize(t, overlay(t, []string{"autoscaling", "monitoring"}, "")))
 	metric := of[*autoscalingv2.HorizontalPodAutoscaler](f.objects)["skein-edge"].Spec.Metrics[0].Pods.Metric.Name
 	dashboard := of[*corev1.ConfigMap](f.objects)["skein-grafana"].Data["skein.json"]
-	if !json.Valid([]byte(dashboard)) || !strings.Contains(dashboard, `"expr":"`+metric+`"`) {
+	if !json.Valid([]byte(dashboard)) || !strings.Contains(dashboard, `"expr":"`+metric+`{`) {
 		t.Errorf("the dashboard is invalid or does not show %s: %.200s", metric, dashboard)
 	}
 	if strings.Contains(helm(t, "template", "skein", "deploy/helm/skein", "--set", "autoscaling.enabled=true,autoscaling.connections=0"), metric) {

@@ -100,6 +100,9 @@ bridge: redis://127.0.0.1:1
 	for _, m := range f.all() {
 		shown := m.get(t, "/metrics")
 		there = append(there, seriesName.FindAllString(shown, -1)...)
+		if !strings.Contains(shown, `target_info{service_instance_id="`+m.ID+`"`) {
+			t.Errorf("%s does not export its id, which the legends show", m.ID)
+		}
 		if label := topicLabel.FindString(shown); label != "" {
 			t.Errorf("%s has a metric with the forbidden label %s", m.ID, label)
 		}
