@@ -44,6 +44,15 @@ edge:
   pod: {}               # adds or replaces fields of the pod: nodeSelector, tolerations, priorityClassName, imagePullSecrets
   service: {type: ClusterIP, annotations: {}}
 
+# Blue-green deployment of the edges (docs/blue-green.md). The edges above are blue, and an entry
+# for green starts a second Deployment. Both groups take their values from edge, apart from these:
+#   green:
+#     enabled: true       # false removes the group
+#     image: {tag: next}
+#     replicas: 3
+#     settings: {}        # in addition to edge.settings
+edgeGroups: {}
+
 # Routers deliver messages between edges.
 router:
   image: {tag: ""}      # default: image.tag

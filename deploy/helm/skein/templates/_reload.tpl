@@ -56,7 +56,7 @@ and the old ones must not reload a file without this option, because they would 
   {{- $variable := print "SKEIN_" $key | upper }}
   {{- if and $reloadable (or (has $variable $env) (hasKey $given (replace "_" "-" $key))) (not (has $variable (concat $moved $charts))) }}{{ $pinned = append $pinned $key }}{{ end }}
 {{- end }}
-{{- $configMap := printf "skein-%s-settings" $name }}
+{{- $configMap := printf "skein-%s-settings" (include "skein.groupName" .) }}
 {{- with $pinned }}{{ $configMap = print $configMap "-" (toJson . | sha256sum | trunc 8) }}{{ end }}
 {{- dict "name" $configMap "file" $file "references" $references "moved" $moved "unknown" $unknown | toJson }}
 {{- end }}

@@ -1,5 +1,8 @@
-{{- range $name := list "router" "presence" "edge" }}
-{{- $service := list $ $name }}{{ $values := index $.Values $name }}
+{{- $services := list (list $ "router") (list $ "presence") }}
+{{- $groups := dict }}{{ include "skein.groups" (list $ $groups) }}
+{{- range $groups }}{{ $services = append $services (list . "edge") }}{{ end }}
+{{- range $service := $services }}
+{{- $name := include "skein.groupName" $service }}
 {{- if and (include "skein.reloads" $service) (dig "check" true ($.Values.reload | default dict)) }}
 {{- $placement := include "skein.placement" $service | fromJson }}
 ---
@@ -38,7 +41,7 @@ spec:
     spec:
       {{- /* The upgrade itself may create the account and the certificates. */}}
       {{- $pod := omit (include "skein.pod" $service | fromYaml) "topologySpreadConstraints" "readinessGates" }}
-      {{- if eq $pod.serviceAccountName (print "skein-" $name) }}{{ $pod = omit $pod "serviceAccountName" }}{{ end }}
+      {{- if eq $pod.serviceAccountName (print "skein-" (last $service)) }}{{ $pod = omit $pod "serviceAccountName" }}{{ end }}
       {{- range $pod.volumes }}
         {{- if eq .name "skein-settings" }}{{ $_ := set .configMap "name" (print "skein-check-" $name) }}{{ end }}
         {{- if and (eq .name "tls") .secret }}{{ $_ := set .secret "optional" true }}{{ end }}

@@ -29,8 +29,8 @@ manifest repeats the current number.
 */}}
 {{- define "skein.edge.replicas" -}}
 {{- if not .Values.autoscaling.enabled }}
-  {{- .Values.edge.replicas }}
-{{- else }}{{ with lookup "apps/v1" "Deployment" .Release.Namespace "skein-edge" }}
+  {{- .Values.edge.groupReplicas | default .Values.edge.replicas }}
+{{- else }}{{ with lookup "apps/v1" "Deployment" .Release.Namespace (print "skein-" (include "skein.groupName" (list . "edge"))) }}
   {{- $removed := dig "annotations" "skein-mesh.io/replicas" "" .metadata }}
   {{- $applied := false }}{{ $scaled := false }}
   {{- range .metadata.managedFields }}
@@ -44,11 +44,19 @@ manifest repeats the current number.
 # Edges serve client connections.
 {{- $edge := .Values.edge }}
 {{- $checkedPort := .Values.haproxy.enabled | ternary "skein.fixedPort" "skein.port" }}
-{{- $replicas := include "skein.edge.replicas" . }}
+{{- $groups := dict }}
+{{- include "skein.groups" (list $ $groups) }}
+{{- include "skein.checkGroups" (list $ $groups) }}
+{{- $held := and .Values.autoscaling.enabled (gt (len $groups) 1) }}
+{{- range $deployment, $group := $groups }}
+{{- $service := list $group "edge" }}
+{{- $replicas := include (empty $held | ternary "skein.edge.replicas" "skein.heldReplicas") $group }}
+{{- /* A selector cannot change, so only green has a label. Each Deployment manages only the pods that it owns. */}}
+{{- $label := eq $deployment "skein-edge" | ternary "" ", skein-mesh.io/group: green" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: skein-edge
+  name: {{ $deployment }}
   labels: {{ include "skein.labels" "edge" }}
   {{- if not $replicas }}
   annotations: {skein-mesh.io/replicas: autoscaler}
@@ -59,30 +67,31 @@ spec:
   {{- end }}
   # The next edge stops after minReadySeconds, so that only one edge closes its sockets at a
   # time, even if slow handlers extend its drain.
-  minReadySeconds: {{ include "skein.turn" . }}
-  selector: {matchLabels: {app.kubernetes.io/name: skein-edge}}
+  minReadySeconds: {{ include "skein.turn" $group }}
+  selector: {matchLabels: {app.kubernetes.io/name: skein-edge{{ $label }}}}
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}   # replace one pod at a time, and start the new one first
   template:
     metadata:
-      labels: {{ include "skein.labels" "edge" }}
-      {{- with include "skein.annotations" (list $ "edge") }}
+      labels: {app.kubernetes.io/name: skein-edge, app.kubernetes.io/part-of: skein{{ $label }}}
+      {{- with include "skein.annotations" $service }}
       {{ . }}
       {{- end }}
     spec:
-      {{- include "skein.pod" (list $ "edge") | nindent 6 }}
+      {{- include "skein.pod" $service | nindent 6 }}
       containers:
         - name: edge
-          image: {{ include "skein.image" (list $ "edge") }}
+          image: {{ include "skein.image" $service }}
           ports:
-            - {name: clients, containerPort: {{ include "skein.fixedPort" (list $ "edge" "listen" 4000) }}}
-            - {name: admin, containerPort: {{ include $checkedPort (list $ "edge" "admin" 4001) }}}
-            - {name: agent, containerPort: {{ include $checkedPort (list $ "edge" "agent" 4002) }}}
+            - {name: clients, containerPort: {{ include "skein.fixedPort" (list $group "edge" "listen" 4000) }}}
+            - {name: admin, containerPort: {{ include $checkedPort (list $group "edge" "admin" 4001) }}}
+            - {name: agent, containerPort: {{ include $checkedPort (list $group "edge" "agent" 4002) }}}
           lifecycle:
             preStop:
               httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
-          {{- include "skein.container" (list $ "edge") | nindent 10 }}
+          {{- include "skein.container" $service | nindent 10 }}
 ---
+{{- end }}
 # For clients, behind an Ingress, a Gateway or a load balancer.
 apiVersion: v1
 kind: Service
@@ -112,4 +121,6 @@ spec:
     - {name: clients, port: 4000, targetPort: clients}
 ---
 {{ include "skein.common" "edge" }}
-{{- include "skein.configMap" (list $ "edge") }}
+{{- range $groups }}
+{{- include "skein.configMap" (list . "edge") }}
+{{- end }}
