@@ -27,6 +27,8 @@ var elsewhere = []struct {
 	{ref{readme, "docker stop"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/deploy.md", "skein()"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/deploy.md", "export SKEIN_EDGE_COUNT"}, "tests/compose/blue_green_test.go", "TestScriptsRespectGroups"},
+	{ref{"docs/blue-green.md", "helm upgrade"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
+	{ref{"docs/blue-green.md", "sk rollout"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
 	{ref{"docs/blue-green.md", "export COMPOSE_FILE"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "export SKEIN_GROUP=blue"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "SKEIN_EDGE_TAG=v2"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},

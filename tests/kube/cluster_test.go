@@ -69,7 +69,7 @@ func startCluster(t *testing.T) *cluster {
 		return string(out) == "ok"
 	})
 	c.start(t, "kube-controller-manager", "--kubeconfig", filepath.Join(c.dir, "kubeconfig"), "--root-ca-file", authority, "--leader-elect=false",
-		"--secure-port=0", "--controllers", "deployment,replicaset,job,serviceaccount,root-ca-cert-publisher,endpointslice,horizontalpodautoscaling")
+		"--secure-port=0", "--controllers", "deployment,replicaset,garbagecollector,job,serviceaccount,root-ca-cert-publisher,endpointslice,horizontalpodautoscaling")
 
 	c.config = rest.Config{Host: "https://" + apiServer, BearerToken: "admin", TLSClientConfig: rest.TLSClientConfig{CAFile: authority}, QPS: -1}
 	api, err := dynamic.NewForConfig(&c.config)

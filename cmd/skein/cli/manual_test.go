@@ -39,7 +39,7 @@ func guides(t *testing.T) map[string]string {
 
 func TestDocumentedYAMLIsValid(t *testing.T) {
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	foreign := regexp.MustCompile(`^ *(settings:|presence:\n|rules:\n|http:\n|services:\n)`) // tests/deploy, tests/balancer and tests/compose check these
+	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|presence:\n|rules:\n|http:\n|services:\n)`) // tests/deploy, tests/balancer and tests/compose check these
 	for page, text := range guides(t) {
 		for _, block := range blocks.FindAllStringSubmatch(text, -1) {
 			if foreign.MatchString(block[1]) {

@@ -1,0 +1,181 @@
+//go:build e2e
+
+package kube
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/traffic"
+)
+
+const (
+	blueGreenPage    = "docs/blue-green.md"
+	blueGreenClients = 300
+
+	// The short drain also shortens minReadySeconds.
+	blueGreenFleet = `
+haproxy: {enabled: true, replicas: 1, maxClients: 5000}
+settings: {namespaces: [{topics: "*", history: {size: 1000}}]}
+edge: {drainSpread: 3}
+router: {replicas: 2}
+`
+)
+
+// TestBlueGreen follows the manual through two deployments, and goes back once in the first one.
+func TestBlueGreen(t *testing.T) {
+	f := prepare(t)
+	if err := os.Symlink(process.Root(), filepath.Join(f.dir, "skein")); err != nil {
+		t.Fatal(err)
+	}
+	steps := documentedGroups(t)
+
+	f.tool(t, "helm", "skein", "install", "skein", chart(), "--values", f.write(t, "values.yaml", []byte(blueGreenFleet)))
+	f.awaitAvailable(t)
+	run := traffic.Start(t, append(f.access(), "--resume", "--edge", f.addresses("skein-haproxy", "8080"),
+		"--subscribers", "300", "--topics", "6", "--rate", "6")...)
+
+	f.applyGroups(t, steps[0], "blue", 6)
+	moves := f.moveClients(t, "green", commands(t, blueGreenPage, "sk rollout"))
+	moves += f.moveClients(t, "blue", "sk rollout abort")
+	moves += f.moveClients(t, "green", commands(t, blueGreenPage, "sk rollout"))
+	f.applyGroups(t, steps[1], "green", 3)
+
+	f.applyGroups(t, steps[2], "green", 6)
+	moves += f.moveClients(t, "blue", "sk rollout --from green --to blue")
+	f.applyGroups(t, steps[3], "blue", 3)
+
+	result := run.Finish(t)
+	traffic.MissedNothing(t, result)
+	if result.Reconnects > moves {
+		t.Errorf("%d reconnects, want only the %d moves of the rollouts", result.Reconnects, moves)
+	}
+	for _, p := range f.of("skein-edge") {
+		if image := p.created.Spec.Containers[0].Image; image != "skein-edge:next-2" {
+			t.Errorf("%s has the image %s", p.created.Name, image)
+		}
+	}
+}
+
+// documentedGroups returns the values of the manual's four upgrades.
+func documentedGroups(t *testing.T) []string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(process.Root(), blueGreenPage))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	steps := regexp.MustCompile("(?m)^edgeGroups:[^`]*").FindAllString(string(page), -1)
+	if len(steps) != 4 {
+		t.Fatalf("got %q, want four blocks of values", steps)
+	}
+
+	return steps
+}
+
+// groupCounts has the numbers of one group in skein rollout status.
+type groupCounts struct {
+	Name                      string
+	Edges, Connections, Moved int
+}
+
+// groups returns the numbers of a group, and the sums of all named groups.
+func (f *fleet) groups(t *testing.T, name string) (group, all groupCounts) {
+	t.Helper()
+	<-time.After(time.Second) // edges report at this rate
+	var status struct{ Groups []groupCounts }
+	f.skein(t, &status, "rollout", "status")
+
+	for _, g := range status.Groups {
+		if g.Name == name {
+			group = g
+		}
+		if g.Name != "" {
+			all.Edges += g.Edges
+			all.Moved += g.Moved
+		}
+	}
+
+	return group, all
+}
+
+// applyGroups upgrades the chart, which must leave all clients in the serving group.
+func (f *fleet) applyGroups(t *testing.T, groups, serving string, edges int) {
+	t.Helper()
+	f.write(t, "values.yaml", []byte(blueGreenFleet+groups))
+	f.run(t, "sh", "-ec", programs+commands(t, blueGreenPage, "helm upgrade"), tools())
+
+	process.Eventually(t, 2*time.Minute, "the edges report their groups", func() bool {
+		_, all := f.groups(t, serving)
+		return all.Edges == edges
+	})
+	if group, _ := f.groups(t, serving); group.Connections < blueGreenClients {
+		t.Errorf("%s has only %d clients after\n%s", serving, group.Connections, groups)
+	}
+}
+
+// moveClients runs a command that moves all clients to a group, and returns the number of moves.
+func (f *fleet) moveClients(t *testing.T, to, command string) int {
+	t.Helper()
+	other := map[string]string{"blue": "green", "green": "blue"}[to]
+	source, before := f.groups(t, other)
+
+	f.run(t, "skein", slices.Concat(f.access(), strings.Fields(command)[1:])...)
+	process.Eventually(t, 2*time.Minute, "all clients are on "+to, func() bool {
+		target, _ := f.groups(t, to)
+		return target.Connections >= source.Connections
+	})
+	f.awaitBalance(t)
+
+	_, after := f.groups(t, to)
+	moves := after.Moved - before.Moved
+	t.Logf("%d moves for %d clients to %s", moves, source.Connections, to)
+	if float64(moves) > maxReconnects*float64(source.Connections) {
+		t.Errorf("want at most %.2f moves for each client", maxReconnects)
+	}
+
+	return moves
+}
+
+// TestGroupsKeepTheEdgesOfTheAutoscaler also tries the upgrades that would remove the serving group by mistake.
+func TestGroupsKeepTheEdgesOfTheAutoscaler(t *testing.T) {
+	c := startCluster(t)
+
+	for _, serverSide := range []string{"true", "false"} {
+		namespace := "server-side-" + serverSide
+		upgrade := []string{
+			"helm", "-n", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(),
+			"--no-hooks", "--server-side=" + serverSide, "--set=autoscaling.enabled=true",
+		}
+		c.run(t, tools(), upgrade...)
+		c.tool(t, "kubectl", namespace, "scale", "deployment/skein-edge", "--replicas=7")
+
+		for _, step := range []struct{ groups, edges, rejection string }{
+			{`{"blue": {"enabled": false}, "green": {}}`, "7", "all running edges"},
+			{`{"green": {}}`, "7 7", ""},
+			{`{}`, "7 7", "lack edgeGroups.green"},
+			{`{"blue": {"enabled": false}, "green": {}}`, "7", ""},
+			{`{"green": {"enabled": false}}`, "7", "all running edges"},
+			{`{"green": {}}`, "7 7", ""},
+			{`{"green": {"enabled": false}}`, "7", ""},
+		} {
+			args := append(slices.Clone(upgrade), "--set-json=edgeGroups="+step.groups)
+			out, err := c.command(t, tools(), args...).CombinedOutput()
+			if (err != nil) != (step.rejection != "") || !strings.Contains(string(out), step.rejection) {
+				t.Errorf("%s, %+v: %v\n%s", namespace, step, err, out)
+			}
+
+			got := c.tool(t, "kubectl", namespace, "get", "deployments", "-l", "app.kubernetes.io/name=skein-edge",
+				"-o", "jsonpath={.items[*].spec.replicas}")
+			if got != step.edges {
+				t.Errorf("%s, %+v: got %s edges", namespace, step, got)
+			}
+		}
+	}
+}
