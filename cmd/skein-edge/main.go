@@ -36,7 +36,9 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	cfg := start.Config.Running()
 	p, err := assembly.New(ctx, assembly.Options{
 		Name: name, ID: cfg.ID, Telemetry: tracingDemo(cfg),
-		Security: rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster},
+		Security: rpc.SecuritySettings{
+			TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster, FailureTimeout: cfg.FailureTimeout,
+		},
 	}, start.Stderr)
 	if err != nil {
 		return err

@@ -49,6 +49,10 @@ func New(ctx context.Context, o Options, stderr io.Writer) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	tel.Pauses = &proc.Pauses{Process: o.ID, Log: tel.Log, Expected: o.Guest, Suspended: proc.Suspended}
+	if err := observePauses(tel.Meter, tel.Pauses); err != nil {
+		return nil, err
+	}
 	security, err := rpc.Secure(o.Security, tel)
 	if err != nil {
 		return nil, err
@@ -111,7 +115,7 @@ func (p *Process) Close() {
 
 // Run is [lifecycle.Run]. The parts of the process start before the components, and stop after them.
 func (p *Process) Run(ctx context.Context, components ...lifecycle.Component) error {
-	own := []lifecycle.Component{p.Telemetry}
+	own := []lifecycle.Component{p.Telemetry, p.Telemetry.Pauses}
 	if !p.guest {
 		own = append(own, lifecycle.Func(proc.ReclaimMemory))
 	}

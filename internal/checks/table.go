@@ -115,6 +115,10 @@ var (
 	DoubtfulResponse = note("doubtful-response", notice, 0, "handlers.md#responses", asUnevenOptions).
 				headline("Nothing has failed, but a handler's response probably has another effect than intended")
 
+	// The fleet has recovered, and the cause lies outside of it.
+	ProcessPaused = note("process-paused", notice, 0, "slow-machines.md", asUnevenOptions).
+			headline("Nothing is failing now, but a process was paused for long enough to affect clients")
+
 	// The calls succeed in the end.
 	HandlerSlow = note("handler-slow", notice, 0, "reference/handler-calls.md#timeouts-and-retries", asUnevenOptions)
 

@@ -55,5 +55,7 @@ func (c Config) Validate() error {
 
 // security returns the settings that protect gRPC.
 func (c Config) security() rpc.SecuritySettings {
-	return rpc.SecuritySettings{TLS: c.TLS, Keys: c.List, Insecure: c.Insecure, Cluster: c.Cluster}
+	return rpc.SecuritySettings{
+		TLS: c.TLS, Keys: c.List, Insecure: c.Insecure, Cluster: c.Cluster, FailureTimeout: c.FailureTimeout,
+	}
 }

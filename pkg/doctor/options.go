@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/failure"
 )
 
 // sharedOption says what it means that processes differ in an option that they report by its value.
@@ -28,6 +29,9 @@ func sharedOptionNamed(name string) sharedOption {
 			meaning: "They use different keys and channels in Redis, so histories end when a topic moves, and sites miss messages.",
 			do:      "Give all routers and presence instances the same redis-fleet.",
 		}
+	case failure.OptionName:
+		return sharedOption{"That is safe, but the fleet tolerates only the pauses that the shortest value allows.",
+			"Give all processes the same failure_timeout. Releases before 0.12.0 always use 3s.", true}
 	case "history-wait":
 		return sharedOption{"Whether a message survives a failover of Redis depends on its topic.",
 			"Give all routers the same history-wait.", true}

@@ -3,12 +3,14 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -133,7 +135,12 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 	if node.GetService() == "router" && node.GetGossip() == nil {
 		f.Local = true // a router without gossip has no other processes
 	}
-	for name, value := range node.GetSharedOptions() {
+	shared := map[string]string{}
+	if node.GetService() != "" {
+		shared[failure.OptionName] = failure.Default.String() // no release reports the default
+	}
+	maps.Copy(shared, node.GetSharedOptions())
+	for name, value := range shared {
 		if f.Options == nil {
 			f.Options = map[string]map[string]string{}
 		}

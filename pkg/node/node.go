@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -66,6 +67,8 @@ type Options struct {
 	Refusals func() []refusal.Count
 	// Certificates lists when the certificates of the process expire; nil for none.
 	Certificates func() []tlsfiles.Expiry
+	// FailureTimeout is that of the process; nil for the default.
+	FailureTimeout *failure.Timeout
 }
 
 // New returns the node of a process that starts now.
@@ -75,6 +78,10 @@ func New(o Options) *Node {
 		telemetry: o.Telemetry, entered: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
 	}
 	n.AddFindings(func() []*adminv1.Finding { return unhealthy(o.ID, o.Telemetry) })
+	n.AddFindings(func() []*adminv1.Finding { return paused(o.Telemetry.Pauses, o.FailureTimeout) })
+	if own := o.FailureTimeout.Own(); own != failure.Default {
+		n.Share(failure.OptionName, own.String())
+	}
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
 		n.AddFindings(func() []*adminv1.Finding { return withoutUDP(g.Gossip().OnlyTCP) })

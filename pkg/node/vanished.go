@@ -24,7 +24,8 @@ func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 	f := checks.Details{
 		Subject: id,
 		Text:    fmt.Sprintf("%s %s at %s stopped responding at %s", role, id, address, at.UTC().Format("15:04:05 MST")),
-		Advice:  "If it crashed, check its log and the kernel's, and start it again. This finding disappears after 5 minutes.",
+		Advice: "If it crashed, check its log and the kernel's, and start it again. " +
+			"If it is only paused, give it more CPU time or raise failure_timeout. This finding disappears after 5 minutes.",
 	}
 	switch role {
 	case "edge":
@@ -32,7 +33,8 @@ func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 		return checks.VanishedEdge.Finding(f)
 	case "router":
 		f.Meaning = "The remaining routers took over its topics. If it has only lost its network, it may still acknowledge publishes."
-		f.Advice = "If it still runs, repair its network first: a restart loses the histories in its memory. " + f.Advice
+		f.Advice = "If it still runs, do not restart it, which loses the histories in its memory; " +
+			"check the load and the network of its machine. " + f.Advice
 		return checks.VanishedRouter.Finding(f)
 	default:
 		f.Meaning = "The remaining presence instances took over its topics; without any, presence lists miss the joins and leaves at other edges."

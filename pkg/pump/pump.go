@@ -28,6 +28,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/bypass"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
@@ -36,7 +37,7 @@ import (
 // too slow to detect an unresponsive peer.
 const (
 	HeartbeatInterval = time.Second
-	IdleTimeout       = 3 * time.Second
+	IdleTimeout       = failure.Stream // the option failure_timeout can extend it
 )
 
 // Limits of one message. gRPC's own limit must be larger than MaxBatchBytes plus the
@@ -74,7 +75,8 @@ func (s Stream[Item, Out, In]) Client(
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// Opening waits for the connection, which may never be established.
-	opening := time.AfterFunc(IdleTimeout, func() { cancel(ErrUnresponsive) })
+	timeout := failure.From(ctx)
+	opening := time.AfterFunc(timeout.Extend(IdleTimeout), func() { cancel(ErrUnresponsive) })
 	var request bypass.Request
 	opened, err := open(ctx, &request)
 	if !opening.Stop() || err != nil {
@@ -83,7 +85,7 @@ func (s Stream[Item, Out, In]) Client(
 	stream := bypass.Client(request.Pipe, opened)
 	received := receive(stream.Recv, s.Handle)
 	// Flow control may block the sender, so a timer detects an unresponsive peer.
-	silence := newSilenceTimer(received, func() {
+	silence := newSilenceTimer(received, timeout, func() {
 		if !grpccall.IsPatient(ctx) || received.messages.Load() == 0 {
 			cancel(ErrUnresponsive)
 		}
@@ -106,7 +108,7 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 	end := bypass.Server(bypass.Accepted(stream.Context()), stream)
 	received := receive(end.Recv, s.Handle)
 	ended := make(chan error, 2)
-	silence := newSilenceTimer(received, func() {
+	silence := newSilenceTimer(received, failure.From(ctx), func() {
 		if !grpccall.IsPatient(ctx) {
 			cancel(ErrUnresponsive)
 			ended <- context.Cause(ctx)
@@ -237,7 +239,7 @@ type silenceTimer struct {
 	done  atomic.Bool
 }
 
-func newSilenceTimer(r *receiver, expired func()) *silenceTimer {
+func newSilenceTimer(r *receiver, timeout *failure.Timeout, expired func()) *silenceTimer {
 	d := &silenceTimer{}
 	last, idle := r.messages.Load(), time.Duration(0)
 	ready := make(chan struct{})
@@ -248,7 +250,7 @@ func newSilenceTimer(r *receiver, expired func()) *silenceTimer {
 		}
 		if count := r.messages.Load(); count != last {
 			last, idle = count, 0
-		} else if idle += HeartbeatInterval; idle >= IdleTimeout {
+		} else if idle += HeartbeatInterval; idle >= timeout.Extend(IdleTimeout) {
 			expired()
 			return
 		}

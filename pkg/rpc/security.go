@@ -3,9 +3,11 @@ package rpc
 import (
 	"net"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -23,6 +25,7 @@ type Security struct {
 	insecure bool            // plaintext connections to other machines are allowed
 	refusals *refusal.Log    // nil in the zero value
 	cluster  clusterCheck
+	timeout  time.Duration // see [SecuritySettings]
 }
 
 // SecuritySettings contains the options of [Secure]. They must be valid.
@@ -36,6 +39,9 @@ type SecuritySettings struct {
 	// AcceptOwnKey adds OwnKey with the scope admin to a list that has keys, for services that call
 	// each other within one process.
 	AcceptOwnKey bool
+
+	// FailureTimeout is the option failure_timeout, for the connections of [Security.Dialer]; 0 for its default.
+	FailureTimeout time.Duration
 }
 
 // Secure reads the files in the settings.
@@ -45,6 +51,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 		return Security{}, err
 	}
 	security := Security{keys: &apikey.Current{}, ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
+	security.timeout = s.FailureTimeout
 	if s.TLS.Enabled() {
 		if security.tls, err = tlsfiles.Load(s.TLS, tel.Log); err != nil {
 			return Security{}, err
@@ -147,6 +154,7 @@ func (s Security) Refusals() *refusal.Log { return s.refusals }
 // Dialer returns a [Dial] function with the protection of s and with traces.
 func (s Security) Dialer(tel *telemetry.Telemetry) func(address string) (*grpc.ClientConn, error) {
 	options := append(s.Client(), Traced(tel))
+	options = append(options, grpccall.ConnectionTimes(failure.New(s.timeout))...)
 	return func(address string) (*grpc.ClientConn, error) { return Dial(address, options...) }
 }
 

@@ -93,6 +93,9 @@ type Telemetry struct {
 	// Loops are checked by /healthz and /readyz.
 	Loops *proc.Loops
 
+	// Pauses has the times in which the process did not run; nil if nothing measures them.
+	Pauses *proc.Pauses
+
 	repeats  *repeats     // nil for [Nop]
 	pipe     *proc.Output // nil if the log has another writer
 	meters   metric.MeterProvider

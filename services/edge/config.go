@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -42,6 +43,7 @@ type Config struct {
 	tlsfiles.TLS
 	tlsfiles.Public
 
+	failure.Option
 	Sockets
 	namespace.Settings
 	Balance
@@ -115,6 +117,7 @@ func Default() Config {
 		Routers:           seeds.List{fmt.Sprintf("127.0.0.1:%d", routersPort)},
 		DiscoveryInterval: seeds.DefaultInterval,
 		UplinkBytes:       16 << 20,
+		Option:            failure.Option{FailureTimeout: failure.Default},
 		Sockets: Sockets{
 			MountOptions: MountOptions{
 				Config:          admission,
@@ -170,7 +173,7 @@ func (c Config) Validate() error {
 	check(c.Capacity >= 1 && c.Capacity <= maxCapacity, "capacity: must be 1 to %d, got %d", maxCapacity, c.Capacity)
 	check(len(c.Cluster) <= maxCluster, "cluster: the name must have at most %d bytes", maxCluster)
 	check(len(c.Routers) > 0, "routers: at least one address is required")
-	problems.Add(c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext())
+	problems.Add(c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext(), failure.Check(c.Option))
 	check(c.UplinkBytes >= 1<<20, "uplink-bytes: must be at least 1MiB, got %s", c.UplinkBytes)
 	c.validate(check)
 	c.validateVolatileClaims(check)

@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -117,6 +118,7 @@ type Edge struct {
 	cfg         Config // of the start; only for options that need a restart
 	deps        Deps
 	incarnation uint64
+	timeout     *failure.Timeout
 	node        *node.Node
 	addresses   *socket.Addresses
 	refusals    *admit.Refusals
@@ -172,10 +174,13 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.settings.Store(&settings{Config: cfg}) // This is a placeholder: deriving the full settings needs the parts.
 	e.monitor = &monitor.Connections{Edge: cfg.ID, Incarnation: e.incarnation, All: e.clients.all, Endings: e.endings}
 	e.review = &review{edge: e, wake: make(chan struct{}, 1)}
+	e.timeout = failure.New(cfg.FailureTimeout)
+	deps.Telemetry.Pauses.Tolerate(e.timeout.Own,
+		"Its clients received nothing meanwhile, and in a fleet they may have appeared offline.")
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,
 		Refusals:     func() []refusal.Count { return append(e.rejected.List(), deps.Refusals.List()...) },
-		Certificates: deps.Certificates,
+		Certificates: deps.Certificates, FailureTimeout: e.timeout,
 	})
 	e.node.Warn(conf.Warnings(&cfg))
 	e.address = cfg.address(deps.Clients.Addr())
@@ -241,7 +246,7 @@ func (e *Edge) newParts() error {
 	e.uplink = uplink.New(uplink.Config{
 		ID: cfg.ID, Incarnation: e.incarnation, Version: version.Version, QueueBytes: int(cfg.UplinkBytes),
 	}, uplink.Deps{
-		Limits: e.rejected, Probe: e.deps.Probe, Resolve: e.deps.Resolve,
+		Limits: e.rejected, Probe: e.deps.Probe, Resolve: e.deps.Resolve, FailureTimeout: e.timeout, Pauses: tel.Pauses,
 		Behind: func() bool { return e.clients.sockets.Behind() },
 		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
 	})
@@ -257,6 +262,7 @@ func (e *Edge) newParts() error {
 		return err
 	}
 	e.histories = replay.New(e.callout, uplink.Decode)
+	e.histories.FailureTimeout = e.timeout
 	if e.hub, err = hub.New(e.uplink, e.histories, cfg.ID, tel.Meter); err != nil {
 		return err
 	}
@@ -389,7 +395,7 @@ func (e *Edge) Run(ctx context.Context) error {
 		e.conflict,
 		lifecycle.Func(e.serve),
 	)
-	if err := lifecycle.Run(ctx, components...); err != nil {
+	if err := lifecycle.Run(failure.With(ctx, e.timeout), components...); err != nil {
 		return fmt.Errorf("edge: %w", err)
 	}
 	return nil

@@ -35,11 +35,13 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/bridge"
@@ -112,10 +114,15 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Discovery != nil {
 		polled = deps.Discovery.Polled
 	}
+	timeout := failure.Of(deps.Membership, cfg.FailureTimeout)
+	if deps.Solo == nil {
+		deps.Telemetry.Pauses.Tolerate(func() time.Duration { return timeout.Extend(failure.Gossip) },
+			"That is long enough for the fleet to give the instance up, so presence lists may have been incomplete.")
+	}
 	process := node.New(node.Options{
 		ID: self.ID, Incarnation: self.Incarnation, Service: "presence", Version: self.Version,
 		Telemetry: deps.Telemetry, Membership: deps.Membership, Refusals: deps.Security.Refusals().List,
-		Certificates: deps.Security.Certificates,
+		Certificates: deps.Security.Certificates, FailureTimeout: timeout,
 	})
 	process.Share("site", cfg.Site)
 	if cfg.Bridge != "" {
@@ -130,6 +137,8 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		Node:       process,
 		Watchdog:   deps.Telemetry.Loops,
 		Solo:       deps.Solo,
+
+		FailureTimeout: timeout,
 	})
 	if err != nil {
 		return nil, err
@@ -149,6 +158,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	requests := grpccall.NewBudget(resources.MemoryLimit())
 	options := slices.Concat(deps.Security.Server(rpc.Access()), service.Interceptors(),
 		[]grpc.ServerOption{requests.Streams(), grpccall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
+	options = append(options, grpccall.StreamTimes(timeout))
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	public := requests.Registrar(server)
 	service.Register(public)

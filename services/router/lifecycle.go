@@ -26,6 +26,8 @@ const (
 	gossip    = 2 * time.Second // leaving: until the fleet has received the change
 	step      = 20 * time.Millisecond
 
+	longestStep = 500 * time.Millisecond // that counts towards a timeout
+
 	goAwayTime = 200 * time.Millisecond // leaving: until callers have received GOAWAY
 	// dismissTime is the time for callers to disconnect. gRPC waits 5 s for a client that does not
 	// confirm the GOAWAY, as an idle one of Python may, and closes the connection a second later.
@@ -124,6 +126,8 @@ func (r *Router) join(ctx context.Context, started func()) {
 		}
 	}
 	r.unknown.Store(false)
+	r.awaitSlowProcesses(ctx, min(time.Since(began), JoinTime))
+	joined = joined || prepared()
 	if !joined && ctx.Err() == nil {
 		log.WarnContext(ctx, "join timeout reached, serving without some edges or routers", "waited", time.Since(began), "unreachable", r.exchange.Suspects())
 	}
@@ -188,8 +192,12 @@ func (r *Router) leave(ctx context.Context) error {
 		r.handlers.Finish()
 		r.closePort(ctx, 2*goAwayTime)
 	case last: // no other router can order the broadcasts of handlers and backends
+		limit := LeaveTime
+		if !r.awaitResponses(ctx) {
+			limit = knowTime // the silent edges have had their time
+		}
 		r.handlers.Finish()
-		r.awaitEdges(ctx)
+		r.awaitEdges(ctx, limit)
 		r.dismissCallers(ctx, dismissTime)
 	}
 	r.edges.Leave()
@@ -198,12 +206,18 @@ func (r *Router) leave(ctx context.Context) error {
 	}
 	r.await(ctx, knowTime, func() bool { return r.stateInView() == meshv1.State_STATE_LEAVING && r.edges.Idle() })
 	r.exchange.HandOver()
+	handedOver := time.Now()
 	r.awaitHistories(ctx)
 	// An edge that has detached gets the time to return for its last messages, unless the port is closed. Only attached edges have a queue.
 	canLeave := func() bool {
 		return r.exchange.CanLeave() || last && len(r.edges.Queued()) == 0
 	}
-	if r.await(ctx, LeaveTime, canLeave) {
+	left := r.await(ctx, max(LeaveTime, r.timeout.Extend(LeaveTime)-time.Since(handedOver)), canLeave)
+	if !last {
+		delivered := r.awaitSlowEdges(ctx, r.timeout.PlannedWait()-time.Since(handedOver), r.edgesBehind)
+		left = delivered && r.await(ctx, knowTime, canLeave) // an edge that has just caught up may still publish here
+	}
+	if left {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))
@@ -229,17 +243,16 @@ func (r *Router) leave(ctx context.Context) error {
 
 // awaitEdges waits until each edge that has topics responds. An edge with a broken stream must
 // return for its last messages before the port closes.
-func (r *Router) awaitEdges(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, LeaveTime)
+func (r *Router) awaitEdges(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	absent := func(e exchange.EdgeInfo) bool {
 		if e.Interests == 0 && !e.Connected {
 			return false
 		}
-		_, err := r.edges.Call(ctx, e.Hello.GetId(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Describe{Describe: true}})
-		return err != nil
+		return !r.responds(ctx, e.Hello.GetId())
 	}
-	r.await(ctx, LeaveTime, func() bool { return !slices.ContainsFunc(r.exchange.Edges(), absent) })
+	r.await(ctx, limit, func() bool { return !slices.ContainsFunc(r.exchange.Edges(), absent) })
 }
 
 // handshakeTime is how long a connection may delay the stop of a router with its handshake.
@@ -298,13 +311,16 @@ func (r *Router) stateInView() meshv1.State {
 }
 
 // await waits until done returns true, but at most for limit. It returns the last result.
+// A pause of this process hardly counts, because the responses of that time are still unread.
 func (r *Router) await(ctx context.Context, limit time.Duration, done func() bool) bool {
 	for end := time.Now().Add(limit); ; {
 		if done() {
 			return true
 		}
-		if time.Now().After(end) || !wait.Sleep(ctx, step) {
+		slept := time.Now()
+		if slept.After(end) || !wait.Sleep(ctx, step) {
 			return false
 		}
+		end = end.Add(max(time.Since(slept)-longestStep, 0))
 	}
 }

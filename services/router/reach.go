@@ -53,5 +53,5 @@ func (c *firstContact) failed() bool {
 	if c.without.IsZero() || c.connected || !slices.ContainsFunc(c.router.otherRouters(), ownsTopics) {
 		c.without = time.Now()
 	}
-	return time.Since(c.without) > JoinTime
+	return time.Since(c.without) > c.router.timeout.Extend(JoinTime)
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
@@ -79,6 +80,7 @@ type Deps struct {
 type Router struct {
 	deps     Deps
 	settings atomic.Pointer[settings]
+	timeout  *failure.Timeout
 	node     *node.Node
 	steps    *steps.Recent
 	exchange *exchange.Exchange
@@ -126,6 +128,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: entrance.NewCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.store != nil)
+	r.timeout = failure.Of(deps.Membership, cfg.FailureTimeout)
+	options.FailureTimeout = r.timeout
 	counted, err := monitor.NewCounts(tel.Meter)
 	if err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
@@ -138,7 +142,10 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true, KeepsInterests: true, Cuts: true}
-	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log, Status: r.status})
+	m := mesh.New(x, mesh.Config{
+		Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log,
+		Status: r.status, FailureTimeout: r.timeout,
+	})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
 	edges.SetRestriction(topicrules.Restriction(first.topics.All()))
 	if err := monitor.Observe(tel.Meter, x, edges, m); err != nil {
@@ -167,7 +174,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	workers := grpc.NumStreamWorkers(callWorkers)
-	common := append(chain.Port(), requests.Streams(), workers)
+	common := append(chain.Port(), requests.Streams(), grpccall.StreamTimes(r.timeout), workers)
 	if r.inner = newInnerServer(deps, common); r.inner != nil { // then the port has only backends
 		followed = append(followed, requests.SmallWindow())
 		deps.Solo.LimitAPI = r.limitAPI
@@ -222,8 +229,12 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	deps, self := r.deps, r.deps.Membership.Self()
 	process := node.New(node.Options{
 		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: deps.Telemetry, StartsTraces: true, Membership: deps.Membership,
-		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
+		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates, FailureTimeout: r.timeout,
 	})
+	if deps.Solo == nil {
+		deps.Telemetry.Pauses.Tolerate(func() time.Duration { return r.timeout.Extend(failure.Gossip) },
+			"That is long enough for other routers to take over its topics, so publishes may have failed.")
+	}
 	process.Share(sharedHistories, r.topics().HistoryTopics())
 	process.Share("history-store", cfg.storeName())
 	process.Share("site", cfg.Site)
@@ -389,6 +400,8 @@ func (r *Router) clock(ctx context.Context) error {
 // reconnect closes every stream, so that edges and routers open new ones.
 func (r *Router) reconnect(ctx context.Context) {
 	r.deps.Telemetry.Log.WarnContext(ctx, "router was paused or replaced for a while, rejoining the fleet")
+	r.deps.Telemetry.Pauses.Blame("The router gave up its topics and joined again. Publishes may have failed, " +
+		"and the clients of histories in its memory had to refetch.")
 	r.streams.End(errHung)
 	r.mesh.Reconnect()
 }

@@ -52,7 +52,7 @@ func (r *Router) limitAPI(ctx context.Context) {
 	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
-	r.awaitEdges(ctx)
+	r.awaitEdges(ctx, LeaveTime)
 }
 
 // latePublishes returns the exceptions to the refusal of [Router.limitAPI], or nil in a fleet.

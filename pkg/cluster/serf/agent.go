@@ -9,10 +9,11 @@ import (
 	"github.com/hashicorp/memberlist"
 	gossip "github.com/hashicorp/serf/serf"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 )
 
-// Timeouts of gossip. The failure of a member is detected within about two seconds. The
+// Timeouts of gossip. By default, the failure of a member is detected within about two seconds. The
 // member is forgotten after minutes, because its name is never used again.
 const (
 	broadcastTimeout = time.Second
@@ -36,7 +37,7 @@ func agentConfig(c Config, self cluster.Member, events chan<- gossip.Event) (*go
 	list.Logger = logger
 	config := gossip.DefaultConfig()
 	config.NodeName = nodeName(self)
-	config.Tags = encodeTags(self)
+	config.Tags = c.tagsOf(self)
 	config.EventCh = events
 	config.MemberlistConfig = list
 	config.Logger = logger
@@ -61,6 +62,10 @@ func listConfig(c Config) (*memberlist.Config, error) {
 	list.ProbeTimeout = 100 * time.Millisecond
 	list.SuspicionMult = 3
 	list.SuspicionMaxTimeoutMult = 2
+	if c.patient() { // the wait is the same with and without the confirmations of other members
+		list.SuspicionMult = int(failure.New(c.FailureTimeout).Extend(failure.Gossip) / list.ProbeInterval)
+		list.SuspicionMaxTimeoutMult = 1
+	}
 	list.AwarenessMaxMultiplier = 3
 	list.GossipInterval = 50 * time.Millisecond
 	list.GossipNodes = 4

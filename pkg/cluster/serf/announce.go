@@ -58,7 +58,7 @@ func (s *Serf) repeatLostChange(agent *gossip.Serf) {
 	s.mu.Lock()
 	self, leaving := s.self, s.leaving != nil
 	s.mu.Unlock()
-	if leaving || maps.Equal(agent.LocalMember().Tags, encodeTags(self)) {
+	if leaving || maps.Equal(agent.LocalMember().Tags, s.config.tagsOf(self)) {
 		return
 	}
 	s.config.Log.Warn("gossip: new state was lost, sending it again", "state", self.State)

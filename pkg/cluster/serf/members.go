@@ -25,7 +25,7 @@ func (s *Serf) processes() []cluster.Member {
 	}
 	name := nodeName(self)
 	for _, node := range agent.Members() {
-		if node.Status != gossip.StatusAlive || node.Name == name {
+		if node.Status != gossip.StatusAlive || node.Name == name || s.crashed(node.Name) {
 			continue
 		}
 		if m, err := decodeTags(node.Tags); err == nil {
@@ -60,6 +60,7 @@ func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.watchID()
 	s.noteTwins()
 	wait.Wake(s.news)
+	wait.Wake(s.review)
 	wait.Wake(s.changed)
 }
 

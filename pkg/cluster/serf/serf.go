@@ -6,7 +6,7 @@
 // # Goroutines
 //
 // Run starts one goroutine that processes the events of serf, one that announces changes, one that joins the seeds,
-// one that corrects a guessed address of this member,
+// one that corrects a guessed address of this member, one that looks for crashes if failure_timeout is raised,
 // and one that finds the addresses of the seeds, with those of package seeds. Each seed, each join and a
 // leave have a goroutine, too. Run waits for all of them. Serf starts about seventeen goroutines and
 // does not wait for them: some end a few seconds after Run has returned, and one never
@@ -29,6 +29,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/skein-mesh/skein/internal/advertise"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -65,6 +66,8 @@ type Serf struct {
 	changes metric.Int64Counter
 	changed chan struct{}
 	news    chan struct{} // wakes announce
+	review  chan struct{} // wakes watchPatiently
+	timeout *failure.Timeout
 	created chan struct{} // closed once agent is set
 	foreign chan error    // receives the reason why this member must not join the fleet
 
@@ -84,6 +87,7 @@ type Serf struct {
 	imposter cluster.Member // the latest process that uses the id of this member
 	twins    twins
 	vanished []cluster.Vanished
+	vitals   map[string]*vitals // by name; empty unless this member is patient
 	joining  []*seed
 	onlyTCP  string             // see [cluster.Gossip]
 	warnings loglimit.Allowance // of seeds that cannot be reached
@@ -130,6 +134,9 @@ func New(c Config) (*Serf, error) {
 		changes: changes,
 		changed: make(chan struct{}, 1),
 		news:    make(chan struct{}, 1),
+		review:  make(chan struct{}, 1),
+		timeout: failure.New(c.FailureTimeout),
+		vitals:  map[string]*vitals{},
 		created: make(chan struct{}),
 		foreign: make(chan error, 1),
 		self:    c.Self,
@@ -157,6 +164,9 @@ func (s *Serf) Run(ctx context.Context) error {
 	joining.Go(func() { s.joinSeeds(joinCtx, agent) })
 	joining.Go(func() { s.announce(joinCtx, agent) })
 	joining.Go(func() { s.trackAddress(joinCtx) })
+	if s.config.patient() {
+		joining.Go(func() { s.watchPatiently(joinCtx, agent) })
+	}
 	var foreign error
 	select {
 	case <-ctx.Done():
@@ -249,7 +259,7 @@ func (s *Serf) change(apply func(*cluster.Member)) error {
 
 // sendTags gossips the state of this member. The caller holds the lock tags.
 func (s *Serf) sendTags(agent *gossip.Serf, self cluster.Member) {
-	if err := agent.SetTags(encodeTags(self)); err != nil {
+	if err := agent.SetTags(s.config.tagsOf(self)); err != nil {
 		s.config.Log.Warn("gossip: new state is sent late", "state", self.State, "error", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -22,6 +23,8 @@ type Settings struct {
 	Keys              []string      `conf:"gossip-keys" usage:"keys that encrypt gossip, each 16, 24 or 32 bytes in base64; the first encrypts, all decrypt" secret:"true"`
 	KeyFile           string        `conf:"gossip-key-file" usage:"file with gossip keys, one per line, as an alternative to gossip-keys; skein keys rotate needs write access to its folder" secret:"file"`
 	Insecure          bool          `conf:"insecure" usage:"allow gossip without a key and gRPC without TLS on addresses other than loopback"`
+
+	failure.Option
 }
 
 // DefaultPort is the gossip port of routers. Strategies without a port use it. This
@@ -31,7 +34,10 @@ const DefaultPort = 7946
 // DefaultSettings returns settings for one machine. Gossip listens on port, which differs
 // by service.
 func DefaultSettings(port int) Settings {
-	return Settings{Gossip: fmt.Sprintf("127.0.0.1:%d", port), DiscoveryInterval: seeds.DefaultInterval, Cluster: "skein"}
+	return Settings{
+		Gossip: fmt.Sprintf("127.0.0.1:%d", port), DiscoveryInterval: seeds.DefaultInterval, Cluster: "skein",
+		Option: failure.Option{FailureTimeout: failure.Default},
+	}
 }
 
 // Validate returns all errors in s.
@@ -43,7 +49,7 @@ func (s Settings) Validate() error {
 		_, _, err := cluster.SplitHostPort(s.Advertise)
 		p.Check(err == nil, "gossip-advertise: %w", err)
 	}
-	p.Add(s.Join.Validate("join", s.DiscoveryInterval))
+	p.Add(s.Join.Validate("join", s.DiscoveryInterval), failure.Check(s.Option))
 	p.Check(s.Cluster != "" && len(s.Cluster) <= memberlist.LabelMaxSize,
 		"cluster: the name must have 1 to %d bytes", memberlist.LabelMaxSize)
 	_, err = s.keys()

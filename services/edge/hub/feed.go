@@ -2,7 +2,6 @@ package hub
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/follow"
@@ -109,30 +108,6 @@ func (f *feed) Deliver(b channel.Broadcast) {
 // Stray implements [follow.Sink]. Subscribers that resume notice the position.
 func (f *feed) Stray(b channel.Broadcast) { f.Deliver(b) }
 
-const (
-	// failInterval is the time between the ends of two channels after histories were lost, over all
-	// topics. Otherwise, all clients would join and reload at the same time.
-	failInterval = 300 * time.Microsecond
-	// failSpread limits the wait behind other topics, because a channel receives nothing until it ends.
-	failSpread = 10 * time.Second
-)
-
-// failTurns gives each of these channels its time.
-type failTurns struct {
-	mu   sync.Mutex
-	next time.Time
-}
-
-// take returns the time until the next turn. If all within [failSpread] are taken, channels share them.
-func (t *failTurns) take() time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	now := time.Now()
-	wait := max(t.next.Sub(now), 0)
-	t.next = now.Add(wait + failInterval)
-	return wait % failSpread
-}
-
 // Lost implements [follow.Sink]. It ends the channels that resume, and all others too if
 // they missed a broadcast. Their clients join again.
 func (f *feed) Lost(missed bool) {
@@ -152,12 +127,7 @@ func (f *feed) end(matches func(*Subscription) bool) {
 		}
 		t.remove(s)
 		f.hub.counts.members.Add(-1)
-		time.AfterFunc(max(after, f.hub.failTurns.take()), func() {
-			defer f.hub.later.run()
-			f.shard.mu.Lock()
-			defer f.shard.mu.Unlock()
-			s.Failed()
-		})
+		f.hub.failAfter(max(after, f.hub.failTurns.take()), f.shard, s)
 		after += failInterval
 	}
 	if after > 0 && len(t.members) == 0 {

@@ -264,7 +264,8 @@ func (h *Hub) confirm(name string, err error) []Subscriber {
 
 // Fail removes the subscribers of every confirmed topic that match accepts, because their
 // router is unreachable or broadcasts may be missing. If the topic has a history, Fail
-// reads the missing broadcasts instead. match is called while a lock of the hub is held.
+// reads the missing broadcasts instead. Many subscribers learn it one after the other, within 5 s.
+// match is called while a lock of the hub is held.
 func (h *Hub) Fail(match func(topic string) bool) {
 	for i := range h.shards {
 		h.failShard(&h.shards[i], match)
@@ -276,8 +277,12 @@ func (h *Hub) failShard(sh *shard, match func(topic string) bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, t := range sh.topics {
-		if t.confirmed && match(t.name) {
+		switch {
+		case !t.confirmed || !match(t.name):
+		case t.feed != nil:
 			h.interrupt(sh, t)
+		default:
+			h.failInTurns(sh, t)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/hub"
@@ -47,6 +48,9 @@ func (s untraced) ReadHistoryWithin(
 // Reader reads histories. It implements [hub.Histories]. All methods may be called
 // concurrently.
 type Reader struct {
+	// FailureTimeout extends [Timeout]. Set it before the first read.
+	FailureTimeout *failure.Timeout
+
 	source tracedSource
 	decode func(*meshv1.Broadcast) channel.Broadcast
 
@@ -149,7 +153,8 @@ func (c *call) next(after uint64) {
 const retryInterval = 50 * time.Millisecond
 
 func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error) {
-	if again := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout); again && time.Since(c.began) < Timeout {
+	again := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout)
+	if again && time.Since(c.began) < c.reader.FailureTimeout.Extend(Timeout) {
 		time.AfterFunc(retryInterval, func() { c.next(after) })
 		return
 	}

@@ -87,7 +87,7 @@ func (c *core) passBarriers(id string, fx *effects) {
 	all, delivers := c.barriers[id], c.delivers(id)
 	n := 0
 	for _, b := range all {
-		if !b.reached() && delivers && c.now.Sub(b.since) < OwnerTimeout {
+		if !b.reached() && delivers && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout) {
 			break
 		}
 		fx.flushed = append(fx.flushed, b.done)

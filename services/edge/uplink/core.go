@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -12,8 +13,8 @@ import (
 // Timeouts.
 const (
 	// OwnerTimeout is the maximum time that a publish or a join waits for an owner. An
-	// owner that is unreachable for this time makes its topics fail.
-	OwnerTimeout = 5 * time.Second
+	// owner that is unreachable for this time makes its topics fail. The option failure_timeout can extend it.
+	OwnerTimeout = failure.Request
 	// ViewTimeout is the maximum time that a join waits until the edge and the owner
 	// have the same view.
 	ViewTimeout = 500 * time.Millisecond
@@ -25,7 +26,8 @@ const (
 // may be called concurrently.
 type core struct {
 	// Static after construction.
-	limit   int           // maximum size of the buffered publishes, in bytes
+	limit   int // maximum size of the buffered publishes, in bytes
+	timeout *failure.Timeout
 	changed chan struct{} // capacity one; signals that the known routers may have changed
 
 	// mu guards the fields below.
@@ -35,6 +37,7 @@ type core struct {
 	closed        bool
 	attached      map[*routerStream]struct{} // streams whose router reported its view
 	inboxes       map[string]*inbox          // by router id
+	replaced      map[string]*inbox          // those of earlier processes with these ids, until the next sweep
 	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	outside       map[ring.Member]bool       // routers that refuse backends, because the edges serve another group
 	adopted       view
@@ -99,7 +102,8 @@ func newCore(limit int, now time.Time) *core {
 	return &core{
 		limit: limit, changed: make(chan struct{}, 1), swept: now, now: now,
 		attached: map[*routerStream]struct{}{}, streams: map[string]*routerStream{}, inboxes: map[string]*inbox{},
-		topics: newTopics(), pending: map[string]*want{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
+		replaced: map[string]*inbox{},
+		topics:   newTopics(), pending: map[string]*want{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
 	}
 }
 
@@ -183,24 +187,32 @@ func (c *core) confirm(p *routerStream, fx *effects) {
 // arrived that are not read yet.
 const longestPause = 10 * SweepInterval
 
-// sweep handles all timeouts. It is called every [SweepInterval].
+// sweep handles all timeouts. It is called every [SweepInterval], and before the end of a stream is judged.
 func (c *core) sweep(now time.Time, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.now = c.now.Add(min(now.Sub(c.swept), longestPause))
+	elapsed := max(now.Sub(c.swept), 0) // two callers can overtake each other
+	c.now = c.now.Add(min(elapsed, longestPause))
 	c.swept = now
+	if elapsed >= behindTime {
+		c.notePause()
+	}
 	c.expire(fx)
 	c.passAllBarriers(fx)
 	for _, p := range c.streams {
+		c.measureLag(p)
 		if len(p.waiting) > 0 {
 			c.confirm(p, fx)
 		}
 	}
 	for topic, w := range c.pending {
-		if c.now.Sub(w.since) >= OwnerTimeout {
+		if c.now.Sub(w.since) >= c.timeout.Extend(OwnerTimeout) {
 			c.forget(topic)
 			fx.confirm(topic, channel.ErrUnavailable)
 		}
+	}
+	if c.closed {
+		return
 	}
 	c.watchTenures(fx)
 	c.watchOwners(fx)

@@ -161,7 +161,7 @@ func (c *core) abandon(p *routerStream, fx *effects) {
 // expire fails publishes after [OwnerTimeout]. It begins with the buffered ones, so
 // that none of them is sent immediately before its timeout.
 func (c *core) expire(fx *effects) {
-	late := c.now.Add(-OwnerTimeout)
+	late := c.now.Add(-c.timeout.Extend(OwnerTimeout))
 	if c.buffered > 0 {
 		for _, f := range c.flows {
 			c.expireBuffered(f, late, fx)

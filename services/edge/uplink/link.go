@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -121,9 +122,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return r.handle(callCtx, m)
 		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
-	p.unresponsive = errors.Is(err, pump.ErrUnresponsive) || status.Code(err) == codes.DeadlineExceeded
-	l.uplink.core.detached(p, &r.fx)
-	l.uplink.apply(&r.fx, l.local)
+	r.end(err)
 	over()
 	p.calls.wait()
 	if l.id == "" && status.Code(err) == codes.Aborted {
@@ -146,6 +145,9 @@ type receiver struct {
 // handle handles the fields of one message in the order of their field numbers.
 func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	u, c := r.link.uplink, r.link.uplink.core
+	if m.GetHeartbeat() {
+		r.stream.heartbeats.Add(1)
+	}
 	if hello := m.GetHello(); hello != nil {
 		if err := r.greet(hello); err != nil {
 			return err
@@ -185,6 +187,24 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	}
 	u.apply(&r.fx, r.link.local)
 	return nil
+}
+
+// end handles the end of the stream, or the failure to open it.
+func (r *receiver) end(err error) {
+	u := r.link.uplink
+	if grpccall.PortClosed(err) {
+		u.core.portClosed(r.link.id)
+	}
+	if status.Code(err) == codes.DeadlineExceeded {
+		r.stream.dismissed = true
+		u.deps.Pauses.Blame("Routers closed the streams of the edge, and its clients may have appeared offline.")
+	}
+
+	if r.stream.view != nil { // after a pause, this goroutine may be the first to run
+		u.core.sweep(time.Now(), &r.fx)
+	}
+	u.core.detached(r.stream, &r.fx)
+	u.apply(&r.fx, r.link.local)
 }
 
 // begin records the position of the next delivery.

@@ -36,7 +36,7 @@ func (c *core) watchOwners(fx *effects) {
 			o = &outage{since: c.now, failed: c.now}
 		}
 		down[id] = o
-		if c.now.Sub(o.failed) >= OwnerTimeout {
+		if c.now.Sub(o.failed) >= c.untilAgreed(id, OwnerTimeout) {
 			o.failed, lost[id] = c.now, true
 		}
 		if c.now.Sub(o.since) >= OwnerTimeout {
@@ -66,6 +66,17 @@ func (c *core) watchOwners(fx *effects) {
 		owner := c.adopted.ring.Owner
 		fx.fail(fmt.Sprint("no stream to it for ", OwnerTimeout), func(topic string) bool { return lost[owner(topic)] })
 	}
+}
+
+// untilAgreed extends the wait for an owner without a stream if some router has already dropped it. Those that still
+// report it may only be paused.
+func (c *core) untilAgreed(owner string, wait time.Duration) time.Duration {
+	for _, p := range c.streams {
+		if !p.view.ring.Has(owner) {
+			return c.timeout.Extend(wait)
+		}
+	}
+	return wait
 }
 
 // watchReady makes the edge ready when all reachable owners have received its topics.

@@ -20,18 +20,18 @@ type routerStream struct {
 	// calls from the router without a response
 	calls *calls
 
-	load     congestion.Control // of out
-	received atomic.Uint64      // number of the last delivery
+	load       congestion.Control // of out
+	received   atomic.Uint64      // number of the last delivery
+	heartbeats atomic.Uint64      // from the router
 
 	// Owned by the stream's sender until the stream ended, then by the core.
-	sent         atomic.Uint64 // seq of the last publish that was passed to gRPC
-	unresponsive bool          // the stream has timed out
+	sent      atomic.Uint64 // seq of the last publish that was passed to gRPC
+	dismissed bool          // the router has ended the stream because this edge was silent
 
 	// Guarded by the core's mu.
 	id          string // of the router, "" before its hello
 	incarnation uint64
 	inbox       *inbox    // of the router, set by its hello
-	replaced    *inbox    // of an earlier process with that id; nil for none
 	view        *view     // last view that the router reported; nil before the first
 	steps       uint64    // seq of the last interest step
 	bucket      int       // index of the next bucket of topics to announce
@@ -44,6 +44,7 @@ type routerStream struct {
 	delivered   uint64    // number of the last delivery that the hub has
 	waiting     []waiting // joins that wait for an acknowledgement, by seq
 	window      window
+	lag         lag
 }
 
 // waiting is a topic whose joins are confirmed when the router acknowledges an interest

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -71,6 +72,9 @@ type Deps struct {
 
 	// Watchdog watches the delivery of broadcasts to clients of all transports; it may be nil.
 	Watchdog *proc.Loops
+
+	FailureTimeout *failure.Timeout // nil for the default
+	Pauses         *proc.Pauses     // learns the effects of a pause; may be nil
 }
 
 // Local receives the results of an uplink. Its methods must not block.
@@ -100,6 +104,7 @@ type Uplink struct {
 // New returns an uplink. It connects in [Uplink.Run].
 func New(cfg Config, deps Deps) *Uplink {
 	u := &Uplink{cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, time.Now())}
+	u.core.timeout = deps.FailureTimeout
 	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
 	u.counters.measure(deps.Meter)
 	return u
@@ -188,9 +193,9 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 		select {
 		case <-ctx.Done():
 		case <-u.core.changed:
-		case now := <-tick.C:
+		case <-tick.C:
 			u.deps.Limits.ReachedInTotal(steps.UplinkQueue, uint64(max(u.counters.overloaded.Load(), 0)))
-			u.core.sweep(now, &fx)
+			u.core.sweep(time.Now(), &fx) // the time of a tick hides a pause
 			u.apply(&fx, local)
 		}
 	}
@@ -223,6 +228,7 @@ func (u *Uplink) apply(fx *effects, local Local) {
 	}
 	if fx.lost != nil {
 		u.deps.Log.Warn("topic owner was unreachable, closing channels", "cause", strings.Join(slices.Compact(fx.whyLost), "; "))
+		u.deps.Pauses.Blame("The edge may have missed messages, so clients of topics without a history had to rejoin.")
 		local.Fail(fx.lost)
 	}
 	clear(fx.answered)

@@ -44,11 +44,17 @@ func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
 	known := c.inboxes[p.id]
 	p.inbox = known
 	if known == nil || known.incarnation != p.incarnation {
-		p.inbox, p.replaced = &inbox{incarnation: p.incarnation}, known
+		p.inbox = &inbox{incarnation: p.incarnation}
 	}
 	p.inbox.used = c.now
+	if !p.seed {
+		p.inbox.open++
+	}
 	if p.seed && c.streams[p.id] != nil || c.outdated(p) {
 		return false
+	}
+	if known != nil && known != p.inbox {
+		c.replaced[p.id] = known
 	}
 	c.inboxes[p.id] = p.inbox
 	return true
@@ -109,6 +115,9 @@ func (c *core) detached(p *routerStream, fx *effects) {
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if p.inbox != nil && !p.seed {
+		p.inbox.open--
+	}
 	if _, ok := c.attached[p]; !ok {
 		return
 	}
@@ -236,8 +245,7 @@ func (c *core) missed(p *routerStream, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id := p.id
-	others := slices.DeleteFunc(slices.Clone(c.adopted.ring.Members()), func(m ring.Member) bool { return m.ID == id })
-	owner := ring.New(append(others, ring.Member{ID: id, Incarnation: p.incarnation})...).Owner
+	owner := including(c.adopted.ring, id).Owner
 	const why = " no longer has the deliveries that this edge missed"
 	fx.fail(id+why, func(topic string) bool { return owner(topic) == id })
 	c.failOwned(id, p.inbox.ring, why, fx)

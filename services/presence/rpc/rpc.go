@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
@@ -83,6 +84,8 @@ type Deps struct {
 	Log        *slog.Logger
 	Meter      metric.Meter
 	Solo       *solo.Process // nil unless all services are in this process
+
+	FailureTimeout *failure.Timeout // nil for the default
 }
 
 // New returns the services of an instance.
@@ -92,6 +95,7 @@ func New(d Deps) (*Service, error) {
 		fleetState: newFleetState(self), store: newPresenceStore(d.Watchdog.Add("tracks online users")), members: d.Members, peers: newPeers(d.Members, d.Dial),
 		node: d.Node, queues: defaultQueues(),
 	}
+	s.store.store.Tolerate(d.FailureTimeout)
 	if s.polled = d.Polled; s.polled == nil {
 		s.polled = func() bool { return false }
 	}

@@ -1,10 +1,17 @@
 package store
 
-import "time"
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/internal/failure"
+)
 
 // HangTime is the maximum pause of a process after which its data is still valid. Edges
 // connect to another instance after the same time without a message.
-const HangTime = 3 * time.Second
+const HangTime = failure.Stream
+
+// Tolerate extends [HangTime] by the option failure_timeout.
+func (l *Store) Tolerate(timeout *failure.Timeout) { l.timeout = timeout }
 
 // Awake must be called before any other method that takes the time. Attached edges send a
 // heartbeat every second, and [Store.Tick] runs for detached edges. A longer pause
@@ -17,11 +24,13 @@ const HangTime = 3 * time.Second
 func (l *Store) Awake(now time.Time) bool {
 	last := l.called
 	l.called = now
-	if len(l.edges) == 0 || now.Sub(last) < HangTime {
+	if len(l.edges) == 0 || now.Sub(last) < l.timeout.Extend(HangTime) {
 		return true
 	}
 	stats, topics, remote := l.stats, l.topics, l.remote
+	timeout := l.timeout
 	*l = *New(l.limits, now)
+	l.timeout = timeout
 	l.stats, l.remote = stats, remote
 	l.stats.Presences, l.stats.Moving = 0, 0
 	for name, old := range topics {

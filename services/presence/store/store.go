@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -45,6 +46,7 @@ var (
 // Store contains the online users in the topics of one instance.
 type Store struct {
 	limits   Limits
+	timeout  *failure.Timeout
 	topics   map[string]*topic
 	edges    map[string]*Edge
 	sites    map[string]*Edge    // other sites

@@ -13,8 +13,10 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -89,7 +91,6 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: cancel}
-	defer p.close(ctx)
 	err := pump.Stream[item, meshv1.AttachResponse, meshv1.AttachRequest]{
 		First:     &meshv1.AttachResponse{Hello: s.hello, Restriction: s.restriction.Load()},
 		Queue:     p.out,
@@ -99,6 +100,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 		Heartbeat: s.heartbeat,
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
 	}.Server(ctx, stream)
+	p.close(ctx, err)
 	return pump.Status(err)
 }
 
@@ -203,7 +205,12 @@ func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {
 	return nil
 }
 
-func (p *edgeStream) close(ctx context.Context) {
+// closedByEdge reports whether a stream ended from the other side: the edge has closed it, or its connection broke.
+func closedByEdge(reason error) bool {
+	return reason == nil || errors.Is(reason, context.Canceled) || status.Code(reason) == codes.Canceled
+}
+
+func (p *edgeStream) close(ctx context.Context, reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.over = true
@@ -211,12 +218,15 @@ func (p *edgeStream) close(ctx context.Context) {
 	if p.edge != nil {
 		p.server.exit(p)
 		p.calls.end()
+		if !closedByEdge(reason) {
+			p.server.exchange.StreamSilent(p.edge)
+		}
 		p.server.exchange.StreamLost(p.edge)
 		level := slog.LevelInfo
 		if errors.Is(context.Cause(ctx), errReplaced) { // The edge is still attached. Every start of an edge does this.
 			level = slog.LevelDebug
 		}
-		p.server.log.Log(ctx, level, "edge detached", "edge", p.edge.ID(), "reason", context.Cause(ctx))
+		p.server.log.Log(ctx, level, "edge detached", "edge", p.edge.ID(), "reason", cmp.Or(reason, io.EOF))
 	}
 }
 

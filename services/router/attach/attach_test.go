@@ -35,7 +35,7 @@ func TestCallsReachAnEdgeWhoseStreamsAttachTogether(t *testing.T) {
 		}
 		attaching.Wait()
 		for len(replaced) > 0 {
-			(<-replaced).close(t.Context())
+			(<-replaced).close(t.Context(), nil)
 		}
 		// The call returns the error of its context only after a stream has queued it.
 		if _, err := s.Call(ended, "edge", &meshv1.EdgeCall{}); !errors.Is(err, context.Canceled) {

@@ -38,6 +38,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 			return nil, nil, ErrEarlierIncarnation
 		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.YieldsToBootstrap(x.opts.Now()):
 			return nil, nil, ErrAttached
+		case has == is && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
 		case has == is:
 			continued = replaced
 		case !old.Stopping: // its host may have restarted before the stream timed out
@@ -58,13 +59,27 @@ func (x *Exchange) StreamLost(e *Edge) {
 	x.wake()
 }
 
+// StreamSilent precedes [Exchange.StreamLost] if the edge has not closed its stream, and so may only be paused.
+func (x *Exchange) StreamSilent(e *Edge) {
+	x.exclusively(func() { e.edge.Silent = true })
+}
+
+// SlowEdges returns the edges for which the start or the stop of this router waits.
+func (x *Exchange) SlowEdges() fanout.Slow {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	slow := x.audience.Edges.Slow()
+	slow.Missing, slow.Unreported = x.members.Lacking(x.audience.Edges.Attached())
+	return slow
+}
+
 // Interest applies one change to the topics of an edge. It returns the hash of a view
 // that this router had after it had applied the complete change.
 func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {
 	edges := x.audience.Edges
 	if i.GetStopping() {
 		x.begin()
-		e.edge.Stopping = true
+		edges.Stop(e.edge)
 		x.commit()
 	}
 	if fanout.Begins(i) {

@@ -3,6 +3,7 @@ package exchange
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
@@ -109,6 +110,8 @@ type Options struct {
 	Parallel bool
 	// Status connects the ownership of topics with the life cycle of the router. It may be nil.
 	Status *ownership.Status
+	// FailureTimeout extends the waits for silent processes. Nil keeps the times above.
+	FailureTimeout *failure.Timeout
 }
 
 // Trace follows broadcasts through an exchange. Each method returns the broadcast to send

@@ -126,6 +126,9 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	}
 	if m.GetEdges() != nil {
 		x.peers.SetEdges(in.id, publish.EdgesOf(m.GetEdges()))
+		reports := x.peers[in.id].Reports
+		reports.Awaited = publish.AwaitedOf(m.GetEdges())
+		x.peers.SetReports(in.id, reports)
 	}
 	for _, interests := range m.GetInterests() {
 		x.audience.Edges.TakeOver(in.id, interests, x.opts.Now())

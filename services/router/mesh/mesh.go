@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -36,6 +37,8 @@ type Config struct {
 	Dial       func(address string) (*grpc.ClientConn, error)
 	Log        *slog.Logger
 	Status     *ownership.Status // is set by the router, and may be nil
+
+	FailureTimeout *failure.Timeout // nil for the default
 }
 
 // Mesh has the links to the other routers. All methods may be called concurrently.
@@ -56,6 +59,7 @@ func New(x *exchange.Exchange, c Config) *Mesh {
 // Run opens and closes links according to the membership, and sends the members to the
 // exchange, until ctx ends. All links have ended when it returns.
 func (m *Mesh) Run(ctx context.Context) error {
+	ctx = failure.With(ctx, m.config.FailureTimeout)
 	defer m.stopAll()
 	for {
 		members := m.config.Membership.Members()

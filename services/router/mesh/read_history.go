@@ -9,12 +9,13 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 // historyTimeout is the maximum time for which a call waits for the owner of a topic.
-const historyTimeout = 5 * time.Second
+const historyTimeout = failure.Request
 
 // historyRetry is the time between two attempts to read.
 const historyRetry = 20 * time.Millisecond
@@ -27,7 +28,7 @@ const storeFailed = "the history store failed: "
 func (m *Mesh) ReadHistory(
 	ctx context.Context, req *meshv1.ReadHistoryRequest, hasHistory func(topic string) bool,
 ) (*meshv1.ReadHistoryResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.config.FailureTimeout.Extend(historyTimeout))
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	for {

@@ -101,8 +101,9 @@ func (c viewChange) any() bool { return len(c.gained) > 0 || c.leaves || c.resum
 
 // follow adopts the current view, and adds the routers that it has lost.
 func (a *Absence) follow(now time.Time) (c viewChange) {
-	c.resumes = a.isolated && !a.owners.Isolated
-	a.isolated = a.owners.Isolated
+	isolated := a.owners.Isolated && !a.owners.Tolerated
+	c.resumes = a.isolated && !isolated
+	a.isolated = isolated
 	if a.isolated {
 		a.EdgeLost(now)
 	}

@@ -32,6 +32,8 @@ type Owners struct {
 
 	// Isolated is set while this router is cut off. It keeps its topics, but orders nothing.
 	Isolated bool
+	// Tolerated is set with Isolated while the silence is too short for others to have taken over.
+	Tolerated bool
 
 	peers    publish.Peers
 	earlier  []ring.Ring        // views whose owners may not have released their topics

@@ -2,12 +2,14 @@ package ownership
 
 import (
 	"time"
+
+	"github.com/skein-mesh/skein/internal/failure"
 )
 
 // HangTime is the maximum time for which this process may be stopped and keep its topics.
 // Peers and edges close their streams after 3 s without a heartbeat, and the last heartbeat may
 // be one second older than the stop.
-const HangTime = 2 * time.Second
+const HangTime = failure.Hang
 
 // Watchdog notices that this process was stopped for so long that other routers may have
 // taken over its topics.
@@ -17,6 +19,8 @@ type Watchdog struct {
 	Suspended func() time.Duration
 	// Off is set if no other process can take over. See [Status.Sole].
 	Off bool
+	// Timeout extends [HangTime].
+	Timeout *failure.Timeout
 
 	checked time.Time
 	asleep  time.Duration // result of Suspended at that time
@@ -24,7 +28,10 @@ type Watchdog struct {
 
 // Overdue reports whether the last check is [HangTime] old. It is cheap enough for each
 // message.
-func (w *Watchdog) Overdue(now time.Time) bool { return !w.Off && now.Sub(w.checked) >= HangTime }
+func (w *Watchdog) Overdue(now time.Time) bool {
+	idle := now.Sub(w.checked)
+	return idle >= HangTime && !w.Off && idle >= w.Timeout.Extend(HangTime)
+}
 
 // Check reports whether the process hung since the last check.
 func (w *Watchdog) Check(now time.Time) (hung bool) {

@@ -29,6 +29,7 @@ type Peer struct {
 
 // Reports is what a peer has last reported about itself. Earlier releases report nothing.
 type Reports struct {
+	Awaited     Edges     // those for which a joining router waits
 	StoreReach  uint32    // percent of the primaries of the history store that respond to it
 	Absent      []string  // the routers because of which it will end its histories in memory
 	AbsentSince time.Time // when the latest of them left its view
@@ -44,6 +45,14 @@ func EdgesOf(m *meshv1.AttachedEdges) Edges {
 		edges[hello.GetId()] = hello.GetIncarnation()
 	}
 	return edges
+}
+
+// AwaitedOf returns the edges of a report for which a joining router waits. For earlier releases, these are all.
+func AwaitedOf(m *meshv1.AttachedEdges) Edges {
+	if m.GetAwaited() == nil {
+		return EdgesOf(m)
+	}
+	return EdgesOf(&meshv1.AttachedEdges{Edges: m.GetAwaited().GetEdges()})
 }
 
 // Cover reports whether e has each edge of other, or a later process with its id.

@@ -96,7 +96,8 @@ func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 	}
 	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)
 	safe := f.repeatable() || !o.Uncertain && t.c.Owners.Ring.Owner(f.queue.topic) != f.queue.target
-	t.end(f, o, temporary && safe && (f.since.IsZero() || t.c.Now().Sub(f.since) < BufferTimeout))
+	inTime := f.since.IsZero() || t.c.Now().Sub(f.since) < t.extend(BufferTimeout, f.Sent || o.Uncertain)
+	t.end(f, o, temporary && safe && inTime)
 	t.drain(f.queue)
 }
 

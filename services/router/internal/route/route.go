@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -21,17 +22,18 @@ import (
 const (
 	ParkTime      = 250 * time.Millisecond // a forwarded one, until this router owns its topic
 	RouteTime     = 2 * time.Second        // without a reachable owner
-	BufferTimeout = 5 * time.Second        // in any case
+	BufferTimeout = failure.Request        // in any case
 )
 
 // Config connects a table to the rest of the router.
 type Config struct {
-	Owners *ownership.Owners
-	Peers  publish.Peers
-	Budget *publish.Budget
-	Chains *publish.Chains
-	Now    func() time.Time
-	Wake   func() // requests calls of Drain and Expire
+	Owners  *ownership.Owners
+	Peers   publish.Peers
+	Budget  *publish.Budget
+	Chains  *publish.Chains
+	Timeout *failure.Timeout
+	Now     func() time.Time
+	Wake    func() // requests calls of Drain and Expire
 
 	// Hopeless reports whether an isolation of this router has lasted so long that publishes should not wait.
 	Hopeless   func(now time.Time) bool
@@ -239,10 +241,10 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 				flood = append(flood, r)
 			}
 		}
-		for older(q.parked, now, parkTime) {
+		for t.overdue(q.parked, now, parkTime) {
 			t.c.Done(t.pop(&q.parked).Request, publish.Outcome{Error: publish.Unavailable})
 		}
-		for older(q.buffered, now, bufferTime) {
+		for t.overdue(q.buffered, now, bufferTime) {
 			t.Counts.NoOwner.Add(1)
 			w := t.pop(&q.buffered)
 			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable, Reason: cmp.Or(w.reason, reason)})
@@ -250,6 +252,21 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 		t.store(q)
 	})
 	return flood
+}
+
+// overdue reports whether the first publish of a list has waited too long. limit is for the default failure_timeout.
+func (t *Table) overdue(list []waiting, now time.Time, limit time.Duration) bool {
+	return len(list) > 0 && older(list, now, t.extend(limit, list[0].reason != "" || list[0].Sent))
+}
+
+// extend lengthens a wait for routers that may only be paused. That is no use without a fleet, or after a failure of
+// the store or a link. Such a publish must also be repeated while the history still has its key.
+func (t *Table) extend(limit time.Duration, failed bool) time.Duration {
+	o := t.c.Owners
+	if failed || o.Ring.Hash() == 0 || o.Isolated && !o.Tolerated {
+		return limit
+	}
+	return t.c.Timeout.Extend(limit)
 }
 
 func older(list []waiting, now time.Time, age time.Duration) bool {

@@ -44,7 +44,7 @@ func (in *incoming) source(id string) *source {
 }
 
 func (in *incoming) begin(now time.Time) {
-	if in.converged || now.Sub(in.progress) >= WaitTime {
+	if in.converged || in.stalled(now) {
 		in.converged, in.progress = false, now
 	}
 	in.round++
@@ -53,6 +53,8 @@ func (in *incoming) begin(now time.Time) {
 		in.query(id)
 	}
 }
+
+func (in *incoming) stalled(now time.Time) bool { return now.Sub(in.progress) >= in.c.extend(WaitTime) }
 
 func (in *incoming) current() *meshv1.HistoryQuery {
 	return &meshv1.HistoryQuery{Round: in.round, View: in.c.Owners.Ring.Hash()}
@@ -76,7 +78,7 @@ func (in *incoming) unresponsive() (ids []string) {
 }
 
 func (in *incoming) collect(now time.Time) {
-	if !in.converged && in.c.Members.Yielded(now) && (len(in.unresponsive()) == 0 || now.Sub(in.progress) >= WaitTime) {
+	if !in.converged && in.c.Members.Yielded(now) && (len(in.unresponsive()) == 0 || in.stalled(now)) {
 		in.converged = true
 		clear(in.wanted[:])
 	}

@@ -190,8 +190,9 @@ func (o *outgoing) respond() {
 func (o *outgoing) idle() bool { return o.count == 0 }
 
 func (o *outgoing) tick(now time.Time) {
-	if !o.idle() && now.Sub(o.progress) >= KeepTime {
-		o.dropIf(func(l *moving) bool { return now.Sub(l.stopped) >= KeepTime })
+	keep := o.c.extend(KeepTime)
+	if !o.idle() && now.Sub(o.progress) >= keep {
+		o.dropIf(func(l *moving) bool { return now.Sub(l.stopped) >= keep })
 	}
 	for _, l := range o.refused {
 		o.offer(l)

@@ -75,7 +75,7 @@ func (c *Config) unused(topic, peer string) bool {
 // missedLately reports whether a log that arrives may lack messages that this router has received
 // before the topic got its history here.
 func (c *Config) missedLately(topic string) bool {
-	return c.Now().Sub(c.former.until) < WaitTime && c.former.gained(topic)
+	return c.Now().Sub(c.former.until) < c.extend(WaitTime) && c.former.gained(topic)
 }
 
 // AppendsAny reports whether an append to a matching topic can still take effect.

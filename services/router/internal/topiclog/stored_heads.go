@@ -112,7 +112,7 @@ func (s *stored) compareWriters(now time.Time) {
 
 // unsettled reports whether a router that gossip lists may order topics of this one.
 func (s *stored) unsettled(now time.Time) bool {
-	return len(s.c.Members.Suspects()) > 0 || now.Sub(s.c.Owners.Unreleased) < unreleasedTime
+	return len(s.c.Members.Suspects()) > 0 || now.Sub(s.c.Owners.Unreleased) < s.c.extend(unreleasedTime)
 }
 
 // othersAppend reports whether other routers may have appended unnoticed, so that the heads must be read again.

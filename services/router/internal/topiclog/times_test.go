@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -34,8 +35,13 @@ func TestRelationsBetweenTimes(t *testing.T) {
 		"the previous owner deletes a history before the next one begins another": {
 			topiclog.KeepTime + tick, topiclog.WaitTime,
 		},
-		"a publish outlasts the wait for a history":      {topiclog.WaitTime + tick, route.BufferTimeout},
-		"a retried publish finds its key":                {2 * route.BufferTimeout, history.KeyTime},
+		"a publish outlasts the wait for a history": {topiclog.WaitTime + tick, route.BufferTimeout},
+		"a retried publish finds its key":           {2 * route.BufferTimeout, history.KeyTime},
+		"it also does after the longest silence":    {failure.Max + pump.HeartbeatInterval + route.BufferTimeout, history.KeyTime},
+		"a vanished edge is noticed before an absence counts as a crash": {
+			failure.Max + pump.HeartbeatInterval + tick, ownership.FirstDoubt,
+		},
+		"a publish outlasts a silent stream":             {failure.Stream + pump.HeartbeatInterval, failure.Request},
 		"the router and the edge of a host vanish close": {pump.IdleTimeout + tick, ownership.Lately},
 		"the refetches of one end are over before the next": {
 			ownership.Lately + topiclog.TrimTime, ownership.FirstDoubt,

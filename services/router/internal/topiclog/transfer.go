@@ -3,6 +3,7 @@ package topiclog
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -13,11 +14,14 @@ import (
 // Timeouts of a transfer. Both count from its last progress.
 const (
 	// WaitTime is the time after which a new owner begins the logs that it has not received.
-	WaitTime = 4 * time.Second
+	WaitTime = failure.HistoryWait
 	// KeepTime is the time after which a previous owner deletes the logs that no router has
 	// accepted. It is shorter than WaitTime, so that a topic does not have two logs.
-	KeepTime = 2 * time.Second
+	KeepTime = failure.HistoryKeep
 )
+
+// extend returns the length of a wait for another router under the current failure_timeout.
+func (c *Config) extend(wait time.Duration) time.Duration { return c.Members.Timeout.Extend(wait) }
 
 // Transfer moves the logs in memory when the owners of their topics change:
 //

@@ -1990,7 +1990,9 @@ func (x *Subscriptions) GetRemovedPrefixes() []string {
 type AttachedEdges struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Edges that are connected to the sender.
-	Edges         []*Hello `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
+	Edges []*Hello `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
+	// Awaited is absent if the sender is older than 0.12.0.
+	Awaited       *AwaitedEdges `protobuf:"bytes,2,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2032,6 +2034,59 @@ func (x *AttachedEdges) GetEdges() []*Hello {
 	return nil
 }
 
+func (x *AttachedEdges) GetAwaited() *AwaitedEdges {
+	if x != nil {
+		return x.Awaited
+	}
+	return nil
+}
+
+// AwaitedEdges lists the edges for which a router that starts should wait.
+type AwaitedEdges struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Edges that may have clients: they are connected to the sender, or have fallen silent lately.
+	Edges         []*Hello `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitedEdges) Reset() {
+	*x = AwaitedEdges{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitedEdges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitedEdges) ProtoMessage() {}
+
+func (x *AwaitedEdges) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitedEdges.ProtoReflect.Descriptor instead.
+func (*AwaitedEdges) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *AwaitedEdges) GetEdges() []*Hello {
+	if x != nil {
+		return x.Edges
+	}
+	return nil
+}
+
 // TransferredInterests are interest entries of one edge, for topics that get a new owner.
 type TransferredInterests struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2055,7 +2110,7 @@ type TransferredInterests struct {
 
 func (x *TransferredInterests) Reset() {
 	*x = TransferredInterests{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2122,7 @@ func (x *TransferredInterests) String() string {
 func (*TransferredInterests) ProtoMessage() {}
 
 func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2135,7 @@ func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferredInterests.ProtoReflect.Descriptor instead.
 func (*TransferredInterests) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferredInterests) GetEdge() string {
@@ -2146,7 +2201,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2213,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2226,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PeerResponse) GetHello() *Hello {
@@ -2235,7 +2290,7 @@ type EdgeCall struct {
 
 func (x *EdgeCall) Reset() {
 	*x = EdgeCall{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2302,7 @@ func (x *EdgeCall) String() string {
 func (*EdgeCall) ProtoMessage() {}
 
 func (x *EdgeCall) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2315,7 @@ func (x *EdgeCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeCall.ProtoReflect.Descriptor instead.
 func (*EdgeCall) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *EdgeCall) GetSeq() uint64 {
@@ -2434,7 +2489,7 @@ type EdgeResponse struct {
 
 func (x *EdgeResponse) Reset() {
 	*x = EdgeResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2501,7 @@ func (x *EdgeResponse) String() string {
 func (*EdgeResponse) ProtoMessage() {}
 
 func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2514,7 @@ func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeResponse.ProtoReflect.Descriptor instead.
 func (*EdgeResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *EdgeResponse) GetSeq() uint64 {
@@ -2610,7 +2665,7 @@ type Disconnect struct {
 
 func (x *Disconnect) Reset() {
 	*x = Disconnect{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2677,7 @@ func (x *Disconnect) String() string {
 func (*Disconnect) ProtoMessage() {}
 
 func (x *Disconnect) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2690,7 @@ func (x *Disconnect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnect.ProtoReflect.Descriptor instead.
 func (*Disconnect) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Disconnect) GetUser() string {
@@ -2681,7 +2736,7 @@ type Disconnected struct {
 
 func (x *Disconnected) Reset() {
 	*x = Disconnected{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2748,7 @@ func (x *Disconnected) String() string {
 func (*Disconnected) ProtoMessage() {}
 
 func (x *Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2761,7 @@ func (x *Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnected.ProtoReflect.Descriptor instead.
 func (*Disconnected) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Disconnected) GetConnections() uint64 {
@@ -2751,7 +2806,7 @@ type PollRequest struct {
 
 func (x *PollRequest) Reset() {
 	*x = PollRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2818,7 @@ func (x *PollRequest) String() string {
 func (*PollRequest) ProtoMessage() {}
 
 func (x *PollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2831,7 @@ func (x *PollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollRequest.ProtoReflect.Descriptor instead.
 func (*PollRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PollRequest) GetEdge() string {
@@ -2834,7 +2889,7 @@ type PollMessage struct {
 
 func (x *PollMessage) Reset() {
 	*x = PollMessage{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +2901,7 @@ func (x *PollMessage) String() string {
 func (*PollMessage) ProtoMessage() {}
 
 func (x *PollMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[29]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +2914,7 @@ func (x *PollMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollMessage.ProtoReflect.Descriptor instead.
 func (*PollMessage) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{29}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PollMessage) GetData() []byte {
@@ -2893,7 +2948,7 @@ type PollResponse struct {
 
 func (x *PollResponse) Reset() {
 	*x = PollResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +2960,7 @@ func (x *PollResponse) String() string {
 func (*PollResponse) ProtoMessage() {}
 
 func (x *PollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[30]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +2973,7 @@ func (x *PollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResponse.ProtoReflect.Descriptor instead.
 func (*PollResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{30}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PollResponse) GetStatus() uint32 {
@@ -3091,8 +3146,11 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bprefixes\x18\x03 \x03(\tR\bprefixes\x12\x16\n" +
 	"\x06change\x18\x04 \x01(\bR\x06change\x12%\n" +
 	"\x0eremoved_topics\x18\x05 \x03(\tR\rremovedTopics\x12)\n" +
-	"\x10removed_prefixes\x18\x06 \x03(\tR\x0fremovedPrefixes\";\n" +
+	"\x10removed_prefixes\x18\x06 \x03(\tR\x0fremovedPrefixes\"r\n" +
 	"\rAttachedEdges\x12*\n" +
+	"\x05edges\x18\x01 \x03(\v2\x14.skein.mesh.v1.HelloR\x05edges\x125\n" +
+	"\aawaited\x18\x02 \x01(\v2\x1b.skein.mesh.v1.AwaitedEdgesR\aawaited\":\n" +
+	"\fAwaitedEdges\x12*\n" +
 	"\x05edges\x18\x01 \x03(\v2\x14.skein.mesh.v1.HelloR\x05edges\"\xa8\x01\n" +
 	"\x14TransferredInterests\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
@@ -3181,7 +3239,7 @@ func file_skein_mesh_v1_mesh_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_mesh_v1_mesh_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(PublishError)(0),            // 0: skein.mesh.v1.PublishError
 	(*Hello)(nil),                // 1: skein.mesh.v1.Hello
@@ -3206,28 +3264,29 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*ReadHistoryResponse)(nil),  // 20: skein.mesh.v1.ReadHistoryResponse
 	(*Subscriptions)(nil),        // 21: skein.mesh.v1.Subscriptions
 	(*AttachedEdges)(nil),        // 22: skein.mesh.v1.AttachedEdges
-	(*TransferredInterests)(nil), // 23: skein.mesh.v1.TransferredInterests
-	(*PeerResponse)(nil),         // 24: skein.mesh.v1.PeerResponse
-	(*EdgeCall)(nil),             // 25: skein.mesh.v1.EdgeCall
-	(*EdgeResponse)(nil),         // 26: skein.mesh.v1.EdgeResponse
-	(*Disconnect)(nil),           // 27: skein.mesh.v1.Disconnect
-	(*Disconnected)(nil),         // 28: skein.mesh.v1.Disconnected
-	(*PollRequest)(nil),          // 29: skein.mesh.v1.PollRequest
-	(*PollMessage)(nil),          // 30: skein.mesh.v1.PollMessage
-	(*PollResponse)(nil),         // 31: skein.mesh.v1.PollResponse
-	(*Broadcast)(nil),            // 32: skein.mesh.v1.Broadcast
-	(*View)(nil),                 // 33: skein.mesh.v1.View
-	(*durationpb.Duration)(nil),  // 34: google.protobuf.Duration
-	(*Inspect)(nil),              // 35: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),          // 36: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),          // 37: skein.mesh.v1.SetSampling
-	(*Reload)(nil),               // 38: skein.mesh.v1.Reload
-	(*Inspected)(nil),            // 39: skein.mesh.v1.Inspected
-	(*v1.NodeInfo)(nil),          // 40: skein.admin.v1.NodeInfo
-	(*v1.LogLevel)(nil),          // 41: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),          // 42: skein.mesh.v1.SamplingSet
-	(*v1.ReloadResult)(nil),      // 43: skein.admin.v1.ReloadResult
-	(*Connection)(nil),           // 44: skein.mesh.v1.Connection
+	(*AwaitedEdges)(nil),         // 23: skein.mesh.v1.AwaitedEdges
+	(*TransferredInterests)(nil), // 24: skein.mesh.v1.TransferredInterests
+	(*PeerResponse)(nil),         // 25: skein.mesh.v1.PeerResponse
+	(*EdgeCall)(nil),             // 26: skein.mesh.v1.EdgeCall
+	(*EdgeResponse)(nil),         // 27: skein.mesh.v1.EdgeResponse
+	(*Disconnect)(nil),           // 28: skein.mesh.v1.Disconnect
+	(*Disconnected)(nil),         // 29: skein.mesh.v1.Disconnected
+	(*PollRequest)(nil),          // 30: skein.mesh.v1.PollRequest
+	(*PollMessage)(nil),          // 31: skein.mesh.v1.PollMessage
+	(*PollResponse)(nil),         // 32: skein.mesh.v1.PollResponse
+	(*Broadcast)(nil),            // 33: skein.mesh.v1.Broadcast
+	(*View)(nil),                 // 34: skein.mesh.v1.View
+	(*durationpb.Duration)(nil),  // 35: google.protobuf.Duration
+	(*Inspect)(nil),              // 36: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),          // 37: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),          // 38: skein.mesh.v1.SetSampling
+	(*Reload)(nil),               // 39: skein.mesh.v1.Reload
+	(*Inspected)(nil),            // 40: skein.mesh.v1.Inspected
+	(*v1.NodeInfo)(nil),          // 41: skein.admin.v1.NodeInfo
+	(*v1.LogLevel)(nil),          // 42: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),          // 43: skein.mesh.v1.SamplingSet
+	(*v1.ReloadResult)(nil),      // 44: skein.admin.v1.ReloadResult
+	(*Connection)(nil),           // 45: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3235,66 +3294,68 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	1,  // 2: skein.mesh.v1.AttachRequest.hello:type_name -> skein.mesh.v1.Hello
 	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
 	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
-	26, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	32, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	27, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
+	33, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
 	0,  // 7: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
 	1,  // 8: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	33, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	32, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	34, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	33, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
 	7,  // 11: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
 	10, // 12: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	25, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	26, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
 	3,  // 14: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
 	9,  // 15: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
 	1,  // 16: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
 	21, // 17: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
 	22, // 18: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	23, // 19: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
+	24, // 19: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
 	6,  // 20: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	32, // 21: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	33, // 21: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
 	15, // 22: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
 	17, // 23: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
 	18, // 24: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
 	14, // 25: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
 	13, // 26: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
 	12, // 27: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	34, // 28: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
+	35, // 28: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
 	18, // 29: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
 	16, // 30: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	32, // 31: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	32, // 32: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	33, // 31: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	33, // 32: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
 	1,  // 33: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 34: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 35: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	27, // 36: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	29, // 37: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	35, // 38: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	36, // 39: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	37, // 40: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	38, // 41: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	28, // 42: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	31, // 43: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	39, // 44: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	40, // 45: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	41, // 46: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	42, // 47: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	43, // 48: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	44, // 49: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	30, // 50: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	30, // 51: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 52: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	11, // 53: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	29, // 54: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	19, // 55: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 56: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	24, // 57: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	31, // 58: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	20, // 59: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	56, // [56:60] is the sub-list for method output_type
-	52, // [52:56] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	23, // 34: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 35: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 36: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 37: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	28, // 38: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	30, // 39: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	36, // 40: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	37, // 41: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	38, // 42: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	39, // 43: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	29, // 44: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	32, // 45: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	40, // 46: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	41, // 47: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	42, // 48: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	43, // 49: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	44, // 50: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	45, // 51: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	31, // 52: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	31, // 53: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 54: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	11, // 55: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	30, // 56: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	19, // 57: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 58: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	25, // 59: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	32, // 60: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	20, // 61: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	58, // [58:62] is the sub-list for method output_type
+	54, // [54:58] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -3312,7 +3373,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*HistoryNote_Bypassed)(nil),
 		(*HistoryNote_BypassedGroup)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[24].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[25].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),
 		(*EdgeCall_Poll)(nil),
 		(*EdgeCall_Cancel)(nil),
@@ -3322,7 +3383,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeCall_SetSampling)(nil),
 		(*EdgeCall_Reload)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[25].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[26].OneofWrappers = []any{
 		(*EdgeResponse_Disconnected)(nil),
 		(*EdgeResponse_Poll)(nil),
 		(*EdgeResponse_Inspected)(nil),
@@ -3337,7 +3398,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_mesh_proto_rawDesc), len(file_skein_mesh_v1_mesh_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,79 @@
+package uplink
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/pump"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// The end of a stream does not show how much the router still had for this edge. So the edge measures its lag
+// beforehand, with an echo: an empty interest step, which routers of every release acknowledge behind the deliveries
+// that they have queued. Sweeps do all of this, so a delivery costs nothing more, and an idle stream has no echoes.
+
+const (
+	// echoInterval is the least time between two echoes.
+	echoInterval = 3 * SweepInterval
+	// behindTime is the lag, or the pause of this process, from which the edge is behind.
+	behindTime = 4 * SweepInterval
+)
+
+// lag is the measurement of one stream. It is guarded by the core's mu.
+type lag struct {
+	// behind is true from a pause or a late echo, until a later echo returns in time.
+	behind bool
+
+	echo    uint64    // seq of the step that is on its way; 0 for none
+	sent    time.Time // when the last echo was queued
+	covered uint64    // number of the last delivery before that
+
+	progress uint64    // changes with each delivery, heartbeat and acknowledged step
+	heard    time.Time // when it last did
+}
+
+// measureLag follows the echo of a stream, and sends the next one.
+func (c *core) measureLag(p *routerStream) {
+	l := &p.lag
+	progress := p.delivered + p.heartbeats.Load() + p.acked
+	arriving := progress != l.progress
+	if arriving {
+		l.progress = progress
+		l.heard = c.now
+	}
+
+	waited := c.now.Sub(l.sent)
+	switch {
+	case l.echo == 0:
+	case p.acked >= l.echo:
+		l.echo = 0
+		l.behind = waited > behindTime
+	case arriving && waited >= behindTime: // a frozen router is late too, but sends nothing older meanwhile
+		l.behind = true
+	}
+
+	unproven := l.behind || p.delivered != l.covered
+	if l.echo == 0 && unproven && waited >= echoInterval {
+		l.echo = p.step(&meshv1.Interest{View: c.adopted.hash})
+		l.sent = c.now
+		l.covered = p.delivered
+	}
+}
+
+// silent reports whether the router owes a heartbeat or an echo. It is frozen then, or out of reach.
+func (l *lag) silent(now time.Time) bool {
+	owesEcho := l.echo != 0 && now.Sub(l.sent) >= pump.HeartbeatInterval
+	return owesEcho || now.Sub(l.heard) >= pump.HeartbeatInterval+behindTime
+}
+
+// notePause records that this process has not run, so that each owner may have a backlog for it.
+func (c *core) notePause() {
+	for _, p := range c.streams {
+		p.lag.behind = true
+		p.lag.echo = 0 // the router may have returned it before the backlog
+	}
+	for id, b := range c.inboxes {
+		if c.streams[id] == nil && c.adopted.ring.Has(id) {
+			b.raise(backlog)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package uplink
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// deliverFor lets a router deliver in each sweep. It returns the echoes only if the edge keeps up.
+func (s *stream) deliverFor(d time.Duration, keepsUp bool) {
+	for range d / SweepInterval {
+		s.bench.core.handleDelivered(s.stream, &meshv1.Position{Session: 1, Number: s.stream.delivered + 2}, &s.bench.fx)
+		if keepsUp {
+			s.carryAll()
+			s.ackInterest(s.bench.core.adopted.hash)
+		}
+		s.bench.pass(SweepInterval)
+	}
+}
+
+func TestNoticeAfterAStreamEnds(t *testing.T) {
+	const never, soon, late = 0, continueTime, keepInbox
+	for events, want := range map[string]time.Duration{
+		"end":                              never,
+		"end refuse":                       never,
+		"pause end":                        soon,
+		"lag end":                          soon,
+		"lag end restart":                  time.Second,
+		"dismiss end":                      soon,
+		"pause catch-up end":               never,
+		"lag catch-up end":                 never,
+		"lag leave end refuse":             never,
+		"lag end continue":                 never,
+		"lag end continue end":             soon,
+		"lag end greet wait wait continue": never,
+		"end pause":                        never,
+		"wait end":                         late,
+		"wait end refuse":                  soon,
+		"wait end wait wait wait continue": never,
+	} {
+		t.Run(events, func(t *testing.T) {
+			b, both := newBench(t), viewOf("a", "b")
+			topic, other := owned("b", "a", "b"), owned("a", "a", "b")
+			survivor, s := b.attach("a", both), b.attach("b", both)
+			b.core.want(topic)
+			s.deliverFor(time.Second, true)
+
+			leaving := viewOf("a", "b")
+			leaving.Hash, leaving.Members[1].State = viewOf("a").GetHash(), meshv1.State_STATE_LEAVING
+			steps := map[string]func(){
+				"end":      func() { s.end(); survivor.report(viewOf("a")) },
+				"refuse":   func() { b.core.portClosed("b") },
+				"pause":    func() { b.now = b.now.Add(time.Second); b.pass(SweepInterval) },
+				"lag":      func() { s.deliverFor(time.Second, false) },
+				"catch-up": func() { s.deliverFor(time.Second, true) },
+				"dismiss":  func() { s.stream.dismissed = true },
+				"leave":    func() { s.report(leaving) },
+				"wait":     func() { b.pass(3 * time.Second) },
+				"greet":    func() { b.greet("b", 1) },
+				"restart":  func() { b.greet("b", 2) },
+				"continue": func() { s = b.attach("b", both) },
+			}
+			for event := range strings.FieldsSeq(events) {
+				steps[event]()
+			}
+
+			var got time.Duration
+			for waited := time.Second; got == never && waited < 2*keepInbox; waited += time.Second {
+				b.pass(time.Second)
+				if b.failed != nil {
+					got = waited
+				}
+			}
+			if got != want {
+				t.Fatalf("the notice came after %s, want %s (0s is never)", got, want)
+			}
+			if want != never && (!b.failed(topic) || b.failed(other)) {
+				t.Error("exactly the topics of the router must fail")
+			}
+		})
+	}
+}
