@@ -31,6 +31,7 @@ var faults = []fault{
 	{"a presence instance is killed", false, func(t *testing.T, f *fleet, random *rand.Rand) { pick(f.presence, random).killed(t) }},
 	{"a router hangs", true, func(t *testing.T, f *fleet, random *rand.Rand) { pick(f.routers, random).hangs(t) }},
 	{"an edge hangs", true, func(t *testing.T, f *fleet, random *rand.Rand) { pick(f.edges, random).hangs(t) }},
+	{"any process pauses", true, anyProcessPauses},
 	{"a router loses its network for a moment", false, func(t *testing.T, f *fleet, random *rand.Rand) { pick(f.routers, random).cutOff(t) }},
 	{"a presence instance loses its network for a moment", false, func(t *testing.T, f *fleet, random *rand.Rand) { pick(f.presence, random).cutOff(t) }},
 	{"a stream is reset", false, resetStream},

@@ -150,6 +150,7 @@ func (f *fleet) skein(t *testing.T, into any, args ...string) error {
 	defaults := []string{"-o", "json", "--router", addresses(f.routers, "5000"), "--presence", addresses(f.presence, "6000")}
 	out, err := exec.Command(process.Built(t, "skein"), append(defaults, args...)...).Output()
 	if err != nil {
+		_ = json.Unmarshal(out, into) // doctor also prints its findings when it fails
 		return fmt.Errorf("skein %s: %w", args[0], err)
 	}
 	return json.Unmarshal(out, into)

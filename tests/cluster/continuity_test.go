@@ -20,6 +20,8 @@ func TestContinuityUnderFaults(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		l := drawLayout(seed)
+		l.timeouts = drawTimeouts(seed)
+		t.Logf("timeouts %v", l.timeouts)
 		t.Logf("stores %q, %d routers, %d edges, %d messages for %s", l.stores, l.routers, l.edges, l.history, l.ttl)
 		p.run(t, l, func(w *world) {
 			for range 2 + w.random.IntN(3) {
@@ -247,7 +249,10 @@ func (e *episode) change() {
 	}
 	e.askSoon(pick(e.random, 2*time.Second, 10*time.Second))
 	e.perhapsArrive()
+	recovers := e.perhapsSlow()
+	defer func() { time.Sleep(time.Until(recovers)) }() // virtual time
 	e.choose(choices{
+		"no change":              e.traffic,
 		"restart of all routers": s.roll,
 		"restart of " + r.id:     func() { s.restart(r) },
 		"crash of " + r.id:       func() { s.crash(r) },
@@ -267,6 +272,23 @@ func (e *episode) change() {
 	})
 }
 
+// perhapsSlow may pause a process or let an edge fall behind, and returns when that will end.
+func (e *episode) perhapsSlow() (end time.Time) {
+	s, length := e.site, drawPause(e.random)
+	paused, edge := pick(e.random, s.processes()...), pick(e.random, s.edges...)
+	if e.random.IntN(2) == 0 {
+		return time.Now()
+	}
+
+	time.AfterFunc(length, s.parts.Break(checker.Store)) // a paused router's calls of Redis time out
+	e.choose(choices{
+		fmt.Sprint(paused.id, " pauses for ", length):     func() { end = s.pause(paused, length) },
+		fmt.Sprint(edge.id, " falls behind for ", length): func() { end = e.network.fallBehind(edge.host, length) },
+	})
+	e.traffic()
+	return end
+}
+
 // isolation cuts a router off from all routers and edges. Backends and Redis still reach it.
 func (e *episode) isolation(r *routerNode) {
 	e.site.isolate(r, true)
@@ -276,7 +298,7 @@ func (e *episode) isolation(r *routerNode) {
 	}
 	for range 2 {
 		e.traffic()
-		time.Sleep(e.site.between(0, pick(e.random, 2*time.Second, 5*time.Second))) // virtual time
+		time.Sleep(e.site.between(0, pick(e.random, 2*time.Second, 5*time.Second+e.site.parts.Extra))) // virtual time
 	}
 	e.traffic()
 }

@@ -13,6 +13,9 @@
 // During random faults, load_test.go sends bursts of publishes, and liveness_test.go asks each
 // process that reports ready for new work. arrivals_test.go lets receivers of every kind begin then.
 //
+// slow_test.go pauses processes and lets edges fall behind, and pauses_test.go judges what stock clients receive then.
+// In the random tests, each process draws its failure_timeout (timeouts_test.go).
+//
 // overload_test.go limits the capacity of links. A large fleet needs some GB of memory:
 //
 //	go test -v -run LargeFleet -edges 100 -routers 20

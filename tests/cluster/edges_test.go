@@ -22,12 +22,14 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{c.seedName()}
 	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
 	cfg.SSE = true
+	cfg.FailureTimeout = c.timeoutAt(host)
 	if c.size.tuneEdge != nil {
 		c.size.tuneEdge(&cfg)
 	}
 	address, agent := host+":4000", host+":4002"
+	dial := c.network.dnsDialer(host, connectionTimes(cfg.FailureTimeout)...)
 	e, err := edge.New(cfg, edge.Deps{
-		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dnsDialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
+		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: dial, Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
 		Probe: c.network.dialer(host), Resolve: c.size.resolve,
 	})
 	if err != nil {

@@ -38,10 +38,11 @@ func eachSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
 // only one second for an unreachable previous owner (docs/decisions/0002).
 func TestFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		run(t, size{edges: 3, routers: 3, seed: seed, tuneEdge: listSpare}, func(c *fleet) {
+		run(t, size{edges: 3, routers: 3, seed: seed, tuneEdge: listSpare, timeouts: drawTimeouts(seed)}, func(c *fleet) {
 			stray := c.addStray()
 			defer stray.stop()
 			f := &faults{fleet: c, random: rand.New(rand.NewPCG(seed, 2)), names: 3}
+			f.parts.Extra = c.size.timeouts.extra()
 			f.begin()
 			defer f.halt()
 			for range 3 {
@@ -146,7 +147,7 @@ func (f *faults) between(minimum, maximum time.Duration) time.Duration {
 func (f *faults) one() {
 	r, other := f.draw()
 	e := f.edges[f.random.IntN(len(f.edges))]
-	outage := f.between(10*time.Millisecond, 12*time.Second)
+	outage := f.between(10*time.Millisecond, 12*time.Second+f.parts.Extra)
 	kinds := []struct {
 		name string
 		do   func()

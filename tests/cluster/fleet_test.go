@@ -32,10 +32,16 @@ import (
 func noUsage() (time.Duration, uint64, error) { return 0, 0, nil }
 
 // dialer returns the Dial function for processes on a host.
-func (n *network) dialer(host string) func(string) (*grpc.ClientConn, error) {
+func (n *network) dialer(host string, options ...grpc.DialOption) func(string) (*grpc.ClientConn, error) {
+	options = append(options, grpc.WithContextDialer(n.from(host)))
 	return func(address string) (*grpc.ClientConn, error) {
-		return rpc.Dial("passthrough:///"+address, grpc.WithContextDialer(n.from(host)))
+		return rpc.Dial("passthrough:///"+address, options...)
 	}
+}
+
+// dialer returns the Dial function for the member on a host.
+func (c *fleet) dialer(host string) func(string) (*grpc.ClientConn, error) {
+	return c.network.dialer(host, connectionTimes(c.timeoutAt(host))...)
 }
 
 // fleet contains all processes of one test.
@@ -115,6 +121,8 @@ type size struct {
 	tuneEdge func(*edge.Config) // may be nil
 
 	resolve func(ctx context.Context, host string) ([]string, error) // for the probes of edges; may be nil
+
+	timeouts timeouts
 
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
@@ -230,6 +238,7 @@ func (c *fleet) membership(id string, role cluster.Role, port int) (*serf.Serf, 
 	address := net.JoinHostPort(host.Host(), fmt.Sprint(port))
 	settings := serf.DefaultSettings(7946)
 	settings.Join = seeds
+	settings.FailureTimeout = c.timeoutAt(host.Host())
 	m, err := serf.New(serf.Config{
 		Settings: settings, Log: telemetry.Nop().Log, Meter: telemetry.Nop().Meter, Transport: host, Seeds: c.directory("7946"),
 		Self: cluster.Member{
@@ -257,7 +266,7 @@ func (c *fleet) addRouter(id string) *routerNode {
 		c.size.tune(&cfg)
 	}
 	deps := router.Deps{
-		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: c.telemetry(id),
+		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.dialer(host.Host()), Telemetry: c.telemetry(id),
 		DialRedis: c.network.from(host.Host()),
 	}
 	deps.Handlers = deps.Dial
@@ -288,7 +297,7 @@ func (c *fleet) startPresence(id string) *presenceNode {
 	cfg := presence.Default()
 	cfg.Settings = c.planning
 	p, err := presence.New(cfg, presence.Deps{
-		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: telemetry.Nop(),
+		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.dialer(host.Host()), Telemetry: telemetry.Nop(),
 	})
 	if err != nil {
 		c.t.Fatal(err)

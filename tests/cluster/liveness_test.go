@@ -39,21 +39,21 @@ func (f *faults) ask(asking *sync.WaitGroup, delay time.Duration) {
 	if f.size.history == 0 {
 		kept = ""
 	}
-	start := func(process string, ready func() error, all []question) {
+	start := func(process, host string, ready func() error, all []question) {
 		for _, q := range all {
 			asking.Go(func() {
 				time.Sleep(delay) // virtual time
 				if ready() == nil {
-					f.judge(process, q)
+					f.judge(process, host, q)
 				}
 			})
 		}
 	}
 	for _, r := range f.routers {
-		start(r.id, r.Ready, f.routerQuestions(r, plain, kept))
+		start(r.id, r.host, r.Ready, f.routerQuestions(r, plain, kept))
 	}
 	for _, e := range f.listed() {
-		start(e.id, e.Ready, f.edgeQuestions(e, plain, kept))
+		start(e.id, e.host, e.Ready, f.edgeQuestions(e, plain, kept))
 	}
 }
 
@@ -93,13 +93,17 @@ func (f *faults) edgeQuestions(e *edgeNode, plain, kept string) []question {
 	return all
 }
 
-func (f *faults) judge(process string, q question) {
+func (f *faults) judge(process, host string, q question) {
+	q.limit += 2 * f.parts.Extra // for a silent owner, and then for the next one
 	ctx, cancel := context.WithTimeout(f.t.Context(), q.limit)
 	defer cancel()
 	response := checker.Response{Began: time.Now(), Limit: q.limit, Needs: q.needs}
 	if err := q.do(ctx); err != nil {
 		response.Error = err.Error()
 		response.Retryable = slices.Contains([]codes.Code{codes.Unavailable, codes.Aborted}, status.Code(err))
+	}
+	if f.network.slowSince(host, response.Began) { // a process that does not run cannot respond in time
+		return
 	}
 	if err := f.parts.Judge(response); err != nil {
 		f.t.Errorf("%s %s/%s, %s: %v", response.Began.Format("04:05.000"), f.size.site, process, q.name, err)

@@ -43,7 +43,7 @@ func (n *network) resolve(address string) []string {
 
 // dnsDialer is [network.dialer], but gives gRPC all addresses of a name, as DNS does. gRPC then tries the next one
 // after 250 ms. It resolves only once, so it suits callers that dial again for each attempt.
-func (n *network) dnsDialer(host string) func(string) (*grpc.ClientConn, error) {
+func (n *network) dnsDialer(host string, options ...grpc.DialOption) func(string) (*grpc.ClientConn, error) {
 	return func(name string) (*grpc.ClientConn, error) {
 		var state resolver.State
 		for _, address := range n.resolve(name) {
@@ -51,7 +51,8 @@ func (n *network) dnsDialer(host string) func(string) (*grpc.ClientConn, error) 
 		}
 		dns := manual.NewBuilderWithScheme("dns")
 		dns.InitialState(state)
-		return rpc.Dial("dns:///"+name, grpc.WithResolvers(dns), grpc.WithContextDialer(n.from(host)))
+		own := []grpc.DialOption{grpc.WithResolvers(dns), grpc.WithContextDialer(n.from(host))}
+		return rpc.Dial("dns:///"+name, append(own, options...)...)
 	}
 }
 

@@ -31,7 +31,9 @@ type network struct {
 	ports     int
 	names     map[string][]string // the addresses of DNS names
 	unplugged map[string]bool
-	capacity  map[[2]string]int // by sender and receiver
+	capacity  map[[2]string]int       // by sender and receiver
+	behind    map[string][2]time.Time // see fallBehind
+	slowUntil map[string]time.Time
 }
 
 // everyHost can be the second host of a cut or reset.
@@ -43,6 +45,7 @@ func newNetwork(seed uint64) *network {
 		listeners: map[string]*listener{}, conns: map[*conn]struct{}{},
 		cuts: map[[2]string]bool{}, changed: make(chan struct{}), ports: 40000,
 		names: map[string][]string{}, unplugged: map[string]bool{}, capacity: map[[2]string]int{},
+		behind: map[string][2]time.Time{}, slowUntil: map[string]time.Time{},
 	}
 }
 

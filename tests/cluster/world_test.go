@@ -98,6 +98,7 @@ func (p programs) run(t *testing.T, l layout, f func(*world)) {
 			c := newFleet(t, l.size, w.network, gossip)
 			c.hosts = 100 * i
 			s := &site{faults: &faults{fleet: c, random: w.random, names: l.routers}, world: w, cursors: new(sync.Map)}
+			s.parts.Extra = l.timeouts.extra()
 			s.backend = s.dialBackend("10.8.0.1")
 			w.sites = append(w.sites, s)
 			c.launch()

@@ -41,6 +41,9 @@ var blames = map[Part]*regexp.Regexp{ //nolint:gochecknoglobals // a constant ta
 // Parts remembers when the parts of a site were broken, and judges the responses to new requests with that. The zero
 // value is ready for use. All methods may be called concurrently.
 type Parts struct {
+	// Extra is by how much failure_timeout exceeds its default, which prolongs [SettleTime]. Set it first.
+	Extra time.Duration
+
 	mu      sync.Mutex // guards outages
 	outages []*outage
 }
@@ -68,7 +71,7 @@ func (p *Parts) Broken(part Part, since time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(p.outages, func(o *outage) bool {
-		return slices.Contains(o.parts, part) && (o.end.IsZero() || since.Sub(o.end) < SettleTime)
+		return slices.Contains(o.parts, part) && (o.end.IsZero() || since.Sub(o.end) < SettleTime+p.Extra)
 	})
 }
 
