@@ -186,18 +186,19 @@ func (r *Router) leave(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
 	r.sessions.Leave(ctx)
-	last := !slices.ContainsFunc(r.otherRouters(), ownsTopics)
+	isLast := func() bool { return !slices.ContainsFunc(r.otherRouters(), ownsTopics) }
+	edgeTime, slowEdgeTime := LeaveTime, r.timeout.PlannedWait()
+	if r.inner == nil && isLast() && !r.awaitResponses(ctx) {
+		edgeTime, slowEdgeTime = knowTime, knowTime // the silent edges have had their time
+	}
+	last := isLast()
 	switch {
 	case r.inner != nil: // the only edge has stopped, and its clients wait for the next process
 		r.handlers.Finish()
 		r.closePort(ctx, 2*goAwayTime)
 	case last: // no other router can order the broadcasts of handlers and backends
-		limit := LeaveTime
-		if !r.awaitResponses(ctx) {
-			limit = knowTime // the silent edges have had their time
-		}
 		r.handlers.Finish()
-		r.awaitEdges(ctx, limit)
+		r.awaitEdges(ctx, edgeTime)
 		r.dismissCallers(ctx, dismissTime)
 	}
 	r.edges.Leave()
@@ -214,7 +215,7 @@ func (r *Router) leave(ctx context.Context) error {
 	}
 	left := r.await(ctx, max(LeaveTime, r.timeout.Extend(LeaveTime)-time.Since(handedOver)), canLeave)
 	if !last {
-		delivered := r.awaitSlowEdges(ctx, r.timeout.PlannedWait()-time.Since(handedOver), r.edgesBehind)
+		delivered := r.awaitSlowEdges(ctx, slowEdgeTime-time.Since(handedOver), r.edgesBehind)
 		left = delivered && r.await(ctx, knowTime, canLeave) // an edge that has just caught up may still publish here
 	}
 	if left {

@@ -56,6 +56,7 @@ type fleet struct {
 	delay    time.Duration    // time from SIGTERM until an edge closes the first socket
 	planning balance.Settings // of presence instances
 	routers  []*routerNode
+	killed   []*clustertest.Transport // of routers whose goroutines may still be stopping
 	clients  []*client
 	placed   func(id string) (*clustertest.Transport, []string) // returns the host and the seeds of a new member; may be nil
 	store    *store                                             // of the histories; nil if the routers keep them
@@ -235,6 +236,9 @@ func (c *fleet) incarnation() uint64 {
 func (c *fleet) membership(id string, role cluster.Role, port int) (*serf.Serf, *clustertest.Transport, string) {
 	c.t.Helper()
 	host, seeds := c.place(id)
+	if c.placed == nil { // otherwise later processes use their addresses
+		c.gossip.Cut(c.killed, []*clustertest.Transport{host})
+	}
 	address := net.JoinHostPort(host.Host(), fmt.Sprint(port))
 	settings := serf.DefaultSettings(7946)
 	settings.Join = seeds
@@ -356,6 +360,7 @@ func (c *fleet) adopted(n int) {
 func (c *fleet) kill(r *routerNode) {
 	c.t.Helper()
 	c.gossip.Isolate(r.gossip)
+	c.killed = append(c.killed, r.gossip)
 	c.network.kill(r.host)
 	c.network.unplug(r.host, true)
 	for _, other := range c.routers {

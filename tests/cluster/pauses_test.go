@@ -67,7 +67,7 @@ func TestSlowProcesses(t *testing.T) {
 func TestKnownSlowProcesses(t *testing.T) {
 	const s = time.Second
 	for name, p := range map[string]slowPlan{
-		"an update waits":             {edgePauses, 10 * s, replaced, 0, nil},
+		"an update waits":             {edgePauses, 7 * s, replaced, 0, nil},
 		"a stop waits":                {edgePauses, 17 * s, stops, 11 * s, nil},
 		"a stop gives up":             {edgeLags, 50 * s, stops, 22 * s, nil},
 		"a crash loses a backlog":     {edgeLags, 10 * s, crashes, 6 * s, nil},
@@ -263,6 +263,27 @@ func TestPatientFleetNoticesACrashAtOnce(t *testing.T) {
 		status := client.wait(client.push(topic, "numbered", 1))
 		if status != "ok" || time.Since(began) > 3*time.Second {
 			t.Errorf("the reply was %q after %s, want ok within 3s", status, time.Since(began))
+		}
+	})
+}
+
+// A router that returns can receive a history before it has the link for its response.
+func TestPatientFleetServesSoonAfterARouterReturns(t *testing.T) {
+	run(t, size{routers: 3, edges: 1, history: 10, timeouts: timeouts{15 * time.Second}}, func(c *fleet) {
+		client, r := c.connect(c.edges[0]), c.owner(topic)
+		c.isolate(r, true)
+		time.Sleep(25 * time.Second) // virtual time
+		client.join(topic)
+		client.wait(client.push(topic, "numbered", 0))
+
+		c.isolate(r, false)
+		for n := 1; n < 30; n++ {
+			began := time.Now()
+			client.wait(client.push(topic, "numbered", n))
+			if waited := time.Since(began); waited > 6*time.Second {
+				t.Errorf("push %d waited for %s, want at most 6s", n, waited)
+			}
+			time.Sleep(300 * time.Millisecond) // virtual time
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -192,9 +193,6 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 // end handles the end of the stream, or the failure to open it.
 func (r *receiver) end(err error) {
 	u := r.link.uplink
-	if grpccall.PortClosed(err) {
-		u.core.portClosed(r.link.id)
-	}
 	if status.Code(err) == codes.DeadlineExceeded {
 		r.stream.dismissed = true
 		u.deps.Pauses.Blame("Routers closed the streams of the edge, and its clients may have appeared offline.")
@@ -204,7 +202,17 @@ func (r *receiver) end(err error) {
 		u.core.sweep(time.Now(), &r.fx)
 	}
 	u.core.detached(r.stream, &r.fx)
+	if closedByPeer(err) {
+		u.core.portClosed(r.link.id)
+	}
 	u.apply(&r.fx, r.link.local)
+}
+
+// closedByPeer reports whether the other machine has refused or closed a connection, which it does not do for a
+// frozen process. gRPC keeps only the text of these errors.
+func closedByPeer(err error) bool {
+	text := status.Convert(err).Message()
+	return grpccall.PortClosed(err) || strings.Contains(text, "connection reset") || strings.Contains(text, "EOF")
 }
 
 // begin records the position of the next delivery.

@@ -17,6 +17,9 @@ const (
 	outliveTime = time.Second
 	// continueTime is the time in which a router that still runs accepts the next stream.
 	continueTime = 4 * time.Second
+	// backlogTime replaces it if nothing shows that the router has exited, because it may be slow too. With the
+	// spread of the rejoins, it stays below 15 s.
+	backlogTime = 9 * time.Second
 )
 
 // remainder is what a router may still have for this edge after their stream has ended.
@@ -28,7 +31,7 @@ const (
 	// unknown is the remainder of a router that fell silent, or kept running. It delivers that when it returns, so
 	// the edge waits for as long as that is possible.
 	unknown
-	// backlog is the remainder if the edge was behind. It waits only for [continueTime].
+	// backlog is the remainder if the edge was behind. It waits for at most [backlogTime].
 	backlog
 	// settled is final: the clients have had their notice, or the edge has received the view in which the router
 	// leaves. That view follows its last message, so it is the router's word that it has delivered everything.
@@ -42,7 +45,8 @@ type tenure struct {
 
 	// These fields describe the time since the last stream ended.
 	ended     time.Time
-	ring      ring.Ring // of its last view on that stream
+	waited    time.Duration // since then, without the pauses of this process
+	ring      ring.Ring     // of its last view on that stream
 	remainder remainder
 	exits     bool // others have listed it as leaving, or its port is closed
 }
@@ -92,6 +96,7 @@ func (c *core) interruptTenure(p *routerStream, fx *effects) {
 	}
 
 	p.inbox.ended = c.now
+	p.inbox.waited = 0
 	p.inbox.ring = p.view.ring
 	p.inbox.remainder = c.remainderOf(p)
 	if c.inboxes[p.id] != p.inbox {
@@ -116,7 +121,7 @@ func (c *core) remainderOf(p *routerStream) remainder {
 	return nothing
 }
 
-// portClosed records that nothing listens at the address of a router.
+// portClosed records that the machine of a router has refused or closed a connection.
 func (c *core) portClosed(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,8 +149,9 @@ func (c *core) watchTenures(fx *effects) {
 
 		c.followReports(id, b)
 		exited := b.exits && stateOf(c.known, id, b.incarnation) == ""
-		overdue := b.open == 0 && c.now.Sub(b.ended) >= continueTime
-		if overdue && (exited || b.remainder == backlog) {
+		b.waited += SweepInterval
+		overdue := exited && c.now.Sub(b.ended) >= continueTime || b.remainder == backlog && b.waited >= backlogTime
+		if overdue && b.open == 0 {
 			c.endTenure(id, b, fx)
 		}
 	}

@@ -33,6 +33,7 @@ type moving struct {
 
 	stopped time.Time // when another router became the owner
 	sentTo  string    // router that has not responded yet; "" for none
+	heard   bool      // that router had its link to this one then; otherwise its response may be lost
 }
 
 type queue struct {
@@ -136,6 +137,7 @@ func (o *outgoing) send(l *moving, owner string) {
 		o.returned(l.topic, l.Log)
 	default:
 		l.sentTo = owner
+		l.heard = o.c.Peers[owner].Edges != nil
 		o.queue(owner).inFlight += l.bytes
 		for _, part := range l.Parts(l.topic, o.c.Now()) {
 			o.c.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
@@ -189,10 +191,19 @@ func (o *outgoing) respond() {
 
 func (o *outgoing) idle() bool { return o.count == 0 }
 
+// expired reports whether l has waited for too long. A higher failure_timeout extends that time only if a response
+// can still come, because the new owner holds back the publishes meanwhile.
+func (o *outgoing) expired(l *moving, now time.Time) bool {
+	keep := KeepTime
+	if l.sentTo == "" || l.heard && o.c.Peers[l.sentTo].Edges != nil {
+		keep = o.c.extend(KeepTime)
+	}
+	return now.Sub(l.stopped) >= keep && now.Sub(o.progress) >= keep
+}
+
 func (o *outgoing) tick(now time.Time) {
-	keep := o.c.extend(KeepTime)
-	if !o.idle() && now.Sub(o.progress) >= keep {
-		o.dropIf(func(l *moving) bool { return now.Sub(l.stopped) >= keep })
+	if !o.idle() && now.Sub(o.progress) >= KeepTime {
+		o.dropIf(func(l *moving) bool { return o.expired(l, now) })
 	}
 	for _, l := range o.refused {
 		o.offer(l)
