@@ -45,6 +45,7 @@ services:
       given_events_handler: ${SKEIN_EVENTS_HANDLER:-}
       given_events_topics: ${SKEIN_EVENTS_TOPICS:-}
       given_events_users: ${SKEIN_EVENTS_USERS:-}
+      given_failure_timeout: ${SKEIN_FAILURE_TIMEOUT:-}
       given_handler_calls: ${SKEIN_HANDLER_CALLS:-}
       given_handler_final_slash: ${SKEIN_HANDLER_FINAL_SLASH:-}
       given_handler_headers: ${SKEIN_HANDLER_HEADERS:-}
@@ -95,6 +96,7 @@ services:
       given_api_keys: ${SKEIN_API_KEYS:-}
       given_discovery_interval: ${SKEIN_DISCOVERY_INTERVAL:-}
       given_drain_cooldown: ${SKEIN_DRAIN_COOLDOWN:-}
+      given_failure_timeout: ${SKEIN_FAILURE_TIMEOUT:-}
       given_high_cpu: ${SKEIN_HIGH_CPU:-}
       given_high_memory: ${SKEIN_HIGH_MEMORY:-}
       given_max_arrivals_per_second: ${SKEIN_MAX_ARRIVALS_PER_SECOND:-}
@@ -161,6 +163,7 @@ services:
       given_events_topics: ${SKEIN_EVENTS_TOPICS:-}
       given_events_users: ${SKEIN_EVENTS_USERS:-}
       given_explain_rejections: ${SKEIN_EXPLAIN_REJECTIONS:-}
+      given_failure_timeout: ${SKEIN_FAILURE_TIMEOUT:-}
       given_filter_params: ${SKEIN_FILTER_PARAMS:-}
       given_group: ${SKEIN_GROUP:-}
       given_handler_calls: ${SKEIN_HANDLER_CALLS:-}

@@ -18,6 +18,7 @@ edge:
   tls_server_name: false
   public_tls_cert: false
   public_tls_key: false
+  failure_timeout: false
   check_origin: true
   connect: true
   connect_cookies: true
@@ -116,6 +117,7 @@ router:
   gossip_keys: false
   gossip_key_file: false
   insecure: false
+  failure_timeout: false
   tls_cert: false
   tls_key: false
   tls_ca: false
@@ -170,6 +172,7 @@ presence:
   gossip_keys: false
   gossip_key_file: false
   insecure: false
+  failure_timeout: false
   tls_cert: false
   tls_key: false
   tls_ca: false
