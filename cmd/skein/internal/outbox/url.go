@@ -36,6 +36,8 @@ var (
 	schemes = regexp.MustCompile(`^(?:jdbc:)?(?:postgres|postgresql|postgis|pgsql|psql|ecto)(?:\+\w+)?://`)
 	// keywords recognizes the form "host=db dbname=app" of libpq.
 	keywords = regexp.MustCompile(`^(?:\w+\s*=.*\s)?(?:host|dbname|service)\s*=`)
+	// secondQuery recognizes parameters such as sslmode=require?user=ada.
+	secondQuery = regexp.MustCompile(`=[^&]*\?\w+=`)
 	// atInQuery recognizes a URL such as //db/app?user=ada@server.
 	atInQuery      = regexp.MustCompile(`^([^@/?#]*@)?[^@/?#]*/[^@?#]*\?\w+=`)
 	strayPassword  = regexp.MustCompile(`(?i)(?:password|pwd)\s*=`)
@@ -137,6 +139,13 @@ func libpqForm(text string) (string, error) {
 	if !found {
 		return "postgres://" + rest, nil
 	}
+
+	// "$DATABASE_URL?schema=skein" must also work if the variable already has parameters.
+	query = strings.ReplaceAll(query, "?schema=", "&schema=")
+	if secondQuery.MatchString(query) {
+		return "", errors.New("the URL has a second ?; separate its parameters with &, and write ? in a value as %3F")
+	}
+
 	var parameters []string
 	values := url.Values{}
 	for parameter := range strings.SplitSeq(query, "&") {

@@ -37,10 +37,39 @@ func TestTLSParametersOfOtherClientsKeepTheirMeaning(t *testing.T) {
 }
 
 func TestMalformedModeDoesNotBecomeTheDefault(t *testing.T) {
-	for _, query := range []string{"sslmode=verify-full;max=1", "sslmode=verify-full%", "ssl=true;", "ssl=true?schema=skein"} {
+	for _, query := range []string{"sslmode=verify-full;max=1", "sslmode=verify-full%", "ssl=true;", "ssl=true?max=1"} {
 		if _, err := parseURL("postgres://db/app?" + query); err == nil {
 			t.Errorf("%s is accepted", query)
 		}
+	}
+}
+
+func TestSchemaCanBeAppendedToAnyURL(t *testing.T) {
+	for query, wantsCheck := range map[string]bool{
+		"":                                   false,
+		"?":                                  false,
+		"?schema=public":                     false,
+		"?pgbouncer=true&":                   false,
+		"?password=why?":                     false,
+		"?ssl=true":                          true,
+		"?schema=public&sslmode=verify-full": true,
+	} {
+		e, err := parseURL("postgres://db/app" + query + "?schema=skein")
+		if err != nil {
+			t.Fatalf("%s: %v", query, err)
+		}
+
+		checks := !e.ConnConfig.TLSConfig.InsecureSkipVerify
+		if e.schema != `"skein"` || checks != wantsCheck {
+			t.Errorf("%s: got the schema %s and the check %t, want skein and %t", query, e.schema, checks, wantsCheck)
+		}
+	}
+}
+
+func TestSecondQuestionMarkIsNamed(t *testing.T) {
+	_, err := parseURL("postgres://db/app?password=s3cr3t?sslmode=require")
+	if err == nil || !strings.Contains(err.Error(), "second ?") || strings.Contains(err.Error(), "s3cr3t") {
+		t.Errorf("got %v, want an error about the second ? without the password", err)
 	}
 }
 
