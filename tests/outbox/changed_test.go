@@ -169,12 +169,41 @@ func TestChangedPublishes(t *testing.T) {
 			{"UPDATE users SET name = 'Ada L.'", "users", ""},
 			{"ALTER TABLE users RENAME name TO full_name; UPDATE users SET full_name = 'Ada'", "users", ""},
 		},
+		"a warning for a generated column before an insert": {
+			{"CREATE TABLE t (n int, g int GENERATED ALWAYS AS (n + 1) STORED);" +
+				strings.Replace(live("t", "'t:{g}'"), "AFTER", "BEFORE", 1), "", ""},
+			{"INSERT INTO t VALUES (1)", "", "needs the generated column g"},
+			{"DELETE FROM t", "t:2", ""},
+		},
+		"for a column whose name looks like a placeholder": {
+			{`CREATE TABLE t ("FIELD $2 %s?" int);` + live("t", "'t:{FIELD $2 %s?}'"), "", ""},
+			{"INSERT INTO t VALUES (1)", "t:1", ""},
+		},
 		"after the rename of the reference": {
 			{tasks + block(t, "reference/triggers", "ALTER TABLE tasks RENAME") + first, "project:1|user:ada", ""},
 		},
 	} {
 		t.Run(name, func(t *testing.T) { d.app(t).follow(changes...) })
 	}
+}
+
+func TestChangedWarnsOfAVirtualColumn(t *testing.T) {
+	t.Parallel()
+	s := newAppServer(t).app(t)
+	s.exec("CREATE TABLE t (n int);" + live("t", "'t:{g}', 'n:{n}'"))
+	version := s.number("SELECT current_setting('server_version_num')::int")
+	if version >= 180000 {
+		s.exec("ALTER TABLE t ADD g int GENERATED ALWAYS AS (n + 1)")
+	} else { // An older server gets what a trigger sees of such a column: NULL, and its entry in the catalog.
+		s.as("postgres").exec("ALTER TABLE t ADD g int",
+			"UPDATE pg_attribute SET attgenerated = 'v' WHERE attrelid = 't'::regclass AND attname = 'g'")
+	}
+
+	s.follow(
+		change{"INSERT INTO t VALUES (1), (1), (1), (2)", "n:1|n:2", "needs the virtual column g"},
+		change{"UPDATE t SET n = 3", "n:1|n:2|n:3", "needs the virtual column g"},
+		change{"DELETE FROM t", "n:3", "needs the virtual column g"},
+	)
 }
 
 func TestChangedInOtherEncodings(t *testing.T) {

@@ -3,6 +3,9 @@ package outbox
 // Schema is the SQL that creates the table and the trigger function, or brings them up to date. It can run
 // several times. It does not lock a table that is current, because an application's migration would keep that lock
 // while it waits for the application's tables, and so deadlock with their writers.
+//
+// Migration tools replace their placeholders even in strings and comments. So this SQL has no question mark, percent
+// sign or numbered parameter, and no colon before a name, which rules out the short form of casts.
 const Schema = `-- The outbox of Skein. This SQL can run again, and does not lock a table that is up to date.
 DO $outbox$
 DECLARE
@@ -56,7 +59,7 @@ CREATE TABLE IF NOT EXISTS skein_outbox (
   error      text,
   topic_hash bigint GENERATED ALWAYS AS (hashtextextended(topic, 0)) STORED,
   size       bigint GENERATED ALWAYS AS (
-    octet_length(topic || event || coalesce(payload::text, '') || coalesce(idempotency_key, '') || coalesce(latest_key, '')
+    octet_length(topic || event || coalesce(CAST(payload AS text), '') || coalesce(idempotency_key, '') || coalesce(latest_key, '')
       || coalesce(exclude_user, '') || coalesce(exclude_connection_id, '')) + coalesce(octet_length(binary_payload), 0)
   ) STORED
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000);
@@ -84,12 +87,12 @@ const columnsSQL = `ALTER TABLE skein_outbox
   ADD IF NOT EXISTS xact_id xid8;
 `
 
-const admitSQL = `CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql AS $$
+const admitSQL = `CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql AS $admit$
 DECLARE
   problem text;
 BEGIN
   -- PostgreSQL prepares each expression again in each transaction, so a usual row skips most of them.
-  IF NEW.action = 'publish' AND json_typeof(NEW.payload) = 'object' AND octet_length(NEW.payload::text) <= 15000000
+  IF NEW.action = 'publish' AND json_typeof(NEW.payload) = 'object' AND octet_length(CAST(NEW.payload AS text)) <= 15000000
     AND octet_length(NEW.event) BETWEEN 1 AND 255 AND NOT starts_with(NEW.event, 'phx_')
     AND num_nonnulls(NEW.binary_payload, NEW.idempotency_key, NEW.latest_key, NEW.exclude_user, NEW.exclude_connection_id, NEW.target_user, NEW.target_connection_id) = 0 THEN
     NULL;
@@ -98,7 +101,7 @@ BEGIN
       WHEN json_typeof(NEW.payload) = 'string' THEN 'payload must be a JSON object, got a string; the driver has probably encoded it twice'
       WHEN json_typeof(NEW.payload) NOT IN ('object', 'null') THEN 'payload must be a JSON object, got the type ' || json_typeof(NEW.payload)
       WHEN json_typeof(NEW.payload) = 'object' AND NEW.binary_payload IS NOT NULL THEN 'payload and binary_payload are both set; set only one'
-      WHEN greatest(octet_length(NEW.payload::text), octet_length(NEW.binary_payload)) > 15000000 THEN 'a payload can have 15000000 bytes; publish a link to the data instead'
+      WHEN greatest(octet_length(CAST(NEW.payload AS text)), octet_length(NEW.binary_payload)) > 15000000 THEN 'a payload can have 15000000 bytes; publish a link to the data instead'
       WHEN octet_length(NEW.event) NOT BETWEEN 1 AND 255 OR starts_with(NEW.event, 'phx_') THEN 'event must be 1 to 255 bytes, and must not begin with phx_'
       WHEN NEW.binary_payload IS NOT NULL AND octet_length(NEW.topic) > 255 THEN 'topic must be at most 255 bytes with a binary payload'
       WHEN octet_length(NEW.idempotency_key) > 255 THEN 'idempotency_key must be at most 255 bytes'
@@ -136,12 +139,12 @@ BEGIN
 
   -- Transactions that notify commit one after the other, and cannot be prepared. So only one
   -- notifies at a time, and none waits for its turn. Readers find the other rows by polling.
-  IF current_setting('max_prepared_transactions') = '0' AND pg_try_advisory_xact_lock(1936420708, TG_RELID::int) THEN
+  IF current_setting('max_prepared_transactions') = '0' AND pg_try_advisory_xact_lock(1936420708, CAST(TG_RELID AS int)) THEN
     NOTIFY skein_outbox;
   END IF;
   RETURN NEW;
 END
-$$;
+$admit$;
 `
 
 const triggersSQL = `CREATE OR REPLACE TRIGGER skein_outbox_insert BEFORE INSERT ON skein_outbox
