@@ -15,6 +15,7 @@ import { blocks } from "../lib/blocks.mjs";
 import { Browser } from "../lib/browser.mjs";
 import { addresses, binaries, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
+import { checkSessions } from "./session-checks.mjs";
 
 const [[configure, generate, serve], [rules], python, ruby, [jsx]] = ["sh", "yaml", "python", "ruby", "jsx"]
   .map((language) => blocks("docs/django-and-rails.md", language));
@@ -51,7 +52,7 @@ function page() {
   return `<!doctype html><main></main><script>${outputFiles[0].text}</script>`;
 }
 
-// Each function creates an app whose route /login stands in for a real login, and returns its command and its tables.
+// Each function creates an app with the additions of session-checks.mjs, and returns its command and its tables.
 
 function django(address) {
   const interpreter = process.env.PYTHON ?? "/usr/bin/python3";
@@ -59,18 +60,40 @@ function django(address) {
   sh(`${interpreter} -m django startproject site_ .; ${manage} startapp tracker`);
   appendFileSync("site_/settings.py", `
 INSTALLED_APPS.append("tracker")
+MIDDLEWARE = ["tracker.middleware.Sessions" if "Session" in name else name for name in MIDDLEWARE] + ["site_.urls.hold"]
+SESSION_SAVE_EVERY_REQUEST = True
 ALLOWED_HOSTS = ["*"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "django"}}`);
+  writeFileSync("site_/cookies.py", `from .settings import *
+SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"`);
+  writeFileSync("tracker/middleware.py", python[3]);
   writeFileSync("tracker/models.py", python[0]);
   sh(`${manage} makemigrations tracker`);
   writeFileSync("tracker/migrations/0002_live.py", python[1]);
   writeFileSync("site_/urls.py", `${python[2]}
 from django.contrib import auth
 from django.http import HttpResponse
+from django.views.decorators.csrf import csrf_exempt
+from pathlib import Path
+def hold(respond):
+    def held(request):
+        response = respond(request)
+        if "hold" in request.GET:
+            file = Path(request.GET["hold"])
+            file.touch()
+            while file.exists():
+                time.sleep(0.02)
+        return response
+    return held
 def login(request):
+    settings.SESSION_COOKIE_AGE = int(request.GET["seconds"])
     auth.login(request, auth.get_user_model().objects.get(id=1))
     return HttpResponse(open("index.html").read())
-urlpatterns.append(path("login", login))`);
+urlpatterns += [
+    path("login/ada", login),
+    path("logout", csrf_exempt(lambda request: auth.logout(request) or HttpResponse())),
+    path("page", lambda request: HttpResponse()),
+]`);
   writeFileSync("tracker/tests.py", `
 from django.db import connection
 from django.test import TestCase
@@ -86,6 +109,7 @@ class Live(TestCase):
     `from tracker.models import *\n${code}`], { env });
   return {
     command: `${manage} runserver --noreload ${address}`,
+    withCookieStore: (other) => `${manage} runserver --noreload --settings site_.cookies ${other}`,
     create: () => run(`ada = User.objects.create(username="ada")
 Project.objects.create(name="Website").members.add(ada); Project.objects.create(name="Shop")`),
     addTask: () => run('Task.objects.create(project_id=1, assignee_id=1, title="Logo")'),
@@ -106,6 +130,7 @@ module Tracker
     config.eager_load = false
     config.hosts.clear
     config.active_record.schema_format = :sql
+    config.active_record.dump_schemas = :all
   end
 end`);
   const files = {
@@ -113,15 +138,31 @@ end`);
     "Rakefile": 'require_relative "config/application"\nRails.application.load_tasks',
     "config.ru": 'require_relative "config/environment"\nrun Rails.application',
     "config/environment.rb": 'require_relative "application"\nRails.application.initialize!',
-    "config/database.yml": `development: {adapter: postgresql, database: rails}
+    "config/database.yml": `development: {adapter: postgresql, database: rails, schema_search_path: public}
 test: {adapter: postgresql, database: rails_test}`,
-    "config/routes.rb": `Rails.application.routes.draw do\n${ruby[2]}get "login", to: "application#login"\nend`,
+    "config/routes.rb": `Rails.application.routes.draw do\n${ruby[2]}
+      get "login/ada", to: "application#login"
+      post "logout", to: "application#logout"
+      get "page", to: "application#page"
+    end`,
     "app/models/application_record.rb": "class ApplicationRecord < ActiveRecord::Base\nself.abstract_class = true\nend",
     "app/controllers/api_controller.rb": ruby[3],
     "app/controllers/application_controller.rb": `class ApplicationController < ActionController::Base
+      skip_forgery_protection
+      rescue_from(ActiveRecord::RecordNotFound) { head :not_found }
+      before_action do
+        reset_session if session[:user] && Time.now.to_f > session[:seen] + session[:seconds]
+        session[:seen] = Time.now.to_f
+        next unless params[:hold]
+        File.write(params[:hold], "")
+        sleep 0.02 while File.exist?(params[:hold])
+      end
+      def logout = reset_session
+      def page = head(:ok)
       def current_user = User.find_by(id: session[:user])
       def login
         session[:user] = 1
+        session[:seconds] = params[:seconds].to_i
         render html: File.read("index.html").html_safe
       end
     end`,
@@ -170,7 +211,7 @@ for (const framework of [django, rails]) {
     sh(`createdb ${name}\n${configure}`);
     writeFileSync("skein.yaml", rules);
     writeFileSync("index.html", page());
-    const [address, ...ports] = await addresses(6);
+    const [address, other, ...ports] = await addresses(7);
     const app = framework(address);
     app.create();
     t.after(start(app.command));
@@ -181,7 +222,15 @@ for (const framework of [django, rails]) {
     const guest = await eventually("the app", () => fetch(`http://${address}/api/token`).catch(() => false));
     assert.equal(guest.status, 401);
 
-    const tab = await browser.page(`http://${address}/login`);
+    const routes = ["/api/token", "/api/projects/1"];
+    await checkSessions(t, `http://${address}`, routes, "/api/projects/2");
+    if (app.withCookieStore) {
+      t.after(start(app.withCookieStore(other)));
+      await eventually("the second app", () => fetch(`http://${other}/page`).catch(() => false));
+      await checkSessions(t, `http://${other}`, routes, "/api/projects/2");
+    }
+
+    const tab = await browser.page(`http://${address}/login/ada?seconds=3600`);
     // It waits for less than a minute, so that the refresh cannot hide a missing trigger.
     const shows = async (...lines) => {
       const shown = async () => (await tab.locator("main :is(h1, li, p, em)").allTextContents()).join("|");
