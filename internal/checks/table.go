@@ -74,6 +74,7 @@ var (
 	OutboxFailing  = fault("outbox-failing", trouble, 0, "skeinoutboxstalls")
 	OutboxWaiting  = fault("outbox-waiting", trouble, 0, "reference/outbox.md#two-fleets-on-one-database")
 	OutboxPublic   = fault("outbox-public", trouble, 0, "outbox.md#set-it-up")
+	TriggerAltered = fault("trigger-altered", trouble, 0, alteredFunction)
 )
 
 // Faults of Redis and sites.
@@ -172,6 +173,9 @@ var (
 	// The environment may also serve skein serve, or a reader that has yet to start.
 	OutboxUnread = note("outbox-unread", notice, 15*time.Second, ignoredSettings, asUnevenOptions)
 
+	// An application may use the outbox without the trigger function.
+	UnusedTriggerAltered = note("unused-trigger-altered", notice, 0, alteredFunction, asUnevenOptions)
+
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second,
 		"reload.md#while-processes-have-different-settings", since080)
@@ -183,6 +187,7 @@ const (
 
 	otherProblems   = "problems-without-an-alert"
 	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
+	alteredFunction = "reference/triggers.md#an-altered-function"
 )
 
 // older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.

@@ -50,6 +50,10 @@ type outboxReaders struct {
 	latest                 time.Time // check-in
 	waiting, public, spans time.Time // of the latest check-in with this problem
 	roles, spanProblem     string
+
+	altered      time.Time // of the latest check-in with an altered trigger function
+	function     string
+	functionUsed bool
 }
 
 // ServeOutboxReaders is [RegisterOutboxReaders], but returns only the source of the findings.
@@ -95,6 +99,11 @@ func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 	if problem := req.GetSpanProblem(); problem != "" {
 		o.spans, o.spanProblem = time.Now(), fmt.Sprintf("%.600s", strings.Join(strings.Fields(problem), " "))
 	}
+	if req.GetAlteredFunction() != "" {
+		o.altered = time.Now()
+		o.function = fmt.Sprintf("%.140q", req.GetAlteredFunction())
+		o.functionUsed = req.GetFunctionUsed()
+	}
 	if req.GetWaiting() {
 		o.waiting = time.Now()
 	}
@@ -126,5 +135,25 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 			Advice: "Check the collector, and the endpoint of skein outbox. The reader's log suggests a fix.",
 		}))
 	}
+	if time.Since(o.altered) < checkInLifetime {
+		found = append(found, alteredFunction(o.function, o.functionUsed))
+	}
 	return found
+}
+
+// alteredFunction returns the finding for a trigger function that equals no released one.
+func alteredFunction(name string, used bool) *adminv1.Finding {
+	details := checks.Details{
+		Subject: "outbox",
+		Text:    "the trigger function " + name + " differs from every released one",
+		Meaning: "A migration tool or an edit has changed it, so triggers that call it may publish nothing.",
+		Advice: "Run skein outbox migrate as the owner of the outbox, which keeps your triggers. If a migration " +
+			"contains the output of skein outbox schema, replace it with the output of this release.",
+	}
+	if used {
+		return checks.TriggerAltered.Finding(details)
+	}
+
+	details.Text += ", but no trigger calls it yet"
+	return checks.UnusedTriggerAltered.Finding(details)
 }

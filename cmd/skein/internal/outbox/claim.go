@@ -55,10 +55,12 @@ type claim struct {
 	lost       int           // renewals in a row that have not found the mark of the previous one
 	blind      bool          // the database has refused to show the marks
 	public     []string      // roles with rights on the table
+	audit      audit
 }
 
 func newClaim(r *Reader, tel *telemetry.Telemetry, embedded bool) *claim {
 	c := &claim{db: r.db, routers: r.routers, log: r.log, tel: tel, embedded: embedded, wakeup: make(chan struct{}, 1), patience: minPatience}
+	c.audit = audit{db: r.db, log: r.log}
 	c.permit.Store(&permit{database: errUnread, replaced: make(chan struct{})})
 	return c
 }
@@ -81,8 +83,13 @@ func (c *claim) Run(ctx context.Context) error {
 		default:
 			retries.Failures = 0
 		}
+
+		paused := time.After(wait.Jitter(pause, 0.1, 0)) // jitter separates fleets that began together
+		if next.router == nil && next.database == nil {
+			c.audit.update(ctx, c.patience)
+		}
 		select {
-		case <-time.After(wait.Jitter(pause, 0.1, 0)): // jitter separates fleets that began together
+		case <-paused:
 		case <-c.wakeup:
 			c.lost = 0 // the reader has closed its sessions itself
 		case <-ctx.Done():
@@ -111,6 +118,7 @@ func (c *claim) renew(ctx context.Context) *permit {
 	c.marked = false
 	resp, err := c.routers.checkIn(ctx, &routerv1.CheckInRequest{
 		Waiting: c.precedence.waiting(), PublicRoles: c.public, SpanProblem: c.spanProblem(),
+		AlteredFunction: c.audit.altered, FunctionUsed: c.audit.function.used,
 	})
 	if err != nil {
 		next.router = err // without new marks, a reader that has a router can take over

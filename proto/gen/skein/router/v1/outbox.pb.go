@@ -121,7 +121,11 @@ type CheckInRequest struct {
 	// Roles of the database that strangers can use, and that have rights on the table.
 	PublicRoles []string `protobuf:"bytes,2,rep,name=public_roles,json=publicRoles,proto3" json:"public_roles,omitempty"`
 	// Why the reader cannot export its spans; empty if it can, or has no collector.
-	SpanProblem   string `protobuf:"bytes,3,opt,name=span_problem,json=spanProblem,proto3" json:"span_problem,omitempty"`
+	SpanProblem string `protobuf:"bytes,3,opt,name=span_problem,json=spanProblem,proto3" json:"span_problem,omitempty"`
+	// Name of the trigger function if it differs from every released one; otherwise empty.
+	AlteredFunction string `protobuf:"bytes,4,opt,name=altered_function,json=alteredFunction,proto3" json:"altered_function,omitempty"`
+	// Whether a trigger calls the trigger function.
+	FunctionUsed  bool `protobuf:"varint,5,opt,name=function_used,json=functionUsed,proto3" json:"function_used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +179,20 @@ func (x *CheckInRequest) GetSpanProblem() string {
 		return x.SpanProblem
 	}
 	return ""
+}
+
+func (x *CheckInRequest) GetAlteredFunction() string {
+	if x != nil {
+		return x.AlteredFunction
+	}
+	return ""
+}
+
+func (x *CheckInRequest) GetFunctionUsed() bool {
+	if x != nil {
+		return x.FunctionUsed
+	}
+	return false
 }
 
 // CheckInResponse identifies a fleet.
@@ -241,11 +259,13 @@ const file_skein_router_v1_outbox_proto_rawDesc = "" +
 	"\x15PublishInOrderRequest\x12;\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1f.skein.router.v1.PublishRequestR\bmessages\"R\n" +
 	"\x16PublishInOrderResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"p\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"\xc0\x01\n" +
 	"\x0eCheckInRequest\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\bR\awaiting\x12!\n" +
 	"\fpublic_roles\x18\x02 \x03(\tR\vpublicRoles\x12!\n" +
-	"\fspan_problem\x18\x03 \x01(\tR\vspanProblem\"I\n" +
+	"\fspan_problem\x18\x03 \x01(\tR\vspanProblem\x12)\n" +
+	"\x10altered_function\x18\x04 \x01(\tR\x0falteredFunction\x12#\n" +
+	"\rfunction_used\x18\x05 \x01(\bR\ffunctionUsed\"I\n" +
 	"\x0fCheckInResponse\x12\x14\n" +
 	"\x05fleet\x18\x01 \x03(\aR\x05fleet\x12 \n" +
 	"\vdevelopment\x18\x02 \x01(\bR\vdevelopment2r\n" +

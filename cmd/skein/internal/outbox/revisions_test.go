@@ -1,0 +1,37 @@
+package outbox
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestCurrentFunctionIsTheLastRevision(t *testing.T) {
+	got := fingerprint(changedSource)
+	if got != revisions[len(revisions)-1] || revisionOf(changedSource) != len(revisions) {
+		t.Errorf("the function has changed: append %q to revisions, and raise the number in its label", got)
+	}
+}
+
+func TestOnlyOtherCodeCountsAsAltered(t *testing.T) {
+	source := strings.NewReplacer("OUTBOX_TABLE", `"a--'b".skein_outbox`, "OUTBOX_NAME", `'"a--''b".skein_outbox'`).
+		Replace(changedSource)
+	for name, c := range map[string]struct {
+		pattern, replacement string
+		altered              bool
+	}{
+		"nothing":           {"^", "", false},
+		"Windows line ends": {"\n", "\r\n", false},
+		"indentation":       {"\n *", "\n\t", false},
+		"no comments":       {" -- .*", "", false},
+		"a later release":   {`revision_\d+`, "revision_1000", false},
+		"another event":     {"'changed'", "'updated'", true},
+		"a disabled insert": {"INSERT INTO", "-- INSERT INTO", true},
+		"no label":          {`<<revision_\d+>>`, "", true},
+	} {
+		got := isAltered(regexp.MustCompile(c.pattern).ReplaceAllString(source, c.replacement))
+		if got != c.altered {
+			t.Errorf("%s: got %t, want %t", name, got, c.altered)
+		}
+	}
+}
