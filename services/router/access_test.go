@@ -136,6 +136,8 @@ var tries = map[string]func(ctx context.Context, conn *grpc.ClientConn) error{
 		_, err := adminv1.NewAdminServiceClient(conn).ListMembers(ctx, &adminv1.ListMembersRequest{})
 		return err
 	},
+	"clear a room": clearing("room:1"),
+	"clear a hall": clearing("hall:1"),
 	"list topics":  listing(""),
 	"list rooms":   listing("room:"),
 	"set sampling": settingSampling,
@@ -156,6 +158,14 @@ var tries = map[string]func(ctx context.Context, conn *grpc.ClientConn) error{
 		_, err := handlerv1.NewChannelHandlerClient(conn).Join(ctx, &handlerv1.JoinRequest{})
 		return err
 	},
+}
+
+func clearing(topic string) func(ctx context.Context, conn *grpc.ClientConn) error {
+	return func(ctx context.Context, conn *grpc.ClientConn) error {
+		client := routerv1.NewRouterServiceClearHistoryClient(conn)
+		_, err := client.ClearHistory(ctx, &routerv1.ClearHistoryRequest{Topic: topic})
+		return err
+	}
 }
 
 func listing(prefix string) func(ctx context.Context, conn *grpc.ClientConn) error {
@@ -197,6 +207,8 @@ func TestAuthorizationOfCalls(t *testing.T) {
 	for call, want := range map[string][]codes.Code{
 		"health":                       {ok, ok, ok, ok, ok, ok},
 		"publish":                      {anonymous, anonymous, ok, denied, ok, ok},
+		"clear a room":                 {anonymous, anonymous, denied, denied, ok, ok},
+		"clear a hall":                 {anonymous, anonymous, denied, denied, denied, ok},
 		"publish elsewhere":            {anonymous, anonymous, ok, denied, denied, ok},
 		"subscribe":                    {anonymous, anonymous, denied, ok, ok, ok},
 		"subscribe to all below lobby": {anonymous, anonymous, denied, ok, denied, ok},

@@ -187,6 +187,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		Settled: r.status.Settled,
 	})
 	serving := api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Late: r.latePublishes(), Sessions: r.sessions}
+	serving.Eraser = eraser{router: r}
 	r.backends = api.New(x, edges, histories, tel.Tracer, serving).WithNamespaces(r.topics)
 	deps.backends, deps.edges, deps.routes = r.backends, edges, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
@@ -206,6 +207,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.node.AddFindings(readers.Findings)
 	r.node.AddFindings(r.backends.Findings)
 	meshv1.RegisterHandoverServiceServer(public, r.sessions)
+	meshv1.RegisterErasureServiceServer(public, eraser{router: r})
 	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{

@@ -21,7 +21,7 @@ func TestEachMethodRequiresItsScope(t *testing.T) {
 	want := scopetest.Scopes{
 		apikey.AnyKey:     {"skein.router.v1.OutboxReaderService/CheckIn"},
 		apikey.Subscribe:  {"skein.router.v1.RouterService/Subscribe History"},
-		apikey.Disconnect: {"skein.router.v1.RouterService/Disconnect CloseChannels"},
+		apikey.Disconnect: {"skein.router.v1.RouterService/Disconnect CloseChannels ClearHistory"},
 		apikey.Publish: {
 			"skein.router.v1.RouterService/Publish PublishBatch",
 			"skein.router.v1.OutboxService/PublishInOrder",
@@ -44,6 +44,7 @@ func TestEachMethodRequiresItsScope(t *testing.T) {
 			"skein.handler.v1.EventService/HandleEvents",
 			"skein.handler.v1.ChannelHandler/Connect Join Push Leave CheckOrigin",
 			"skein.mesh.v1.HandoverService/Adopt Take Relay",
+			"skein.mesh.v1.ErasureService/EraseHistory EraseBacklogs",
 		},
 	}
 	bubble.Test(t, func(t *testing.T) {

@@ -35,7 +35,7 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (*historystore.
 	}
 	return &historystore.Store{
 		Store: store, AppendGathering: store.AppendGathering, Identity: store.Identity, Invalidator: store,
-		Failover: store, Writers: options.Writers,
+		Clear: store.Clear, Failover: store, Writers: options.Writers,
 		Reach: store.Reach, SetupFindings: store.SetupFindings, Certificates: store.Certificates,
 	}, nil
 }

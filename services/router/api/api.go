@@ -37,6 +37,7 @@ type Config struct {
 	Late       *solo.Late     // exceptions to [Server.Refuse]; nil for none
 
 	Sessions *handover.Sessions // serves subscriptions with a resume token; nil ignores the token
+	Eraser   Eraser             // nil leaves ClearHistory unimplemented
 }
 
 // Server implements RouterService. All methods may be called concurrently.

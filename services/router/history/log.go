@@ -170,6 +170,9 @@ func (l *Log) Evict(bytes int, now time.Time) (removed uint64) {
 	return removed
 }
 
+// Clear removes all broadcasts. The position stays, and so do the keys for [KeyTime].
+func (l *Log) Clear(now time.Time) { l.Evict(l.bytes, now) }
+
 // expire removes the oldest broadcast, and leaves its key.
 func (l *Log) expire(now time.Time) {
 	e := &l.entries[l.first]

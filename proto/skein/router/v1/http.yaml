@@ -16,6 +16,9 @@ http:
       body: "*"
     - selector: skein.router.v1.RouterService.History
       get: /v1/history
+    - selector: skein.router.v1.RouterService.ClearHistory
+      post: /v1/history/clear
+      body: "*"
     - selector: skein.router.v1.RouterService.Disconnect
       post: /v1/disconnect
       body: "*"

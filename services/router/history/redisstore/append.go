@@ -62,7 +62,7 @@ func appendCall(topic string, limits namespace.History, publishes []*meshv1.Publ
 	return &scriptCall{request: r}
 }
 
-// enqueue sends a call of append.lua after the earlier ones of its topic, and remembers the head that it returns.
+// enqueue sends an ordered call after the earlier ones of its topic, and remembers the head that it returns.
 func (s *Store) enqueue(c *scriptCall, joined func() []*meshv1.Publish, done func()) {
 	var entry *known
 	s.queues.add(&call{

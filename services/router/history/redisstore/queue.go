@@ -37,7 +37,7 @@ type call struct {
 }
 
 // ordered reports whether the call must wait for the earlier ones of its topic.
-func (c *call) ordered() bool { return c.script == &appendScript }
+func (c *call) ordered() bool { return c.script == &appendScript || c.script == &clearScript }
 
 // queues has one queue for each primary, so that a primary that is slow or dead delays no other.
 //

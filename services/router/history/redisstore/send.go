@@ -135,7 +135,7 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	}
 	for i := range invocations {
 		c := invocations[i].calls[0]
-		if !c.probe && (len(c.publishes) > 0 || c.lost) {
+		if !c.probe && (len(c.publishes) > 0 || c.lost || c.script == &clearScript) {
 			invocations[i].ticket = s.ledger.Write(conn.unitOf(c))
 		} else {
 			invocations[i].ticket = s.ledger.Check(conn.unitOf(c))

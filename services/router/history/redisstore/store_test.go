@@ -111,6 +111,13 @@ func TestSameResultsAsInMemory(t *testing.T) {
 					r.Fatalf("got %+v, want %+v", got, want)
 				}
 			},
+			"clear": func(r *rapid.T) {
+				log.Clear(now)
+				want := channel.Position{Epoch: epoch, Offset: log.Last().Offset}
+				if at, err := tryClear(store); err != nil || at != want {
+					r.Fatalf("cleared up to %+v, %v; want %+v", at, err, want)
+				}
+			},
 			"after": func(r *rapid.T) {
 				from := uint64(rapid.IntRange(0, int(log.Last().Offset)+1).Draw(r, "from"))
 				want, complete := log.After(channel.Position{Epoch: log.Last().Epoch, Offset: from})

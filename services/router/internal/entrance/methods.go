@@ -39,6 +39,7 @@ var methods = map[string]method{ //nolint:gochecknoglobals // a constant table
 	routerv1.RouterService_PublishBatch_FullMethodName:  {apikey.Publish, topicsOf, quiet, atOnce},
 	routerv1.RouterService_Subscribe_FullMethodName:     {apikey.Subscribe, topicsOf, quiet, atOnce},
 	routerv1.RouterService_History_FullMethodName:       {apikey.Subscribe, topicsOf, quiet, atOnce},
+	routerv1.RouterService_ClearHistory_FullMethodName:  {apikey.Disconnect, topicsOf, audited, afterJoin},
 	routerv1.RouterService_Disconnect_FullMethodName:    {apikey.Disconnect, nil, audited, afterJoin},
 	routerv1.RouterService_CloseChannels_FullMethodName: {apikey.Disconnect, topicsOf, audited, afterJoin},
 
@@ -70,6 +71,7 @@ func Access() apikey.Rules {
 		meshv1.HandlerCallService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
 		meshv1.HandlerLoadService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
 		meshv1.HandoverService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
+		meshv1.ErasureService_ServiceDesc.ServiceName:     {Scope: apikey.Mesh},
 		meshv1.EdgeListService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
 		meshv1.ProbeService_ServiceDesc.ServiceName:       {Scope: apikey.Mesh},
 		handlerv1.EventService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},

@@ -53,7 +53,8 @@ func parseToken(token string) (p position, ok bool) {
 // because gRPC libraries and proxies discard what they have buffered when a stream breaks. It has one
 // writer and one current reader.
 type backlog struct {
-	memory *memory
+	memory   *memory
+	erasures *erasures // of the router; nil for none
 
 	mu        sync.Mutex // guards the fields below
 	changed   sync.Cond
@@ -67,6 +68,9 @@ type backlog struct {
 	hurried   bool   // the writer must not wait
 	released  bool   // memory does not count this backlog any more
 	err       error  // why no more items follow
+
+	erased      uint64 // number of responses up to the last erased message; no new reader begins before it
+	readerSince uint64 // number of erasures before the reader attached
 }
 
 // item is a response. Its encoding needs half of the memory, and has no pointers for the garbage collector to follow.
@@ -143,6 +147,9 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	if b.hurried && b.memory.exceeded(b.counted) {
 		return errTooLarge
 	}
+	if err := b.noteErased(r); err != nil {
+		return err
+	}
 	it := item{encoded: encoded}
 	b.items = append(b.items, it)
 	b.unsent += it.bytes()
@@ -163,10 +170,13 @@ func (b *backlog) end(reason error) {
 	})
 }
 
-// attach replaces the reader with one that has seen a number of responses, unless the next one is unknown.
+// attach replaces the reader with one that has seen a number of responses, unless the next one is unknown, or
+// an erased message follows.
 func (b *backlog) attach(seen uint64) (reader int, ok bool) {
 	b.update(func() {
-		if ok = b.seek(seen); ok {
+		ok = seen >= b.erased && b.seek(seen)
+		if ok {
+			b.readerSince = b.erasures.total()
 			b.reader++
 			reader = b.reader
 		}
@@ -224,7 +234,7 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 
 // forget drops the oldest responses that were sent. The caller holds mu.
 func (b *backlog) forget(keep retention) {
-	for b.kept > keep.bytes || b.memory.exceeded(b.kept) || keep.ages && b.oldestExpired() {
+	for b.kept > keep.bytes || b.memory.exceeded(b.kept) || keep.ages && b.oldestExpired() || b.keepsErased() {
 		b.kept -= b.items[0].bytes()
 		b.items[0] = item{}
 		b.items = b.items[1:]
@@ -256,7 +266,7 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 	return false
 }
 
-// contents is a copy of a backlog for another router.
+// contents is a copy of a backlog for another router. It begins after the last erased message.
 type contents struct {
 	items           []item
 	forgotten, sent uint64 // numbers of responses
@@ -265,13 +275,17 @@ type contents struct {
 func (b *backlog) contents() contents {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return contents{slices.Clone(b.items), b.forgotten, b.forgotten + uint64(b.sent)} //nolint:gosec // an index
+	first := max(b.forgotten, b.erased)
+	sent := b.forgotten + uint64(b.sent)                    //nolint:gosec // an index
+	skipped := min(first-b.forgotten, uint64(len(b.items))) // release may have dropped some
+	return contents{slices.Clone(b.items[skipped:]), first, max(sent, first)}
 }
 
 // restore numbers the responses that a new backlog has received from another router, as in [contents].
 func (b *backlog) restore(forgotten, sent uint64) {
 	b.update(func() {
 		b.forgotten, b.hurried = forgotten, false
+		b.erased += forgotten
 		b.seek(sent)
 		for i := range b.sent {
 			b.items[i].sentAt = time.Now()

@@ -89,10 +89,11 @@ type Sessions struct {
 	// Open must be set before the first call.
 	Open Opener
 
-	config  Config
-	memory  *memory
-	running sync.WaitGroup
-	relays  atomic.Int64 // streams that this router relays
+	config   Config
+	memory   *memory
+	erasures erasures
+	running  sync.WaitGroup
+	relays   atomic.Int64 // streams that this router relays
 
 	mu       sync.Mutex // guards the fields below
 	byID     map[string]*session
@@ -201,6 +202,7 @@ func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *s
 		se.id = rand.Text()[:idLength]
 	}
 	se.backlog = newBacklog(s.memory)
+	se.backlog.erasures = &s.erasures
 	se.ctx, se.end = context.WithCancelCause(context.Background()) //nolint:forbidigo // it outlives the call
 	s.byID[se.id] = se
 	s.running.Go(func() {

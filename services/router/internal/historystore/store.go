@@ -4,6 +4,7 @@ package historystore
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -25,6 +26,9 @@ type Store struct {
 		topic string, limits namespace.History, publishes []*meshv1.Publish,
 		joined func() []*meshv1.Publish, done func([]history.Appended, error),
 	)
+	// Clear removes all messages of a topic, and returns its head. Their idempotency keys stay. It keeps its order
+	// with the appends of the topic, and calls done once, from another goroutine.
+	Clear func(topic string, limits namespace.History, done func(channel.Position, error))
 	// Identity is that of [history.Identified].
 	Identity func() string
 	// Without an Invalidator, all sites must share the store.
@@ -65,7 +69,7 @@ func Adapt(given history.Store) *Store {
 	}
 	d := defaults{given}
 	s := &Store{
-		Store: given, Identity: d.identity, Failover: d, Writers: NewWriters(""),
+		Store: given, Clear: d.clear, Identity: d.identity, Failover: d, Writers: NewWriters(""),
 		Reach: d.reach, SetupFindings: d.findings, Certificates: d.certificates,
 	}
 	s.Invalidator, _ = given.(Invalidator)
@@ -93,6 +97,19 @@ func (defaults) Forget(func(string) bool) {}
 func (defaults) identity() string                { return "" }
 func (defaults) findings() []*adminv1.Finding    { return nil }
 func (defaults) certificates() []tlsfiles.Expiry { return nil }
+
+// clear marks a gap, which is the only way in which [history.Store] removes messages. So all subscribers refetch.
+func (d defaults) clear(topic string, limits namespace.History, done func(channel.Position, error)) {
+	limits.Size = 0
+	gap := []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{Topic: topic}}}
+	d.store.Append(topic, limits, gap, func(results []history.Appended, err error) {
+		if err != nil {
+			done(channel.Position{}, err)
+			return
+		}
+		done(results[0].Position, nil)
+	})
+}
 
 func (d defaults) reach() (reached, primaries int) {
 	if d.store.Problem() != "" {

@@ -1176,6 +1176,108 @@ func (x *HistoryResponse) GetMore() bool {
 	return false
 }
 
+// ClearHistoryRequest selects the history of one topic.
+type ClearHistoryRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic whose messages are erased, such as "room:42". It cannot be a prefix.
+	Topic         string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearHistoryRequest) Reset() {
+	*x = ClearHistoryRequest{}
+	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearHistoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearHistoryRequest) ProtoMessage() {}
+
+func (x *ClearHistoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearHistoryRequest.ProtoReflect.Descriptor instead.
+func (*ClearHistoryRequest) Descriptor() ([]byte, []int) {
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ClearHistoryRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+// ClearHistoryResponse confirms that the messages are erased.
+type ClearHistoryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Cursor is the position up to which the history has no message any more.
+	Cursor string `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// OnlyThisSite is true if the fleet has sites. The call then covers only the site of this
+	// router: repeat it in each other site.
+	OnlyThisSite  bool `protobuf:"varint,2,opt,name=only_this_site,json=onlyThisSite,proto3" json:"only_this_site,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearHistoryResponse) Reset() {
+	*x = ClearHistoryResponse{}
+	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearHistoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearHistoryResponse) ProtoMessage() {}
+
+func (x *ClearHistoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearHistoryResponse.ProtoReflect.Descriptor instead.
+func (*ClearHistoryResponse) Descriptor() ([]byte, []int) {
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ClearHistoryResponse) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
+}
+
+func (x *ClearHistoryResponse) GetOnlyThisSite() bool {
+	if x != nil {
+		return x.OnlyThisSite
+	}
+	return false
+}
+
 // DisconnectRequest selects sockets.
 type DisconnectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1194,7 +1296,7 @@ type DisconnectRequest struct {
 
 func (x *DisconnectRequest) Reset() {
 	*x = DisconnectRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	mi := &file_skein_router_v1_router_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1308,7 @@ func (x *DisconnectRequest) String() string {
 func (*DisconnectRequest) ProtoMessage() {}
 
 func (x *DisconnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	mi := &file_skein_router_v1_router_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1321,7 @@ func (x *DisconnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{16}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DisconnectRequest) GetTarget() isDisconnectRequest_Target {
@@ -1285,7 +1387,7 @@ type DisconnectResponse struct {
 
 func (x *DisconnectResponse) Reset() {
 	*x = DisconnectResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	mi := &file_skein_router_v1_router_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1399,7 @@ func (x *DisconnectResponse) String() string {
 func (*DisconnectResponse) ProtoMessage() {}
 
 func (x *DisconnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	mi := &file_skein_router_v1_router_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1412,7 @@ func (x *DisconnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{17}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DisconnectResponse) GetConnections() uint32 {
@@ -1348,7 +1450,7 @@ type CloseChannelsRequest struct {
 
 func (x *CloseChannelsRequest) Reset() {
 	*x = CloseChannelsRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[18]
+	mi := &file_skein_router_v1_router_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1462,7 @@ func (x *CloseChannelsRequest) String() string {
 func (*CloseChannelsRequest) ProtoMessage() {}
 
 func (x *CloseChannelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[18]
+	mi := &file_skein_router_v1_router_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1475,7 @@ func (x *CloseChannelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChannelsRequest.ProtoReflect.Descriptor instead.
 func (*CloseChannelsRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{18}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CloseChannelsRequest) GetTopic() string {
@@ -1465,7 +1567,7 @@ type CloseChannelsResponse struct {
 
 func (x *CloseChannelsResponse) Reset() {
 	*x = CloseChannelsResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[19]
+	mi := &file_skein_router_v1_router_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1579,7 @@ func (x *CloseChannelsResponse) String() string {
 func (*CloseChannelsResponse) ProtoMessage() {}
 
 func (x *CloseChannelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[19]
+	mi := &file_skein_router_v1_router_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1592,7 @@ func (x *CloseChannelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChannelsResponse.ProtoReflect.Descriptor instead.
 func (*CloseChannelsResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{19}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CloseChannelsResponse) GetChannels() uint32 {
@@ -1607,7 +1709,12 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x18.skein.router.v1.MessageR\bmessages\x12\x1c\n" +
 	"\trecovered\x18\x02 \x01(\bR\trecovered\x12\x16\n" +
 	"\x06cursor\x18\x03 \x01(\tR\x06cursor\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"r\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"+\n" +
+	"\x13ClearHistoryRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"T\n" +
+	"\x14ClearHistoryResponse\x12\x16\n" +
+	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12$\n" +
+	"\x0eonly_this_site\x18\x02 \x01(\bR\fonlyThisSite\"r\n" +
 	"\x11DisconnectRequest\x12\x14\n" +
 	"\x04user\x18\x01 \x01(\tH\x00R\x04user\x12%\n" +
 	"\rconnection_id\x18\x02 \x01(\tH\x00R\fconnectionId\x12\x16\n" +
@@ -1627,12 +1734,13 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\bchannels\x18\x01 \x01(\rR\bchannels\x12\x14\n" +
 	"\x05edges\x18\x02 \x01(\rR\x05edges\x12\x1b\n" +
 	"\x06prefix\x18\x03 \x01(\bH\x00R\x06prefix\x88\x01\x01B\t\n" +
-	"\a_prefix2\x95\x04\n" +
+	"\a_prefix2\xf2\x04\n" +
 	"\rRouterService\x12L\n" +
 	"\aPublish\x12\x1f.skein.router.v1.PublishRequest\x1a .skein.router.v1.PublishResponse\x12[\n" +
 	"\fPublishBatch\x12$.skein.router.v1.PublishBatchRequest\x1a%.skein.router.v1.PublishBatchResponse\x12T\n" +
 	"\tSubscribe\x12!.skein.router.v1.SubscribeRequest\x1a\".skein.router.v1.SubscribeResponse0\x01\x12L\n" +
-	"\aHistory\x12\x1f.skein.router.v1.HistoryRequest\x1a .skein.router.v1.HistoryResponse\x12U\n" +
+	"\aHistory\x12\x1f.skein.router.v1.HistoryRequest\x1a .skein.router.v1.HistoryResponse\x12[\n" +
+	"\fClearHistory\x12$.skein.router.v1.ClearHistoryRequest\x1a%.skein.router.v1.ClearHistoryResponse\x12U\n" +
 	"\n" +
 	"Disconnect\x12\".skein.router.v1.DisconnectRequest\x1a#.skein.router.v1.DisconnectResponse\x12^\n" +
 	"\rCloseChannels\x12%.skein.router.v1.CloseChannelsRequest\x1a&.skein.router.v1.CloseChannelsResponseB@Z>github.com/skein-mesh/skein/proto/gen/skein/router/v1;routerv1b\x06proto3"
@@ -1649,7 +1757,7 @@ func file_skein_router_v1_router_proto_rawDescGZIP() []byte {
 	return file_skein_router_v1_router_proto_rawDescData
 }
 
-var file_skein_router_v1_router_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_skein_router_v1_router_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_skein_router_v1_router_proto_goTypes = []any{
 	(*PublishRequest)(nil),        // 0: skein.router.v1.PublishRequest
 	(*PublishResponse)(nil),       // 1: skein.router.v1.PublishResponse
@@ -1667,43 +1775,47 @@ var file_skein_router_v1_router_proto_goTypes = []any{
 	(*Message)(nil),               // 13: skein.router.v1.Message
 	(*HistoryRequest)(nil),        // 14: skein.router.v1.HistoryRequest
 	(*HistoryResponse)(nil),       // 15: skein.router.v1.HistoryResponse
-	(*DisconnectRequest)(nil),     // 16: skein.router.v1.DisconnectRequest
-	(*DisconnectResponse)(nil),    // 17: skein.router.v1.DisconnectResponse
-	(*CloseChannelsRequest)(nil),  // 18: skein.router.v1.CloseChannelsRequest
-	(*CloseChannelsResponse)(nil), // 19: skein.router.v1.CloseChannelsResponse
-	(*v1.Payload)(nil),            // 20: skein.payload.v1.Payload
-	(*anypb.Any)(nil),             // 21: google.protobuf.Any
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*ClearHistoryRequest)(nil),   // 16: skein.router.v1.ClearHistoryRequest
+	(*ClearHistoryResponse)(nil),  // 17: skein.router.v1.ClearHistoryResponse
+	(*DisconnectRequest)(nil),     // 18: skein.router.v1.DisconnectRequest
+	(*DisconnectResponse)(nil),    // 19: skein.router.v1.DisconnectResponse
+	(*CloseChannelsRequest)(nil),  // 20: skein.router.v1.CloseChannelsRequest
+	(*CloseChannelsResponse)(nil), // 21: skein.router.v1.CloseChannelsResponse
+	(*v1.Payload)(nil),            // 22: skein.payload.v1.Payload
+	(*anypb.Any)(nil),             // 23: google.protobuf.Any
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
 }
 var file_skein_router_v1_router_proto_depIdxs = []int32{
-	20, // 0: skein.router.v1.PublishRequest.payload:type_name -> skein.payload.v1.Payload
+	22, // 0: skein.router.v1.PublishRequest.payload:type_name -> skein.payload.v1.Payload
 	0,  // 1: skein.router.v1.PublishBatchRequest.messages:type_name -> skein.router.v1.PublishRequest
 	4,  // 2: skein.router.v1.PublishBatchResponse.results:type_name -> skein.router.v1.PublishResult
 	5,  // 3: skein.router.v1.PublishResult.error:type_name -> skein.router.v1.PublishError
-	21, // 4: skein.router.v1.PublishError.details:type_name -> google.protobuf.Any
+	23, // 4: skein.router.v1.PublishError.details:type_name -> google.protobuf.Any
 	7,  // 5: skein.router.v1.SubscribeRequest.topics:type_name -> skein.router.v1.TopicSubscription
 	12, // 6: skein.router.v1.SubscribeResponse.subscribed:type_name -> skein.router.v1.Subscribed
 	13, // 7: skein.router.v1.SubscribeResponse.message:type_name -> skein.router.v1.Message
 	11, // 8: skein.router.v1.SubscribeResponse.resumed:type_name -> skein.router.v1.Resumed
 	9,  // 9: skein.router.v1.SubscribeResponse.moving:type_name -> skein.router.v1.Moving
 	10, // 10: skein.router.v1.SubscribeResponse.heartbeat:type_name -> skein.router.v1.Heartbeat
-	20, // 11: skein.router.v1.Message.payload:type_name -> skein.payload.v1.Payload
-	22, // 12: skein.router.v1.Message.published:type_name -> google.protobuf.Timestamp
+	22, // 11: skein.router.v1.Message.payload:type_name -> skein.payload.v1.Payload
+	24, // 12: skein.router.v1.Message.published:type_name -> google.protobuf.Timestamp
 	13, // 13: skein.router.v1.HistoryResponse.messages:type_name -> skein.router.v1.Message
 	0,  // 14: skein.router.v1.RouterService.Publish:input_type -> skein.router.v1.PublishRequest
 	2,  // 15: skein.router.v1.RouterService.PublishBatch:input_type -> skein.router.v1.PublishBatchRequest
 	6,  // 16: skein.router.v1.RouterService.Subscribe:input_type -> skein.router.v1.SubscribeRequest
 	14, // 17: skein.router.v1.RouterService.History:input_type -> skein.router.v1.HistoryRequest
-	16, // 18: skein.router.v1.RouterService.Disconnect:input_type -> skein.router.v1.DisconnectRequest
-	18, // 19: skein.router.v1.RouterService.CloseChannels:input_type -> skein.router.v1.CloseChannelsRequest
-	1,  // 20: skein.router.v1.RouterService.Publish:output_type -> skein.router.v1.PublishResponse
-	3,  // 21: skein.router.v1.RouterService.PublishBatch:output_type -> skein.router.v1.PublishBatchResponse
-	8,  // 22: skein.router.v1.RouterService.Subscribe:output_type -> skein.router.v1.SubscribeResponse
-	15, // 23: skein.router.v1.RouterService.History:output_type -> skein.router.v1.HistoryResponse
-	17, // 24: skein.router.v1.RouterService.Disconnect:output_type -> skein.router.v1.DisconnectResponse
-	19, // 25: skein.router.v1.RouterService.CloseChannels:output_type -> skein.router.v1.CloseChannelsResponse
-	20, // [20:26] is the sub-list for method output_type
-	14, // [14:20] is the sub-list for method input_type
+	16, // 18: skein.router.v1.RouterService.ClearHistory:input_type -> skein.router.v1.ClearHistoryRequest
+	18, // 19: skein.router.v1.RouterService.Disconnect:input_type -> skein.router.v1.DisconnectRequest
+	20, // 20: skein.router.v1.RouterService.CloseChannels:input_type -> skein.router.v1.CloseChannelsRequest
+	1,  // 21: skein.router.v1.RouterService.Publish:output_type -> skein.router.v1.PublishResponse
+	3,  // 22: skein.router.v1.RouterService.PublishBatch:output_type -> skein.router.v1.PublishBatchResponse
+	8,  // 23: skein.router.v1.RouterService.Subscribe:output_type -> skein.router.v1.SubscribeResponse
+	15, // 24: skein.router.v1.RouterService.History:output_type -> skein.router.v1.HistoryResponse
+	17, // 25: skein.router.v1.RouterService.ClearHistory:output_type -> skein.router.v1.ClearHistoryResponse
+	19, // 26: skein.router.v1.RouterService.Disconnect:output_type -> skein.router.v1.DisconnectResponse
+	21, // 27: skein.router.v1.RouterService.CloseChannels:output_type -> skein.router.v1.CloseChannelsResponse
+	21, // [21:28] is the sub-list for method output_type
+	14, // [14:21] is the sub-list for method input_type
 	14, // [14:14] is the sub-list for extension type_name
 	14, // [14:14] is the sub-list for extension extendee
 	0,  // [0:14] is the sub-list for field type_name
@@ -1726,23 +1838,23 @@ func file_skein_router_v1_router_proto_init() {
 		(*SubscribeResponse_Heartbeat)(nil),
 	}
 	file_skein_router_v1_router_proto_msgTypes[12].OneofWrappers = []any{}
-	file_skein_router_v1_router_proto_msgTypes[16].OneofWrappers = []any{
+	file_skein_router_v1_router_proto_msgTypes[18].OneofWrappers = []any{
 		(*DisconnectRequest_User)(nil),
 		(*DisconnectRequest_ConnectionId)(nil),
 	}
-	file_skein_router_v1_router_proto_msgTypes[18].OneofWrappers = []any{
+	file_skein_router_v1_router_proto_msgTypes[20].OneofWrappers = []any{
 		(*CloseChannelsRequest_User)(nil),
 		(*CloseChannelsRequest_ConnectionId)(nil),
 		(*CloseChannelsRequest_AllUsers)(nil),
 	}
-	file_skein_router_v1_router_proto_msgTypes[19].OneofWrappers = []any{}
+	file_skein_router_v1_router_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_router_v1_router_proto_rawDesc), len(file_skein_router_v1_router_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

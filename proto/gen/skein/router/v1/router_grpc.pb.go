@@ -25,6 +25,7 @@ const (
 	RouterService_PublishBatch_FullMethodName  = "/skein.router.v1.RouterService/PublishBatch"
 	RouterService_Subscribe_FullMethodName     = "/skein.router.v1.RouterService/Subscribe"
 	RouterService_History_FullMethodName       = "/skein.router.v1.RouterService/History"
+	RouterService_ClearHistory_FullMethodName  = "/skein.router.v1.RouterService/ClearHistory"
 	RouterService_Disconnect_FullMethodName    = "/skein.router.v1.RouterService/Disconnect"
 	RouterService_CloseChannels_FullMethodName = "/skein.router.v1.RouterService/CloseChannels"
 )
@@ -142,6 +143,16 @@ func (c *routerServiceClient) History(ctx context.Context, in *HistoryRequest, o
 	return out, nil
 }
 
+func (c *routerServiceClient) ClearHistory(ctx context.Context, in *ClearHistoryRequest, opts ...grpc.CallOption) (*ClearHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ClearHistoryResponse)
+	err := c.cc.Invoke(ctx, RouterService_ClearHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *routerServiceClient) Disconnect(ctx context.Context, in *DisconnectRequest, opts ...grpc.CallOption) (*DisconnectResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DisconnectResponse)
@@ -202,6 +213,16 @@ type RouterServiceServer interface {
 	// FAILED_PRECONDITION when the topic has no history; UNAVAILABLE when no router has it
 	// now.
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
+	// ClearHistory erases all messages in the history of a topic. After its success, no new
+	// read, join or subscription receives a message that was acknowledged before the call.
+	// A subscriber that has missed such a message is told to refetch, and the others continue.
+	// Idempotency keys stay for at least 30 seconds. An empty history is no error.
+	//
+	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when the topic is malformed
+	// or ends with "*"; FAILED_PRECONDITION when its namespace has no history, or its owner is
+	// older than 0.12.0; UNAVAILABLE when the store, or a router that may have the messages,
+	// is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
+	ClearHistory(context.Context, *ClearHistoryRequest) (*ClearHistoryResponse, error)
 	// Disconnect closes sockets: all sockets of a user, or one. Clients reconnect,
 	// unless their next connection is rejected. The call returns when every edge
 	// that is attached to the router has closed them.
@@ -237,6 +258,9 @@ func (UnimplementedRouterServiceServer) Subscribe(*SubscribeRequest, grpc.Server
 }
 func (UnimplementedRouterServiceServer) History(context.Context, *HistoryRequest) (*HistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedRouterServiceServer) ClearHistory(context.Context, *ClearHistoryRequest) (*ClearHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ClearHistory not implemented")
 }
 func (UnimplementedRouterServiceServer) Disconnect(context.Context, *DisconnectRequest) (*DisconnectResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Disconnect not implemented")
@@ -330,6 +354,24 @@ func _RouterService_History_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RouterService_ClearHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ClearHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RouterServiceServer).ClearHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RouterService_ClearHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RouterServiceServer).ClearHistory(ctx, req.(*ClearHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _RouterService_Disconnect_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DisconnectRequest)
 	if err := dec(in); err != nil {
@@ -386,6 +428,10 @@ var RouterService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _RouterService_History_Handler,
 		},
 		{
+			MethodName: "ClearHistory",
+			Handler:    _RouterService_ClearHistory_Handler,
+		},
+		{
 			MethodName: "Disconnect",
 			Handler:    _RouterService_Disconnect_Handler,
 		},
@@ -402,4 +448,24 @@ var RouterService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Metadata: "skein/router/v1/router.proto",
+}
+
+// RouterServiceClearHistoryClient is the client API for RouterService.ClearHistory. That method is no
+// part of [RouterServiceClient], so that earlier implementations of that interface still compile.
+type RouterServiceClearHistoryClient interface {
+	// ClearHistory erases all messages in the history of a topic. After its success, no new
+	// read, join or subscription receives a message that was acknowledged before the call.
+	// A subscriber that has missed such a message is told to refetch, and the others continue.
+	// Idempotency keys stay for at least 30 seconds. An empty history is no error.
+	//
+	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when the topic is malformed
+	// or ends with "*"; FAILED_PRECONDITION when its namespace has no history, or its owner is
+	// older than 0.12.0; UNAVAILABLE when the store, or a router that may have the messages,
+	// is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
+	ClearHistory(ctx context.Context, in *ClearHistoryRequest, opts ...grpc.CallOption) (*ClearHistoryResponse, error)
+}
+
+// NewRouterServiceClearHistoryClient returns a client that uses cc.
+func NewRouterServiceClearHistoryClient(cc grpc.ClientConnInterface) RouterServiceClearHistoryClient {
+	return &routerServiceClient{cc}
 }

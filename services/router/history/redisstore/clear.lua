@@ -1,0 +1,5 @@
+-- Removes all messages, and keeps the position and the idempotency keys. Only DEL frees their bytes for certain: XTRIM
+-- merely flags an entry whose node has later ones. The head changes too, so short.lua trusts no earlier one.
+head, saved = head:match('^(.+) %d+$') .. ' 0', true
+call('DEL', KEYS[3])
+call('SET', KEYS[2], head, 'PX', head_ttl_text)

@@ -1,0 +1,31 @@
+package ownership
+
+import "slices"
+
+// Rivals returns the ids of the absent routers that may still serve clients, until this router gives them up.
+func (a *Absence) Rivals() (ids []string) {
+	if !a.serving || a.givenUp() {
+		return nil
+	}
+	for _, r := range a.routers {
+		ids = append(ids, r.ID)
+	}
+	return ids
+}
+
+// Rivals returns the ids of the routers that edges of this fleet serve, although gossip does not list them here.
+func (g *Groups) Rivals() (ids []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	verdict := g.Verdict()
+	if verdict.Standing >= Divided {
+		ids = append(ids, verdict.Other...)
+	}
+	for _, w := range g.edges {
+		if w.attached && len(g.otherGroup(w)) == 0 {
+			ids = append(ids, w.adopted...)
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(g.own, id) })
+}
