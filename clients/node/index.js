@@ -168,6 +168,16 @@ export class Client {
     return { messages: messages.map(decode), recovered, cursor, more };
   }
 
+  /**
+   * @param {string} topic
+   * @returns {Promise<{ cursor: string, onlyThisSite: boolean }>}
+   */
+  async clearHistory(topic) {
+    if (typeof topic !== "string") throw invalid(`clear history: the topic must be a string, such as "room:1"`);
+    const { cursor, onlyThisSite } = await this.#call(`clear history of "${topic}"`, "clearHistory", { topic });
+    return { cursor, onlyThisSite };
+  }
+
   async disconnect(target) {
     checkOptions("disconnect", target);
     return this.#call("disconnect", "disconnect", only(target, ["user", "connectionId"]));

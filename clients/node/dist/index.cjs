@@ -47,75 +47,77 @@ get(client)??0)-1;this.#users.set(client,users);if(users>0)return;this.#users.de
 if(!this.#closed||this.#waiting?.size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
-History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"Disconnect":{"requestType":"DisconnectRequest","responseType":"DisconnectResponse"},
-"CloseChannels":{"requestType":"CloseChannelsRequest","responseType":"CloseChannelsResponse"}}},"PublishRequest":{"fields":{"topic":{"type":"string","id":1},"ev\
-ent":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"idempotencyKey":{"type":"string","id":4},"excludeConnectionId":{"type":"stri\
-ng","id":5},"excludeUser":{"type":"string","id":6},"skipHistory":{"type":"bool","id":7},"latestKey":{"type":"string","id":8},"traceparent":{"type":"string","id":9},
-"tracestate":{"type":"string","id":10}}},"PublishResponse":{"oneofs":{"_warning":{"oneof":["warning"]}},"fields":{"owner":{"type":"string","id":1},"cursor":{"ty\
-pe":"string","id":2},"warning":{"type":"string","id":3,"options":{"proto3_optional":true}}}},"PublishBatchRequest":{"fields":{"messages":{"rule":"repeated","typ\
-e":"PublishRequest","id":1}}},"PublishBatchResponse":{"fields":{"results":{"rule":"repeated","type":"PublishResult","id":1}}},"PublishResult":{"oneofs":{"_warni\
-ng":{"oneof":["warning"]}},"fields":{"owner":{"type":"string","id":1},"error":{"type":"PublishError","id":2},"cursor":{"type":"string","id":3},"warning":{"type":"\
-string","id":4,"options":{"proto3_optional":true}}}},"PublishError":{"fields":{"code":{"type":"int32","id":1},"message":{"type":"string","id":2},"details":{"rul\
-e":"repeated","type":"google.protobuf.Any","id":3}}},"SubscribeRequest":{"oneofs":{"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"topics":{"rule":"repeate\
-d","type":"TopicSubscription","id":1},"resumeToken":{"type":"string","id":2,"options":{"proto3_optional":true}}}},"TopicSubscription":{"oneofs":{"_since":{"oneo\
-f":["since"]}},"fields":{"pattern":{"type":"string","id":1},"since":{"type":"string","id":2,"options":{"proto3_optional":true}}}},"SubscribeResponse":{"oneofs":{
-"kind":{"oneof":["subscribed","message","resumed","moving","heartbeat"]},"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"subscribed":{"type":"Subscribed","\
-id":1},"message":{"type":"Message","id":2},"resumed":{"type":"Resumed","id":3},"moving":{"type":"Moving","id":4},"heartbeat":{"type":"Heartbeat","id":6},"resume\
-Token":{"type":"string","id":5,"options":{"proto3_optional":true}}}},"Moving":{"fields":{}},"Heartbeat":{"fields":{}},"Resumed":{"fields":{"topic":{"type":"stri\
-ng","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"string","id":3}}},"Subscribed":{"oneofs":{"_continued":{"oneof":["continued"]},"_warning":{"one\
-of":["warning"]}},"fields":{"router":{"type":"string","id":1},"continued":{"type":"bool","id":2,"options":{"proto3_optional":true}},"warning":{"type":"string","\
-id":3,"options":{"proto3_optional":true}}}},"Message":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payl\
-oad.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{"type":"google.protobuf.Timestamp","id":5},"traceparent":{"type":"string","id":6},"traces\
-tate":{"type":"string","id":7}}},"HistoryRequest":{"fields":{"topic":{"type":"string","id":1},"since":{"type":"string","id":2},"pageSize":{"type":"uint32","id":3}}},
-"HistoryResponse":{"fields":{"messages":{"rule":"repeated","type":"Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"string","id":3},"more":{
-"type":"bool","id":4}}},"DisconnectRequest":{"oneofs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"type":"string","id":1},"connectionId":{"ty\
-pe":"string","id":2},"reason":{"type":"string","id":3}}},"DisconnectResponse":{"fields":{"connections":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2}}},
-"CloseChannelsRequest":{"oneofs":{"target":{"oneof":["user","connectionId","allUsers"]}},"fields":{"topic":{"type":"string","id":1},"user":{"type":"string","id":2},
-"connectionId":{"type":"string","id":3},"allUsers":{"type":"bool","id":4},"reason":{"type":"string","id":5}}},"CloseChannelsResponse":{"oneofs":{"_prefix":{"one\
-of":["prefix"]}},"fields":{"channels":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"bool","id":3,"options":{"proto3_optional":true}}}}}}}},
-"payload":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/payload/v1;payloadv1"},"nested":{"Payload":{"oneofs":{"kind":{"o\
-neof":["json","binary"]}},"fields":{"json":{"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},"presence":{"nested":{"v1":{"options":{"go_package":"\
-github.com/skein-mesh/skein/proto/gen/skein/presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{"List":{"requestType":"ListRequest","responseType":"\
-ListResponse"},"Count":{"requestType":"CountRequest","responseType":"CountResponse"},"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","respo\
-nseStream":true},"IsOnline":{"requestType":"IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{"fields":{"key":{"type":"string","id":1},"ref":{"t\
-ype":"string","id":2},"refPrev":{"type":"string","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fields":{"topic":{"type":"string","id":1},"pageSize":{
-"type":"uint32","id":2},"pageToken":{"type":"string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"repeated","type":"Presence","id":1},"nextPageToken":{
-"type":"string","id":2}}},"CountRequest":{"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"CountResponse":{"fields":{"counts":{"rule":"repeated",
-"type":"TopicCount","id":1}}},"TopicCount":{"fields":{"topic":{"type":"string","id":1},"presences":{"type":"uint32","id":2},"keys":{"type":"uint32","id":3}}},"W\
-atchRequest":{"fields":{"topic":{"type":"string","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool","id":1},"more":{"type":"bool","id":2},"joins":{"rul\
-e":"repeated","type":"Presence","id":3},"leaves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequest":{"fields":{"keys":{"rule":"repeated","type":"s\
-tring","id":1},"topics":{"rule":"repeated","type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{"rule":"repeated","type":"string","id":1},"occupied":{
-"rule":"repeated","type":"string","id":2}}}}}}},"handler":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/handler/v1;handl\
-erv1"},"nested":{"ChannelHandler":{"methods":{"Connect":{"requestType":"ConnectRequest","responseType":"ConnectResponse"},"Join":{"requestType":"JoinRequest","r\
-esponseType":"JoinResponse"},"Push":{"requestType":"PushRequest","responseType":"PushResponse"},"Leave":{"requestType":"LeaveRequest","responseType":"LeaveRespo\
-nse"},"CheckOrigin":{"requestType":"CheckOriginRequest","responseType":"CheckOriginResponse"}}},"Header":{"fields":{"name":{"type":"string","id":1},"value":{"ty\
-pe":"string","id":2}}},"ConnectInfo":{"fields":{"mount":{"type":"string","id":1},"transport":{"type":"string","id":2},"uri":{"type":"string","id":3},"peerAddres\
-s":{"type":"string","id":4},"peerPort":{"type":"uint32","id":5},"userAgent":{"type":"string","id":6},"origin":{"type":"string","id":7},"xHeaders":{"rule":"repea\
-ted","type":"Header","id":8},"traceContextHeaders":{"rule":"repeated","type":"Header","id":9},"secWebsocketHeaders":{"rule":"repeated","type":"Header","id":10},
-"authToken":{"type":"string","id":11},"cookies":{"keyType":"string","type":"string","id":12},"headers":{"keyType":"string","type":"string","id":13}}},"ConnectRe\
-quest":{"fields":{"connectionId":{"type":"string","id":1},"params":{"keyType":"string","type":"string","id":2},"info":{"type":"ConnectInfo","id":3},"claims":{"t\
-ype":"string","id":4}}},"ConnectResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"user":{"type":"string","id":2},"assigns":{"type":"string","id":3},
-"claims":{"type":"string","id":4}}},"Rejection":{"fields":{"reason":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"fields":{"connec\
-tionId":{"type":"string","id":1},"topic":{"type":"string","id":2},"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"type":"string","\
-id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{"type":"skein.\
-payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},"assigns":{"t\
-ype":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"expiresAt":{"typ\
-e":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},"Presence":{"\
-fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"string","i\
-d":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"presence":{
-"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"b\
-roadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},
-"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{
-"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"boo\
-l","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{
-"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"\
-LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOr\
-iginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection",
-"id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{
-"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},
-"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topi\
-c":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},
-"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(credentials.
+History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"ClearHistory":{"requestType":"ClearHistoryRequest","responseType":"ClearHistoryRespo\
+nse"},"Disconnect":{"requestType":"DisconnectRequest","responseType":"DisconnectResponse"},"CloseChannels":{"requestType":"CloseChannelsRequest","responseType":"\
+CloseChannelsResponse"}}},"PublishRequest":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payl\
+oad","id":3},"idempotencyKey":{"type":"string","id":4},"excludeConnectionId":{"type":"string","id":5},"excludeUser":{"type":"string","id":6},"skipHistory":{"typ\
+e":"bool","id":7},"latestKey":{"type":"string","id":8},"traceparent":{"type":"string","id":9},"tracestate":{"type":"string","id":10}}},"PublishResponse":{"oneof\
+s":{"_warning":{"oneof":["warning"]}},"fields":{"owner":{"type":"string","id":1},"cursor":{"type":"string","id":2},"warning":{"type":"string","id":3,"options":{
+"proto3_optional":true}}}},"PublishBatchRequest":{"fields":{"messages":{"rule":"repeated","type":"PublishRequest","id":1}}},"PublishBatchResponse":{"fields":{"r\
+esults":{"rule":"repeated","type":"PublishResult","id":1}}},"PublishResult":{"oneofs":{"_warning":{"oneof":["warning"]}},"fields":{"owner":{"type":"string","id":1},
+"error":{"type":"PublishError","id":2},"cursor":{"type":"string","id":3},"warning":{"type":"string","id":4,"options":{"proto3_optional":true}}}},"PublishError":{
+"fields":{"code":{"type":"int32","id":1},"message":{"type":"string","id":2},"details":{"rule":"repeated","type":"google.protobuf.Any","id":3}}},"SubscribeReques\
+t":{"oneofs":{"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"topics":{"rule":"repeated","type":"TopicSubscription","id":1},"resumeToken":{"type":"string",
+"id":2,"options":{"proto3_optional":true}}}},"TopicSubscription":{"oneofs":{"_since":{"oneof":["since"]}},"fields":{"pattern":{"type":"string","id":1},"since":{
+"type":"string","id":2,"options":{"proto3_optional":true}}}},"SubscribeResponse":{"oneofs":{"kind":{"oneof":["subscribed","message","resumed","moving","heartbea\
+t"]},"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"subscribed":{"type":"Subscribed","id":1},"message":{"type":"Message","id":2},"resumed":{"type":"Resume\
+d","id":3},"moving":{"type":"Moving","id":4},"heartbeat":{"type":"Heartbeat","id":6},"resumeToken":{"type":"string","id":5,"options":{"proto3_optional":true}}}},
+"Moving":{"fields":{}},"Heartbeat":{"fields":{}},"Resumed":{"fields":{"topic":{"type":"string","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"stri\
+ng","id":3}}},"Subscribed":{"oneofs":{"_continued":{"oneof":["continued"]},"_warning":{"oneof":["warning"]}},"fields":{"router":{"type":"string","id":1},"contin\
+ued":{"type":"bool","id":2,"options":{"proto3_optional":true}},"warning":{"type":"string","id":3,"options":{"proto3_optional":true}}}},"Message":{"fields":{"top\
+ic":{"type":"string","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{
+"type":"google.protobuf.Timestamp","id":5},"traceparent":{"type":"string","id":6},"tracestate":{"type":"string","id":7}}},"HistoryRequest":{"fields":{"topic":{"\
+type":"string","id":1},"since":{"type":"string","id":2},"pageSize":{"type":"uint32","id":3}}},"HistoryResponse":{"fields":{"messages":{"rule":"repeated","type":"\
+Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"string","id":3},"more":{"type":"bool","id":4}}},"ClearHistoryRequest":{"fields":{"topic":{
+"type":"string","id":1}}},"ClearHistoryResponse":{"fields":{"cursor":{"type":"string","id":1},"onlyThisSite":{"type":"bool","id":2}}},"DisconnectRequest":{"oneo\
+fs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"type":"string","id":1},"connectionId":{"type":"string","id":2},"reason":{"type":"string","id":3}}},
+"DisconnectResponse":{"fields":{"connections":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2}}},"CloseChannelsRequest":{"oneofs":{"target":{"oneof":["\
+user","connectionId","allUsers"]}},"fields":{"topic":{"type":"string","id":1},"user":{"type":"string","id":2},"connectionId":{"type":"string","id":3},"allUsers":{
+"type":"bool","id":4},"reason":{"type":"string","id":5}}},"CloseChannelsResponse":{"oneofs":{"_prefix":{"oneof":["prefix"]}},"fields":{"channels":{"type":"uint3\
+2","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"bool","id":3,"options":{"proto3_optional":true}}}}}}}},"payload":{"nested":{"v1":{"options":{"go_p\
+ackage":"github.com/skein-mesh/skein/proto/gen/skein/payload/v1;payloadv1"},"nested":{"Payload":{"oneofs":{"kind":{"oneof":["json","binary"]}},"fields":{"json":{
+"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},"presence":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/\
+presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{"List":{"requestType":"ListRequest","responseType":"ListResponse"},"Count":{"requestType":"Coun\
+tRequest","responseType":"CountResponse"},"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","responseStream":true},"IsOnline":{"requestType":"\
+IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{"fields":{"key":{"type":"string","id":1},"ref":{"type":"string","id":2},"refPrev":{"type":"str\
+ing","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fields":{"topic":{"type":"string","id":1},"pageSize":{"type":"uint32","id":2},"pageToken":{"type":"\
+string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"repeated","type":"Presence","id":1},"nextPageToken":{"type":"string","id":2}}},"CountRequest":{
+"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"CountResponse":{"fields":{"counts":{"rule":"repeated","type":"TopicCount","id":1}}},"TopicCount":{
+"fields":{"topic":{"type":"string","id":1},"presences":{"type":"uint32","id":2},"keys":{"type":"uint32","id":3}}},"WatchRequest":{"fields":{"topic":{"type":"str\
+ing","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool","id":1},"more":{"type":"bool","id":2},"joins":{"rule":"repeated","type":"Presence","id":3},"lea\
+ves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequest":{"fields":{"keys":{"rule":"repeated","type":"string","id":1},"topics":{"rule":"repeated","\
+type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{"rule":"repeated","type":"string","id":1},"occupied":{"rule":"repeated","type":"string","id":2}}}}}}},
+"handler":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/handler/v1;handlerv1"},"nested":{"ChannelHandler":{"methods":{"C\
+onnect":{"requestType":"ConnectRequest","responseType":"ConnectResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"Push":{"requestTyp\
+e":"PushRequest","responseType":"PushResponse"},"Leave":{"requestType":"LeaveRequest","responseType":"LeaveResponse"},"CheckOrigin":{"requestType":"CheckOriginR\
+equest","responseType":"CheckOriginResponse"}}},"Header":{"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2}}},"ConnectInfo":{"fields":{
+"mount":{"type":"string","id":1},"transport":{"type":"string","id":2},"uri":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"peerPort":{"type":"\
+uint32","id":5},"userAgent":{"type":"string","id":6},"origin":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":8},"traceContextHeader\
+s":{"rule":"repeated","type":"Header","id":9},"secWebsocketHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","id":11},"cookies":{
+"keyType":"string","type":"string","id":12},"headers":{"keyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionId":{"type":"string",
+"id":1},"params":{"keyType":"string","type":"string","id":2},"info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"ConnectResponse":{"fields":{
+"rejection":{"type":"Rejection","id":1},"user":{"type":"string","id":2},"assigns":{"type":"string","id":3},"claims":{"type":"string","id":4}}},"Rejection":{"fie\
+lds":{"reason":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"fields":{"connectionId":{"type":"string","id":1},"topic":{"type":"str\
+ing","id":2},"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"type":"string","id":5},"assigns":{"type":"string","id":6},"private":{
+"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{
+"rejection":{"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"\
+Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"expiresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{
+"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"stri\
+ng","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"\
+ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Re\
+ply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"s\
+top":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"\
+Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadca\
+st":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},
+"latestKey":{"type":"string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"valu\
+es":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"L\
+EAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","\
+id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvent\
+s":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyE\
+vent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"\
+type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"goog\
+le":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"t\
+ype":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(credentials.
 _createSecureConnector(...args));return Object.assign(Object.create(credentials),{_createSecureConnector})}function limited(connector){let destroyed=false;let abandon=()=>{};
 const overrides={async connect(socket){if(destroyed)throw new Error("the client is closed");let secured;abandon=()=>{if(secured?.bytesRead)return;(secured??socket).
 on("error",()=>{}).destroy(new Error("no response to the handshake"))};(0,import_node_timers2.setTimeout)(abandon,HANDSHAKE_TIMEOUT).unref();const result=await connector.
@@ -222,23 +224,24 @@ keys)})).online}async*watchPresences(topic,options={}){checkOptions("watchPresen
 for await(const{state,more,joins,leaves}of stream(this.#routers,"watch",request,options)){pending.push(joins);if(!more)yield{state,joins:pending.splice(0).flat().
 map(presence),leaves:leaves.map(presence)}}}async history(topic,options={}){checkOptions("history",options);const{since="",limit=0}=options;if(!Number.isInteger(
 limit)||limit<0)throw new TypeError(`history of "${topic}": the limit must be a positive integer, got ${limit}`);const{messages,recovered,cursor,more}=await this.#call(
-`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{messages:messages.map(decode),recovered,cursor,more}}async disconnect(target){checkOptions(
-"disconnect",target);return this.#call("disconnect","disconnect",only(target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions("closeChan\
-nels",target);const operation=`close channels of "${topic}"`;const{channels,edges,prefix}=await this.#call(operation,"closeChannels",{topic,...only(target,["use\
-r","connectionId","allUsers"])});if(topic.endsWith("*")&&!prefix){throw new SkeinError("the router is too old to close channels by prefix; name each topic, or u\
-pdate it",{code:"FAILED_PRECONDITION"}).during(operation)}return{channels,edges}}async#call(operation,method,request){try{const deadline=Date.now()+(this.#timeout??
-TIMEOUT);return await this.#routers.call(method,request,{deadline,repeat:true,hedge:true})}catch(error){throw error.during(operation)}}};var publishing=({topic,
-event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&{warning}});var presence=({key,ref,refPrev,meta})=>({
-key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!=="string"))throw new TypeError(`${name}\
- must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);if(set.length!==1)throw new TypeError(
-`the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({topic,event,payload,idempotencyKey,
-excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,
-latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof
-ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message2.payload={json:JSON.stringify(payload)};else if(payload!==
-void 0)throw invalid(`${publishing(message2)}: the payload must be an object or bytes, got ${payload}`);if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(
-message2)}: the payload has ${size(message2)} bytes; the maximum is ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.assign(new TypeError(text),{code:"\
-INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):0;function*batches(messages){let batch=[];let bytes=0;
-for(const message2 of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=[[],0]}batch.push(message2);
-bytes+=size(message2)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published,traceparent,tracestate}){return{topic,event,payload:payload?.
-binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&{traceparent},...tracestate&&
-{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});
+`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{messages:messages.map(decode),recovered,cursor,more}}async clearHistory(topic){if(typeof topic!==
+"string")throw invalid(`clear history: the topic must be a string, such as "room:1"`);const{cursor,onlyThisSite}=await this.#call(`clear history of "${topic}"`,
+"clearHistory",{topic});return{cursor,onlyThisSite}}async disconnect(target){checkOptions("disconnect",target);return this.#call("disconnect","disconnect",only(
+target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions("closeChannels",target);const operation=`close channels of "${topic}"`;const{channels,
+edges,prefix}=await this.#call(operation,"closeChannels",{topic,...only(target,["user","connectionId","allUsers"])});if(topic.endsWith("*")&&!prefix){throw new SkeinError(
+"the router is too old to close channels by prefix; name each topic, or update it",{code:"FAILED_PRECONDITION"}).during(operation)}return{channels,edges}}async#call(operation,method,request){
+try{const deadline=Date.now()+(this.#timeout??TIMEOUT);return await this.#routers.call(method,request,{deadline,repeat:true,hedge:true})}catch(error){throw error.
+during(operation)}}};var publishing=({topic,event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&{warning}});
+var presence=({key,ref,refPrev,meta})=>({key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!==
+"string"))throw new TypeError(`${name} must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);
+if(set.length!==1)throw new TypeError(`the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({
+topic,event,payload,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,event,idempotencyKey,excludeConnectionId,
+excludeUser,skipHistory,latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,
+payload.byteLength)};else if(payload instanceof ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message2.
+payload={json:JSON.stringify(payload)};else if(payload!==void 0)throw invalid(`${publishing(message2)}: the payload must be an object or bytes, got ${payload}`);
+if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(message2)}: the payload has ${size(message2)} bytes; the maximum is ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.
+assign(new TypeError(text),{code:"INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):0;function*batches(messages){
+let batch=[];let bytes=0;for(const message2 of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=
+[[],0]}batch.push(message2);bytes+=size(message2)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published,traceparent,tracestate}){return{
+topic,event,payload:payload?.binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&
+{traceparent},...tracestate&&{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});

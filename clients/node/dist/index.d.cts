@@ -191,6 +191,12 @@ export class Client {
   /** Returns the presences of a topic, and then each change. After an interruption, it returns the complete list again. */
   watchPresences(topic: string, options?: Pick<Subscription, "signal" | "onInterrupted">): AsyncGenerator<PresenceChange, void, void>;
 
+  /**
+   * Erases all messages in the history of a topic, up to `cursor`. Clients that have missed one are told to refetch.
+   * If `onlyThisSite` is true, the fleet has sites: repeat the call in each other site.
+   */
+  clearHistory(topic: string): Promise<{ cursor: string; onlyThisSite: boolean }>;
+
   /** Closes the sockets of a user, or one socket. Their clients reconnect, unless the next connection is rejected. */
   disconnect(target: Target): Promise<{ connections: number; edges: number }>;
 

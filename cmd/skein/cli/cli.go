@@ -156,6 +156,7 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		}},
 		{"Messages and clients", []*cobra.Command{
 			publishCommand(out, api, env), tailCommand(out, api), presenceCommand(out, api), connsCommand(out, api), kickCommand(out, api),
+			historyCommand(out, api),
 		}},
 		{"Move clients between edges", []*cobra.Command{
 			rebalance.Command(out, api, env), rebalance.DrainCommand(out, api), rebalance.RolloutCommand(out, api),

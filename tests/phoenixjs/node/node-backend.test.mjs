@@ -120,6 +120,16 @@ test("a repeated publish with the same key has no effect", async () => {
   assert.deepEqual(numbers(await backend.history("room:key")), [1, 3]);
 });
 
+test("a cleared history has only later messages", async () => {
+  const { cursor } = await backend.publish("room:clear", "e", { n: 1 });
+  assert.deepEqual(await backend.clearHistory("room:clear"), { cursor, onlyThisSite: false });
+  await backend.publish("room:clear", "e", { n: 2 });
+  assert.deepEqual(numbers(await backend.history("room:clear")), [2]);
+
+  await assert.rejects(backend.clearHistory("chat:1"), { code: "FAILED_PRECONDITION", message: /no history/ });
+  await assert.rejects(backend.clearHistory({ topic: "room:1" }), /the topic must be a string/);
+});
+
 test("each message of a batch keeps its trace for subscribers and in the history", async () => {
   const stop = new AbortController();
   const got = await listen(backend, { topics: ["room:traced"], signal: stop.signal });
