@@ -1,0 +1,219 @@
+// Follows docs/go.md with PostgreSQL and Chromium, and checks the result of each step. tests/outbox runs this file.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { buffer } from "node:stream/consumers";
+import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Browser } from "../lib/browser.mjs";
+import { host } from "../lib/fleet.mjs";
+import { eventually } from "../lib/wait.mjs";
+import { Reader, root } from "./go-reader.mjs";
+
+const data = mkdtempSync(path.join(tmpdir(), "skein-go-"));
+const reader = new Reader({ PGHOST: data, PGUSER: "postgres", DATABASE_URL: "", OTEL_BSP_SCHEDULE_DELAY: "100" });
+const browser = await new Browser().start();
+let postgres, ada, bob;
+let failed = false;
+
+const sql = (statement) => reader.run(`psql chat -Atc "${statement}"`);
+const logIn = (user) => browser.page(`http://${host}:8000/login/${user}`);
+
+async function startPostgres() {
+  postgres = spawn(path.join(root, "examples/workspace/postgres"), [data], { stdio: "ignore" });
+  await eventually("PostgreSQL", () => reader.run("sleep 0.2; pg_isready", root).catch(() => false));
+}
+
+async function stopPostgres(signal) {
+  if (postgres.kill(signal)) await once(postgres, "exit");
+}
+
+async function shows(page, id, wanted) {
+  const text = () => page.textContent(`#${id}`);
+  await eventually(wanted, async () => (await text()) === wanted).catch(async () => assert.equal(await text(), wanted));
+}
+
+async function say(page, text) {
+  await page.fill("input", text);
+  await page.press("input", "Enter");
+}
+
+async function build(number) {
+  reader.save(number);
+  await reader.restartApp();
+  await Promise.all([ada?.reload(), bob?.reload()]);
+}
+
+function step(name, body) {
+  test(name, async (t) => {
+    if (failed) return t.skip("an earlier step has failed");
+    failed = true;
+    await body(t);
+    failed = false;
+  });
+}
+
+after(async () => {
+  if (failed) console.error(reader.output("skein"), reader.output("app"));
+  await browser.stop();
+  await reader.interrupt("skein");
+  await reader.interrupt("app");
+  await stopPostgres("SIGQUIT");
+  rmSync(data, { recursive: true });
+});
+
+step("the project starts, and signs tokens", async () => {
+  await startPostgres();
+  await reader.createProject();
+  reader.save(1);
+  await reader.restartSkein(reader.commands(1)[1]);
+
+  await build(2);
+  assert.match(await reader.run(reader.commands(2)[1]), /^{"token":"eyJ/);
+  assert.doesNotMatch(await reader.run(`curl -i -b user=ada http://${host}:8000/token`), /set-cookie/i);
+});
+
+step("a publish reaches the page", async () => {
+  await build(3);
+  ada = await logIn("ada");
+  await eventually("Ada has joined, and sees a wave", async () => {
+    await reader.run(reader.commands(3)[0]);
+    return (await ada.textContent("#notice")) === "bob waves";
+  });
+});
+
+step("only members join", async () => {
+  await build(4);
+  const eve = await logIn("eve");
+  await shows(eve, "online", "not your room");
+  await eve.close();
+
+  bob = await logIn("bob");
+  await shows(ada, "online", "Online: ada,bob");
+});
+
+const chat = [];
+async function post(text) {
+  chat.push(`bob: ${text}`);
+  await say(bob, text);
+}
+
+step("messages are checked and stored, and a bug fails only its message", async () => {
+  await build(5);
+  await shows(ada, "status", "current");
+  await sql("ALTER TABLE messages ADD CHECK (text <> 'a bug')");
+  await post("my password");
+
+  for (const [text, reason] of [["", "invalid text"], ["@all", "moderators only"], ["a bug", "channel_crash"]]) {
+    await say(bob, text);
+    await shows(bob, "notice", reason);
+  }
+
+  await post("the next one");
+  await shows(ada, "messages", chat.join("\n"));
+  assert.match(reader.output("app"), /SQLSTATE 23514/);
+});
+
+for (const [outage, signal, seconds, error] of [
+  ["a stop", "SIGINT", 10, /SQLSTATE 57P01/],
+  ["a crash", "SIGQUIT", 1, /unexpected EOF/],
+]) {
+  step(`every message arrives after ${outage} of PostgreSQL`, async () => {
+    const someWaitFor = (event) => sql(`SELECT 1 FROM pg_stat_activity WHERE wait_event = '${event}'`);
+    const lock = assert.rejects(sql("LOCK messages IN EXCLUSIVE MODE; SELECT pg_sleep(600)"));
+    await eventually("the table is locked", () => someWaitFor("PgSleep"));
+    await post(`before ${outage}`);
+    await eventually("the insert is under way", () => someWaitFor("relation"));
+
+    await stopPostgres(signal);
+    await lock;
+    for (let second = 0; second < seconds; second++) {
+      await post(`second ${second} of ${outage}`);
+      await sleep(1000);
+    }
+
+    await startPostgres();
+    await shows(ada, "messages", chat.join("\n"));
+    assert.equal(Number(await sql("SELECT count(*) FROM messages")), chat.length);
+    assert.match(reader.output("app"), error);
+  });
+}
+
+step("the query follows its table", async () => {
+  await build(6);
+  await shows(ada, "members", "Members: ada,bob");
+  await reader.run(reader.commands(6)[0]);
+  await shows(ada, "members", "Members: ada,bob,eve");
+});
+
+step("a removed member loses the room, and can return", async () => {
+  await build(7);
+  await shows(bob, "status", "current");
+  const [remove] = reader.commands(7);
+  assert.equal(await reader.run(remove.replace("user=ada", "user=eve")), "forbidden\n");
+  await reader.run(remove);
+  await shows(bob, "online", "not your room");
+  await shows(ada, "members", "Members: ada,eve");
+  assert.equal(await reader.run(`curl -b user=bob http://${host}:8000/rooms/lobby/messages`), "forbidden\n");
+
+  await sql("INSERT INTO members VALUES ('lobby', 'bob')");
+  await post("back again");
+  await shows(bob, "messages", chat.join("\n"));
+  await shows(bob, "members", "Members: ada,bob,eve");
+});
+
+step("a redaction reaches the pages and the history", async () => {
+  await build(8);
+  await shows(ada, "status", "current");
+  const [redact] = reader.commands(8);
+  assert.match(await reader.run(redact.replace("user=ada", "user=eve")), /^forbidden.*my password/s);
+
+  const [, history] = (await reader.run(redact)).split("\n");
+  assert.deepEqual(JSON.parse(history).messages.map(({ payload }) => payload.text), ["(redacted)"]);
+  await shows(ada, "messages", chat.with(0, "bob: (redacted)").join("\n"));
+});
+
+step("one trace leads through the app", async (t) => {
+  let exported = "";
+  const collector = createServer(async (request, response) => {
+    const body = await buffer(request);
+    exported += body.toString("hex");
+    response.setHeader("Content-Type", "application/x-protobuf").end();
+  }).listen(4318, host);
+  t.after(() => collector.close());
+
+  // In protobuf, a span begins with the ids of its trace, itself and any parent, and its name.
+  const tracesOf = (name) => {
+    const span = RegExp(`0a10(.{32})1208.{16}(?:2208.{16})?2a..${Buffer.from(name).toString("hex")}`, "g");
+    return [...exported.matchAll(span)].map(([, trace]) => trace);
+  };
+
+  reader.save(9);
+  reader.insert("main.go", "// Add tracing here.", "startTracing(ctx)");
+  const [skein, app] = reader.commands(9);
+  await reader.restartSkein(skein);
+  await reader.restartApp(app);
+  await post("traced");
+
+  const isComplete = (trace) => ["edge push", "edge deliver"].every((name) => tracesOf(name).includes(trace));
+  await eventually("the trace", () => tracesOf("say").some(isComplete));
+});
+
+step("the app's test passes", async () => {
+  reader.save(10);
+  assert.match(await reader.run(reader.commands(10)[0]), /^ok\s+chat/m);
+  assert.deepEqual(browser.complaints.filter((text) => text.startsWith("exception")), []);
+});
+
+step("the client's examples can be pasted", async () => {
+  const output = await reader.run(`mkdir pasted && cd pasted
+    sed 's/^package .*/package main/; s/127.0.0.1/${host}/' ../third_party/skein/client/example_test.go >main.go
+    echo "func main() { $(grep -o 'Example.*()' main.go) }" >>main.go
+    go run .`);
+  assert.match(output, /^ordered by .*1 of 2 messages .*room:lobby message {"text":"hello"}.*closed: <nil>/s);
+});
