@@ -68,12 +68,17 @@ func describeCentrifugo(t *testing.T, rows []row) string {
 }
 
 // startCentrifugo starts one node in place of skein serve, and two nodes with Redis in place of a fleet.
-func startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
+func (w workload) startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
 	t.Helper()
+	startHandler := startPublishProxy
+	if w.grpc {
+		startHandler = startGRPCHandler
+	}
+
 	s, nodes := &server{name: centrifugo.name}, 1
 	env := []string{
 		maxProcs(), "CENTRIFUGO_HTTP_API_KEY=" + apiKey,
-		"CENTRIFUGO_CHANNEL_PROXY_PUBLISH_ENDPOINT=" + startPublishProxy(t),
+		"CENTRIFUGO_CHANNEL_PROXY_PUBLISH_ENDPOINT=" + startHandler(t),
 		fmt.Sprintf(`CENTRIFUGO_CHANNEL_PROXY_PUBLISH_HTTP_STATIC_HEADERS={"X-Secret":%q}`, rand.Text()),
 	}
 	if shape != oneServer {
@@ -88,6 +93,10 @@ func startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
 		check(t, err)
 		p := process.New(t, fmt.Sprint("node-", i), centrifugoPath(t), "", "--config", centrifugoSettings())
 		p.In(t.TempDir()).With(env...).With("CENTRIFUGO_HTTP_SERVER_ADDRESS="+host, "CENTRIFUGO_HTTP_SERVER_PORT="+port)
+		if w.grpc && i == 0 {
+			s.grpc = process.Addresses(t, 1)[0]
+			p.With(centrifugoGRPC(t, s.grpc, apiKey)...)
+		}
 		p.Launch(t)
 		process.Eventually(t, process.Patience, p.ID+" is healthy", func() bool {
 			p.Alive(t)
@@ -97,6 +106,16 @@ func startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
 		s.edges = append(s.edges, p)
 	}
 	return s
+}
+
+// centrifugoGRPC returns the variables that open the gRPC API of a node.
+func centrifugoGRPC(t *testing.T, address, apiKey string) []string {
+	t.Helper()
+	host, port, err := net.SplitHostPort(address)
+	check(t, err)
+
+	const prefix = "CENTRIFUGO_GRPC_API_"
+	return []string{prefix + "ENABLED=true", prefix + "ADDRESS=" + host, prefix + "PORT=" + port, prefix + "KEY=" + apiKey}
 }
 
 // startPublishProxy returns the URL of a backend that lets Centrifugo publish each message.
@@ -114,7 +133,7 @@ func startPublishProxy(t *testing.T) string {
 	return backend.URL
 }
 
-// centrifuge is the JSON protocol of Centrifugo's clients, and its HTTP API.
+// centrifuge is the JSON protocol of Centrifugo's clients, and its API.
 type centrifuge struct{}
 
 func (centrifuge) path() string { return "/connection/websocket" }

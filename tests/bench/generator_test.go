@@ -71,8 +71,10 @@ func newGenerator(t *testing.T, w workload, p protocol, s *server, apiKey string
 			g.publishers = append(g.publishers, func(ctx context.Context) error { return g.pushTo(ctx, r) })
 		}
 	}
-	if w.window == 0 {
-		g.addBackend(t, s.http[0], apiKey)
+	if w.window == 0 && w.grpc {
+		g.addBackend(grpcBackend(t, p, s.grpc, apiKey))
+	} else if w.window == 0 {
+		g.addBackend(httpBackend(t, p, s.http[0], apiKey))
 	}
 	for range g.publishers {
 		alarm, err := rawio.NewAlarm(g.failed)
@@ -169,10 +171,8 @@ func (g *generator) pushTo(ctx context.Context, r *room) error {
 	return from.socket.Text(g.push(r.sent, r.topic, payload))
 }
 
-// addBackend shares the rooms among callers of the HTTP API, which keep their connections open.
-func (g *generator) addBackend(t *testing.T, address, apiKey string) {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: concurrentCalls}}
-	t.Cleanup(client.CloseIdleConnections)
+// addBackend shares the rooms among concurrent callers of the API.
+func (g *generator) addBackend(publish backend) {
 	for first := range min(concurrentCalls, len(g.rooms)) {
 		turn := first
 		g.publishers = append(g.publishers, func(ctx context.Context) error {
@@ -180,9 +180,19 @@ func (g *generator) addBackend(t *testing.T, address, apiKey string) {
 			if turn += concurrentCalls; turn >= len(g.rooms) {
 				turn = first
 			}
-			path, body, header := g.publish(r.topic, g.next(r), apiKey)
-			return post(ctx, client, "http://"+address+path, body, header)
+			return publish(ctx, r.topic, g.next(r))
 		})
+	}
+}
+
+// httpBackend publishes over connections that it keeps open.
+func httpBackend(t *testing.T, p protocol, address, apiKey string) backend {
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: concurrentCalls}}
+	t.Cleanup(client.CloseIdleConnections)
+
+	return func(ctx context.Context, topic, payload string) error {
+		path, body, header := p.publish(topic, payload, apiKey)
+		return post(ctx, client, "http://"+address+path, body, header)
 	}
 }
 

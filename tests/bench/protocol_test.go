@@ -4,8 +4,11 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
+
+	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
@@ -20,6 +23,8 @@ type protocol interface {
 	push(n int, topic, payload string) string
 	// publish returns the request of a backend.
 	publish(topic, payload, key string) (path, body string, header http.Header)
+	// invoke publishes over gRPC.
+	invoke(ctx context.Context, conn *grpc.ClientConn, topic, payload, key string) error
 	// read returns the topic of a delivery, or tells that a request was accepted. It answers pings.
 	read(socket *wsclient.Conn, message []byte) (topic []byte, accepted bool, err error)
 }

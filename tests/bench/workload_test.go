@@ -13,9 +13,10 @@ import (
 // workload is the traffic of a typical application, which both Skein and Centrifugo can serve.
 type workload struct {
 	namespace       string
-	topics, sockets int // each socket joins one topic
-	window          int // pushes that one socket of each topic has under way; 0 if a backend publishes instead
-	rate            int // messages per second; 0 for as many as the server takes
+	topics, sockets int  // each socket joins one topic
+	window          int  // pushes that one socket of each topic has under way; 0 if a backend publishes instead
+	rate            int  // messages per second; 0 for as many as the server takes
+	grpc            bool // the backend uses gRPC instead of HTTP
 }
 
 // layout says which processes serve a workload.
@@ -54,13 +55,22 @@ func workloads() []row {
 		{"serve-rooms", chat.on(oneServer)},
 		{"serve-handler-calm", calmHandler.on(oneServer)},
 		{"serve-handler", handler.on(oneServer)},
+		{"serve-notify-grpc", notify.withGRPC().on(oneServer)},
+		{"serve-handler-grpc", handler.withGRPC().on(oneServer)},
 		{"fleet-notify", notify.on(fleetInMemory)},
 		{"fleet-rooms", chat.on(fleetInMemory)},
 		{"full-handler", handler.on(fleetInMemory)},
+		{"fleet-notify-grpc", notify.withGRPC().on(fleetInMemory)},
+		{"fleet-handler-grpc", handler.withGRPC().on(fleetInMemory)},
 		{"history-peak", history.on(fleetWithRedis)},
 		{"notify-peak", notify.on(fleetWithRedis)},
 		{"history-calm", calmHistory.on(fleetWithRedis)},
 	}
+}
+
+func (w workload) withGRPC() workload {
+	w.grpc = true
+	return w
 }
 
 func (w workload) hasHistory() bool { return w.namespace == "kept" || w.namespace == "inbox" }
@@ -74,9 +84,9 @@ func (w workload) on(shape layout) steady {
 		)
 		switch {
 		case c == centrifugo:
-			s, p = startCentrifugo(t, shape, apiKey), centrifuge{}
+			s, p = w.startCentrifugo(t, shape, apiKey), centrifuge{}
 		case c.folder != "":
-			s, p = startSkein(t, c, shape, apiKey), phoenix{}
+			s, p = w.startSkein(t, c, shape, apiKey), phoenix{}
 		default:
 			return nil
 		}
@@ -97,9 +107,14 @@ func (w workload) on(shape layout) steady {
 	}
 }
 
-func startSkein(t *testing.T, c contender, shape layout, apiKey string) *server {
+func (w workload) startSkein(t *testing.T, c contender, shape layout, apiKey string) *server {
 	t.Helper()
-	config := fmt.Sprintf(workloadRules, handlerSecret(), sha256.Sum256([]byte(apiKey)), startEchoHandler(t))
+	startHandler := startEchoHandler
+	if w.grpc {
+		startHandler = startGRPCHandler
+	}
+
+	config := fmt.Sprintf(workloadRules, handlerSecret(), sha256.Sum256([]byte(apiKey)), startHandler(t))
 	switch shape {
 	case fleetInMemory:
 		return twoOfEach(t, c, config)
