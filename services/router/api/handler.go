@@ -20,16 +20,12 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
 	}
-	var stored func(channel.Position)
-	if keys.Stored != nil {
-		stored = keys.Stored.Note
-	}
-	s.publish(ctx, handlerOrigin{stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
+	s.publish(ctx, handlerOrigin{keys.Stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
 }
 
 // handlerOrigin implements [exchange.Origin].
 type handlerOrigin struct {
-	stored func(channel.Position) // may be nil
+	stored interface{ Note(at channel.Position) } // may be nil
 	done   func(owner string, err error)
 }
 
@@ -40,7 +36,7 @@ func (h handlerOrigin) Done(_ uint64, o exchange.Outcome) {
 		return
 	}
 	if h.stored != nil {
-		h.stored(o.Position)
+		h.stored.Note(o.Position)
 	}
 	h.done(o.Owner, nil)
 }

@@ -61,7 +61,7 @@ func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receip
 // Note implements [callstream.Keys.Stored].
 func (o *publishedOnce) Note(at channel.Position) {
 	if o != nil && at.Epoch != 0 {
-		o.cursor.CompareAndSwap(nil, &at)
+		o.cursor.CompareAndSwap(nil, new(at))
 	}
 }
 
