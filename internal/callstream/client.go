@@ -10,7 +10,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/tracing"
@@ -28,7 +27,7 @@ type Client struct {
 	ctx         context.Context // of the streams
 	cancel      context.CancelFunc
 	conn        *grpc.ClientConn
-	instruments instruments
+	instruments tracing.Recorder
 	running     sync.WaitGroup
 
 	mu         sync.Mutex    // guards the fields below
@@ -39,7 +38,7 @@ type Client struct {
 // NewClient takes over a connection. When ctx ends, all calls fail.
 func NewClient(ctx context.Context, conn *grpc.ClientConn, tel *telemetry.Telemetry) *Client {
 	ctx, cancel := context.WithCancel(ctx)
-	return &Client{ctx: ctx, cancel: cancel, conn: conn, instruments: instruments{tracing.Calls(trace.SpanKindClient, tel)}}
+	return &Client{ctx: ctx, cancel: cancel, conn: conn, instruments: tracing.Calls(trace.SpanKindClient, tel)}
 }
 
 // Conn returns the connection, for other calls.
@@ -81,7 +80,7 @@ func (c *Client) streamed(ctx context.Context, call *Call) (sent bool, err error
 			return c.unary(ctx, call)
 		}
 		if err != nil {
-			c.instruments.end(c.instruments.begin(ctx, call.Method), began, err)
+			c.instruments.End(c.instruments.Begin(ctx, call.Method, nil), time.Since(began), err)
 			return false, err
 		}
 		if sent, err = c.over(ctx, s, call); sent || !s.hasEnded() {
@@ -116,9 +115,8 @@ func (c *Client) useUnary() {
 // over makes a call over a stream that the router has accepted.
 func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bool, err error) {
 	began := time.Now()
-	ctx = c.instruments.begin(ctx, call.Method)
-	defer func() { c.instruments.end(ctx, began, err) }()
-	c.instruments.HandleRPC(ctx, &stats.OutHeader{Client: true, RemoteAddr: s.address})
+	ctx = c.instruments.Begin(ctx, call.Method, s.address)
+	defer func() { c.instruments.End(ctx, time.Since(began), err) }()
 	courier := s.courier()
 	request, err := courier.encode(call.Request)
 	if err != nil {

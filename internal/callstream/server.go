@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -13,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/bypass"
@@ -40,13 +40,13 @@ type Server struct {
 	meshv1.UnimplementedHandlerCallServiceServer
 
 	handler     Handler
-	instruments instruments
+	instruments tracing.Recorder
 	log         *slog.Logger
 }
 
 // NewServer returns the service for a handler.
 func NewServer(handler Handler, tel *telemetry.Telemetry) *Server {
-	return &Server{handler: handler, instruments: instruments{tracing.Calls(trace.SpanKindServer, tel)}, log: tel.Log}
+	return &Server{handler: handler, instruments: tracing.Calls(trace.SpanKindServer, tel), log: tel.Log}
 }
 
 // CallHandlers implements skein.mesh.v1. When the router stops, the edge ends the stream after the
@@ -56,7 +56,7 @@ func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServe
 	defer cancel()
 	e := &serverStream{Server: s, ctx: ctx, out: newOutbox[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
 	if p, ok := peer.FromContext(ctx); ok {
-		e.arrival.LocalAddr = p.LocalAddr
+		e.address = p.LocalAddr
 	}
 	if pipe := bypass.Accepted(stream.Context()); pipe != nil {
 		pipe.Server = e
@@ -87,7 +87,7 @@ type serverStream struct {
 	protobuf
 	ctx     context.Context               // of the stream
 	out     outbox[*meshv1.HandlerResult] // nil follows the last result
-	arrival stats.InHeader
+	address net.Addr                      // of this router; may be nil
 
 	calls sync.WaitGroup // until their results are in the outbox
 
@@ -180,14 +180,13 @@ func (e *serverStream) serve(
 		results: courier, message: m,
 	}
 	began := time.Now()
-	ctx = e.instruments.begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method)
+	ctx = e.instruments.Begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method, e.address)
 	defer func() {
 		if code := status.Code(err); code == codes.Internal || code == codes.OutOfRange {
 			e.log.ErrorContext(ctx, "call failed", "method", call.Method, "error", err)
 		}
-		e.instruments.end(ctx, began, err)
+		e.instruments.End(ctx, time.Since(began), err)
 	}()
-	e.instruments.HandleRPC(ctx, &e.arrival)
 	if err = checkElements(m.GetRequest(), call.Request); err == nil {
 		err = courier.decode(m.GetRequest(), call.Request)
 	}

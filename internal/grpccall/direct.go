@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/tracing"
@@ -28,8 +27,7 @@ func (c Chain) Direct(tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		began := time.Now()
 		resp, err := all(ctx, req, info, handle)
-		ctx = measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: info.FullMethod})
-		measure.HandleRPC(ctx, &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
+		measure.End(measure.Begin(ctx, info.FullMethod, nil), time.Since(began), err)
 		return resp, err
 	}
 }

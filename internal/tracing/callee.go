@@ -26,9 +26,9 @@ func WithCallee(ctx context.Context, c Callee) context.Context {
 	return context.WithValue(ctx, calleeKey{}, c)
 }
 
-// Clients adds to the spans of otelgrpc what the conventions require of a failed call: the type of
+// Clients adds to the spans of [GRPC] what the conventions require of a failed call: the type of
 // the error, and the server even if it could not be reached.
-func Clients(otelgrpc stats.Handler) stats.Handler { return clients{otelgrpc} }
+func Clients(spans stats.Handler) stats.Handler { return clients{spans} }
 
 type clients struct{ stats.Handler }
 
@@ -73,7 +73,7 @@ func (c Callee) describe(span trace.Span, end stats.End) *stats.End {
 	return &end
 }
 
-// describeServer names the server as it is configured, where otelgrpc has at most its IP address.
+// describeServer names the server as it is configured, where gRPC reports at most its IP address.
 func describeServer(span trace.Span, target *url.URL) {
 	if strings.HasPrefix(target.Scheme, "unix") {
 		span.SetAttributes(semconv.ServerAddress(target.Path))

@@ -3,23 +3,22 @@ package tracing
 import (
 	"context"
 	"net"
-	"os"
+	"net/netip"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	otelcodes "go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/propagation"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/semconv/v1.43.0/rpcconv"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 )
 
@@ -29,13 +28,25 @@ type Providers interface {
 	MeterProvider() metric.MeterProvider
 }
 
+// Recorder gives calls the span and the metric of a unary gRPC call.
+type Recorder interface {
+	// Begin returns the context with the span of a call. method is its full name, and server may be nil.
+	Begin(ctx context.Context, method string, server net.Addr) context.Context
+	// End takes the context that Begin has returned.
+	End(ctx context.Context, took time.Duration, err error)
+}
+
 // Calls returns the instrumentation for calls that do not travel as unary gRPC calls, but should look
 // like them. kind is client or server. It records what otelgrpc does, but does not build and sort the attributes
 // again for each call. The caller passes the trace context on.
-func Calls(kind trace.SpanKind, from Providers) stats.Handler {
-	if strings.Contains(os.Getenv("OTEL_SEMCONV_STABILITY_OPT_IN"), "rpc/") { // asks for the earlier names
+func Calls(kind trace.SpanKind, from Providers) Recorder {
+	if wantsEarlierNames() {
 		return libraryCalls(kind, from)
 	}
+	return newCalls(kind, from)
+}
+
+func newCalls(kind trace.SpanKind, from Providers) *calls {
 	c := &calls{
 		kind: kind, start: []trace.SpanStartOption{trace.WithSpanKind(kind)}, labels: map[series][]metric.RecordOption{},
 		tracer: from.TracerProvider().Tracer(otelgrpc.ScopeName, trace.WithInstrumentationVersion(otelgrpc.Version)),
@@ -58,17 +69,6 @@ func durationOf(kind trace.SpanKind, meter metric.Meter) (metric.Float64Histogra
 	return client.Inst(), err
 }
 
-func libraryCalls(kind trace.SpanKind, from Providers) stats.Handler {
-	options := []otelgrpc.Option{
-		otelgrpc.WithTracerProvider(from.TracerProvider()), otelgrpc.WithMeterProvider(from.MeterProvider()),
-		otelgrpc.WithPropagators(propagation.NewCompositeTextMapPropagator()),
-	}
-	if kind == trace.SpanKindServer {
-		return otelgrpc.NewServerHandler(options...)
-	}
-	return otelgrpc.NewClientHandler(options...)
-}
-
 type calls struct {
 	// Static after construction.
 	kind     trace.SpanKind
@@ -80,52 +80,88 @@ type calls struct {
 	labels map[series][]metric.RecordOption
 }
 
-// series has the attributes of a call.
+// maxSeries bounds the cache of labels, because the addresses of servers change with each deployment.
+const maxSeries = 2000
+
+// series has the labels of a call.
 type series struct {
-	method  string
-	address string // of the server; may be empty
-	code    codes.Code
+	method string
+	code   codes.Code
+
+	// Only a client has the address of its server. That of TCP needs no text, whose formatting would allocate.
+	tcp   netip.AddrPort
+	other string
 }
 
+// seriesKey leads to the *series of a call, or to nil within a call that is not measured.
 type seriesKey struct{}
 
-// TagRPC implements [stats.Handler].
-func (c *calls) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
-	s := &series{method: strings.TrimPrefix(info.FullMethodName, "/")}
-	ctx, _ = c.tracer.Start(ctx, s.method, c.start...) //nolint:spancheck // HandleRPC ends it
-	return context.WithValue(ctx, seriesKey{}, s)
+// callContext is a context with the value of [seriesKey], in one allocation.
+type callContext struct {
+	context.Context //nolint:containedctx // it is one itself
+
+	series series
 }
 
-// HandleRPC implements [stats.Handler].
-func (c *calls) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	s, _ := ctx.Value(seriesKey{}).(*series)
-	switch event := event.(type) {
-	case *stats.InHeader:
-		if event.LocalAddr != nil && trace.SpanFromContext(ctx).IsRecording() { // the metric of a server has no address
-			s.address = event.LocalAddr.String()
-		}
-	case *stats.OutHeader:
-		if event.RemoteAddr != nil {
-			s.address = event.RemoteAddr.String()
-		}
-	case *stats.End:
-		s.code = status.Code(event.Error)
-		if span := trace.SpanFromContext(ctx); span.IsRecording() {
-			span.SetAttributes(s.attributes()...)
-			if c.failed(s.code) {
-				span.SetStatus(otelcodes.Error, status.Convert(event.Error).Message())
-			}
-			span.End()
-		}
-		c.duration.Record(ctx, event.EndTime.Sub(event.BeginTime).Seconds(), c.labelsOf(*s)...)
+// Value implements [context.Context].
+func (c *callContext) Value(key any) any {
+	if key == (seriesKey{}) {
+		return &c.series
+	}
+	return c.Context.Value(key)
+}
+
+// Begin implements [Recorder].
+func (c *calls) Begin(ctx context.Context, method string, server net.Addr) context.Context {
+	name := strings.TrimPrefix(method, "/")
+	ctx, _ = c.tracer.Start(ctx, name, c.start...) //nolint:spancheck // End ends it
+
+	ctx = &callContext{Context: ctx, series: series{method: name}}
+	c.noteServer(ctx, server)
+	return ctx
+}
+
+func (c *calls) noteServer(ctx context.Context, address net.Addr) {
+	s, measured := ctx.Value(seriesKey{}).(*series)
+	if !measured || address == nil {
+		return
+	}
+
+	span := trace.SpanFromContext(ctx)
+	if span.IsRecording() {
+		span.SetAttributes(Server(address.String())...)
+	}
+	if c.kind == trace.SpanKindServer {
+		return
+	}
+
+	tcp, isTCP := address.(*net.TCPAddr)
+	if isTCP && tcp.IP != nil {
+		s.tcp = tcp.AddrPort()
+	} else {
+		s.other = address.String()
 	}
 }
 
-// TagConn implements [stats.Handler].
-func (*calls) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+// End implements [Recorder].
+func (c *calls) End(ctx context.Context, took time.Duration, err error) {
+	s, measured := ctx.Value(seriesKey{}).(*series)
+	if !measured {
+		return
+	}
+	s.code = status.Code(err)
 
-// HandleConn implements [stats.Handler].
-func (*calls) HandleConn(context.Context, stats.ConnStats) {}
+	span := trace.SpanFromContext(ctx)
+	if span.IsRecording() {
+		span.SetAttributes(s.attributes()...)
+		if c.failed(s.code) {
+			span.SetStatus(otelcodes.Error, status.Convert(err).Message())
+		}
+		span.End()
+	}
+
+	c.duration.Record(ctx, took.Seconds(), c.labelsOf(*s)...)
+}
 
 // failed reports whether a code is an error of this side. A server does not count the faults of its caller.
 func (c *calls) failed(of codes.Code) bool {
@@ -143,29 +179,47 @@ func IsServerFault(of codes.Code) bool {
 }
 
 func (c *calls) labelsOf(s series) []metric.RecordOption {
-	if c.kind == trace.SpanKindServer {
-		s.address = ""
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.labels[s] == nil {
-		all := s.attributes()
-		if c.failed(s.code) {
-			all = append(all, ErrorType.String(s.status()))
-		}
-		c.labels[s] = []metric.RecordOption{metric.WithAttributes(all...)}
+
+	labels := c.labels[s]
+	if labels != nil {
+		return labels
 	}
+
+	all := append(s.attributes(), s.server()...)
+	if c.failed(s.code) {
+		all = append(all, ErrorType.String(s.status()))
+	}
+
+	if len(c.labels) >= maxSeries {
+		clear(c.labels)
+	}
+	c.labels[s] = []metric.RecordOption{metric.WithAttributes(all...)}
 	return c.labels[s]
 }
 
-func (s series) status() string { return code.Code(s.code).String() } //nolint:gosec // a small number
+func (s series) status() string {
+	if s.code > codes.Unauthenticated { // a backend can send any number
+		return strings.ToUpper(s.code.String())
+	}
+	return code.Code(s.code).String()
+}
 
 func (s series) attributes() []attribute.KeyValue {
-	all := []attribute.KeyValue{semconv.RPCMethod(s.method), semconv.RPCSystemNameGRPC, semconv.RPCResponseStatusCode(s.status())}
-	if s.address == "" {
-		return all
+	return []attribute.KeyValue{
+		semconv.RPCMethod(s.method), semconv.RPCSystemNameGRPC, semconv.RPCResponseStatusCode(s.status()),
 	}
-	return append(all, Server(s.address)...)
+}
+
+func (s series) server() []attribute.KeyValue {
+	switch {
+	case s.tcp.IsValid():
+		return Server(net.TCPAddrFromAddrPort(s.tcp).String())
+	case s.other != "":
+		return Server(s.other)
+	}
+	return nil
 }
 
 // Server returns the attributes for the address of a server.

@@ -18,7 +18,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 )
 
@@ -31,22 +30,20 @@ func (p providers) TracerProvider() trace.TracerProvider { return p.traces }
 func (p providers) MeterProvider() metric.MeterProvider  { return p.meters }
 
 // recorded makes a call with each code and each kind of address, and returns a line for each span and series.
-func recorded(t *testing.T, kind trace.SpanKind, instrument func(trace.SpanKind, Providers) stats.Handler) (lines []string) {
+func recorded(t *testing.T, kind trace.SpanKind, instrument func(trace.SpanKind, Providers) Recorder) (lines []string) {
 	t.Helper()
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 	buckets := sdkmetric.NewView(sdkmetric.Instrument{Name: "*"}, sdkmetric.Stream{Aggregation: sdkmetric.AggregationExplicitBucketHistogram{Boundaries: []float64{1}}})
 	h := instrument(kind, providers{
 		sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader), sdkmetric.WithView(buckets)),
 	})
-	for code := range codes.Unauthenticated + 1 {
-		for _, address := range []net.Addr{nil, &net.TCPAddr{IP: net.IPv6loopback, Port: 5001}, &net.UnixAddr{Name: "memory"}} {
-			ctx := h.TagRPC(context.Background(), &stats.RPCTagInfo{FullMethodName: "/skein.handler.v1.ChannelHandler/Push"})
-			if kind == trace.SpanKindClient {
-				h.HandleRPC(ctx, &stats.OutHeader{Client: true, RemoteAddr: address})
-			} else {
-				h.HandleRPC(ctx, &stats.InHeader{LocalAddr: address})
-			}
-			h.HandleRPC(ctx, &stats.End{EndTime: time.Time{}.Add(time.Second / 4), Error: status.Error(code, "a reason")})
+	for code := range codes.Unauthenticated + 2 {
+		for _, address := range []net.Addr{
+			nil, &net.UnixAddr{Name: "memory"}, &net.TCPAddr{Port: 5001}, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5001},
+			&net.TCPAddr{IP: net.IPv6loopback, Port: 5001}, &net.TCPAddr{IP: net.IPv6loopback, Port: 5001, Zone: "lo"},
+		} {
+			ctx := h.Begin(context.Background(), "/skein.handler.v1.ChannelHandler/Push", address)
+			h.End(ctx, time.Second/4, status.Error(code, "a reason"))
 		}
 	}
 	for _, s := range spans.Ended() {

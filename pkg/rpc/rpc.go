@@ -13,15 +13,13 @@ import (
 	"strings"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
-	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
-	"google.golang.org/grpc/stats"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -81,7 +79,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		// streams within the fleet have their own, faster heartbeat; see package pump.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 20 * time.Second, Timeout: time.Minute}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 500 * time.Millisecond, PermitWithoutStream: true}),
-		grpc.StatsHandler(otelgrpc.NewServerHandler(instrumentation(tel)...)),
+		grpc.StatsHandler(tracing.GRPC(trace.SpanKindServer, tel, unary)),
 		grpc.ChainUnaryInterceptor(grpccall.LogErrors(log)),
 	}, extra...)...)
 	checks := health.NewServer()
@@ -151,16 +149,7 @@ func DialBackend(target, serviceConfig string, extra ...grpc.DialOption) (*grpc.
 
 // Traced returns an option for [Dial] that instruments the calls of a client.
 func Traced(tel *telemetry.Telemetry) grpc.DialOption {
-	return grpc.WithStatsHandler(tracing.Clients(otelgrpc.NewClientHandler(instrumentation(tel)...)))
-}
-
-func instrumentation(tel *telemetry.Telemetry) []otelgrpc.Option {
-	return []otelgrpc.Option{
-		otelgrpc.WithTracerProvider(tel.TracerProvider()),
-		otelgrpc.WithMeterProvider(tel.MeterProvider()),
-		otelgrpc.WithPropagators(propagation.TraceContext{}),
-		otelgrpc.WithFilter(func(info *stats.RPCTagInfo) bool { return unary(info.FullMethodName) }),
-	}
+	return grpc.WithStatsHandler(tracing.Clients(tracing.GRPC(trace.SpanKindClient, tel, unary)))
 }
 
 // unary reports whether a method, as "/package.Service/Method", is known and unary. It

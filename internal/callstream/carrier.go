@@ -1,27 +1,10 @@
 package callstream
 
 import (
-	"context"
-	"time"
-
 	"go.opentelemetry.io/otel/propagation"
-	"google.golang.org/grpc/stats"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
-
-// instruments gives each call the span and the metrics of a unary gRPC call.
-type instruments struct{ stats.Handler }
-
-// begin returns the context with the span of a call.
-func (i instruments) begin(ctx context.Context, method string) context.Context {
-	return i.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})
-}
-
-// end takes the context that begin has returned.
-func (i instruments) end(ctx context.Context, began time.Time, err error) {
-	i.HandleRPC(ctx, &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
-}
 
 // carrier has the trace context of a call.
 type carrier struct{ call *meshv1.HandlerCall }
