@@ -97,7 +97,8 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_GROUP= replace", true, "running groups are: blue green", both},
 		{
 			"echo >>deploy/haproxy/http.cfg; SKEIN_EDGE_COUNT=5 replace", false,
-			"balancer has not restarted since .*http.cfg.*\n.*edge keeps its count of 1.*\n.*green are left alone\n$", both,
+			"balancer has not restarted since .*http.cfg.*\n.*edge keeps its count of 1.*\n.*green are left alone\n$",
+			both,
 		},
 		{"replace balancer", false, "now up to date: balancer\n$", both},
 		{block(t, blueGreenPage, "deploy/compose/scale --remove green"), false, "removed the group green", blue},

@@ -4,7 +4,6 @@ package compose
 
 import (
 	"archive/tar"
-	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,12 +17,12 @@ var shared string
 func TestMain(m *testing.M) {
 	var err error
 	if shared, err = os.MkdirTemp("", "skein-compose"); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 
 	m.Run()
 	if err := os.RemoveAll(shared); err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 }
 

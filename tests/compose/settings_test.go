@@ -53,8 +53,9 @@ var setups = []setup{
 		config: "config", winner: "dotenv", modern: true,
 	},
 	{
-		name: "include with an override", prepare: `echo "include: [path: [$D/compose.yaml, files.yaml]]" >compose.yaml`,
-		config: "config", winner: "file", modern: true,
+		name:    "include with an override",
+		prepare: `echo "include: [path: [$D/compose.yaml, files.yaml]]" >compose.yaml`,
+		config:  "config", winner: "file", modern: true,
 	},
 	{
 		name: "include of a folder of init",
@@ -136,7 +137,8 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 			t.Run(s.name, func(t *testing.T) {
 				dir := t.TempDir()
 				writeSettings(t, dir)
-				if out, err := shell(dir, functions+"checkout "+releasesWithSettings["0.10.0"]+"\n"+s.prepare); err != nil {
+				out, err := shell(dir, functions+"checkout "+releasesWithSettings["0.10.0"]+"\n"+s.prepare)
+				if err != nil {
 					t.Fatal(err, out)
 				}
 				resolve := func(commit string) project {
