@@ -35,6 +35,7 @@ test("each file imports only from the folders that its own may use", () => {
         const isType = !/^(import|export) (?!type )/.test(line);
         const isDeclaration = isType && other === ".."; // index.d.ts or phoenix.d.ts
         const isException = isType && folder === "connection" && other === "channel";
+        if (folder === "react" && target === "../index.js") continue; // the client's bundle
         if (other === folder || mayUse.get(folder).includes(other) || isDeclaration || isException) continue;
         violations.push(`${file} imports ${target}`);
       }

@@ -1,0 +1,109 @@
+// React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient.
+// Rendering has no effect on the client.
+
+import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
+import { urlOf } from "./arguments.js";
+import { ListMember } from "./list-member.js";
+import { Member } from "./member.js";
+import { QueryMember } from "./query-member.js";
+import { catchingUp, idle, joining, noData } from "./state.js";
+
+/** @import { ListOptions, QueryOptions, Topics } from "../../index.js" */
+/** @import { ChannelOptions as Options, ChannelState as State, PresenceEntries as List } from "../../react.js" */
+/** @import { Source } from "./arguments.js" */
+/** @import { ListState, QueryState } from "./state.js" */
+
+const nobody = /** @type {List} */ ([]);
+
+/**
+ * useChannel joins a topic while the component is mounted, and resumes after reconnects.
+ * @param {Source | null | undefined} source
+ * @param {string | null | undefined} topic
+ * @param {Options} options
+ * @returns {State & Pick<Member, "send" | "push">}
+ */
+export function useChannel(source, topic, options = {}) {
+  const member = useMember("useChannel", source, topic, options);
+  const initial = topic ? joining : idle; // a server has no connection, and must render the same
+  const state = useSyncExternalStore(member.subscribe, () => member.state ?? initial, () => initial);
+  return useMemo(() => ({ ...state, send: member.send, push: member.push }), [state, member]);
+}
+
+/**
+ * useList keeps a live list while the component is mounted.
+ * @param {Source | null | undefined} source
+ * @param {string | null | undefined} topic
+ * @param {ListOptions} options
+ * @returns {ListState & Pick<ListMember, "send" | "push" | "reload">}
+ */
+export function useList(source, topic, options) {
+  const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
+  useEffect(() => member.rendered(options));
+  const state = useView(member);
+
+  // The list gets another URL only after the render.
+  const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load);
+  const { send, push, reload } = member;
+  return useMemo(() => {
+    return { ...state, ...(isOfOtherURL && catchingUp), send, push, reload };
+  }, [state, isOfOtherURL, member]);
+}
+
+/**
+ * useQuery keeps the result of a route fresh while the component is mounted.
+ * @param {Source | null | undefined} source
+ * @param {Topics | null | undefined} topics
+ * @param {QueryOptions} options
+ * @returns {QueryState & Pick<QueryMember, "reload">}
+ */
+export function useQuery(source, topics, options) {
+  const member = useMemo(() => new QueryMember(topics ? source : null, topics ?? [], options), [source, !topics]);
+  useEffect(() => member.rendered(topics ?? [], options));
+  const state = useView(member);
+  const change = member.changeTo(topics ?? [], options);
+  return useMemo(() => {
+    const isOutdated = change !== "none" && state.status === "current";
+    const shown = change === "other data" ? noData : { ...state, ...(isOutdated && catchingUp) };
+    return { ...shown, reload: member.reload };
+  }, [state, change, member]);
+}
+
+/**
+ * usePresence joins a topic while the component is mounted, and returns its presence list.
+ * @param {Source | null | undefined} source
+ * @param {string | null | undefined} topic
+ * @param {import("../../react.js").PresenceOptions} options
+ * @returns {List}
+ */
+export function usePresence(source, topic, options = {}) {
+  const member = useMember("usePresence", source, topic, { params: options.params }, options);
+  return useSyncExternalStore(member.subscribe, () => member.channel?.presence ?? nobody, () => nobody);
+}
+
+/**
+ * @param {string} caller
+ * @param {Source | null | undefined} source
+ * @param {string | null | undefined} topic
+ * @param {Options} options
+ * @param {object} given the options as the application has passed them
+ * @returns {Member}
+ */
+function useMember(caller, source, topic, options, given = options) {
+  // Each topic gets its own member, so the handlers of a new topic receive nothing from the old one.
+  const member = useMemo(() => new Member({ caller, options: given }, source, topic, options), [source, topic]);
+  useEffect(() => {
+    member.options = options;
+  });
+  return member;
+}
+
+/**
+ * @template {ListState | QueryState} S
+ * @param {{ view: import("./view.js").View<S>, subscribe: (render: () => void) => () => void }} member
+ * @returns {S}
+ */
+function useView({ view, subscribe }) {
+  // <Activity> ends all other kinds of effect when it hides a component, so only this one can tell an unmount.
+  useInsertionEffect(() => view.mount(), [view]);
+  return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
+}

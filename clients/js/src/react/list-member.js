@@ -1,0 +1,95 @@
+import { clientOf, urlOf } from "./arguments.js";
+import { Member, optionsOf } from "./member.js";
+import { reloadSoon } from "./reload.js";
+import { loading } from "./state.js";
+import { ChangeThrottle } from "./throttle.js";
+import { View } from "./view.js";
+
+/** @import { ListOptions, SkeinList } from "../../index.js" */
+/** @import { Hook, HookControls } from "../channel/screen.js" */
+/** @import { Source } from "./arguments.js" */
+
+/** ListMember is the part of useList in a channel. Each subscription has its own list, which loads. */
+export class ListMember extends Member {
+  /**
+   * @param {Source | null | undefined} source
+   * @param {string | null | undefined} topic
+   * @param {ListOptions} options
+   */
+  constructor(source, topic, options) {
+    super({ caller: "useList", options }, source, topic, options ?? {});
+    this.listOptions = { ...options };
+    this.view = new View(loading);
+    this.controls = /** @type {HookControls | null} */ (null);
+    /**
+     * It is set while the hook is subscribed.
+     * @type {SkeinList | null}
+     */
+    this.list = null;
+    this.throttle = new ChangeThrottle("useList", () => this.applyURL());
+    this.reload = () => reloadSoon(() => this.list);
+
+    /** @type {(render: () => void) => () => void} */
+    this.subscribe = (render) => {
+      if (!source || !topic) return () => {};
+      const list = this.open(source, topic);
+      [this.list, this.channel] = [list, list.channel];
+      this.view.render = render;
+      list.onChange(() => {
+        const { items, status, error } = list;
+        const isBlank = status === "loading" && items.length === 0;
+        this.view.show({ items: isBlank ? loading.items : items, status, error });
+      });
+      return () => {
+        this.list = this.channel = null;
+        this.view.keep(this.controls);
+        this.throttle.cancel();
+        list.leave();
+      };
+    };
+  }
+
+  /** @type {(source: Source, topic: string) => SkeinList} */
+  open(source, topic) {
+    /** @type {{ list(topic: string, options: ListOptions, hook: Hook): SkeinList }} */
+    const client = clientOf(source);
+    this.follow();
+    this.listOptions.load = /** @type {ListOptions} */ (this.options).load;
+    /** @type {Hook["onOpen"]} */
+    const onOpen = (controls) => (this.controls = controls);
+    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
+  }
+
+  /**
+   * follow gives the list the options of the latest render, except for another URL.
+   * @returns {void}
+   */
+  follow() {
+    const { load, sort, refresh, headers, credentials, onError } = /** @type {ListOptions} */ (this.options);
+    const { params, onRestore } = optionsOf(this);
+    Object.assign(this.listOptions, { sort, refresh, headers, credentials, onError, params, onRestore });
+    if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
+  }
+
+  /**
+   * A function is new in each render, so only another URL causes a load.
+   * @type {(options: ListOptions) => void}
+   */
+  rendered(options) {
+    const { sort, refresh } = this.listOptions;
+    this.options = options ?? {};
+    this.follow();
+    this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
+    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
+  }
+
+  /**
+   * applyURL does not call the list's own reload, because a render must not join a closed channel again.
+   * @returns {void}
+   */
+  applyURL() {
+    this.listOptions.load = /** @type {ListOptions} */ (this.options).load ?? this.listOptions.load;
+    this.channel?.reload();
+    this.controls?.showOptions();
+  }
+}

@@ -1,0 +1,152 @@
+import { clientOf, currentParams, keyOf, urlOf } from "./arguments.js";
+import { reloadSoon } from "./reload.js";
+import { noData } from "./state.js";
+import { ChangeThrottle } from "./throttle.js";
+import { View } from "./view.js";
+
+/** @import { QueryOptions, SkeinQuery, Topics } from "../../index.js" */
+/** @import { Hook, HookControls } from "../channel/screen.js" */
+/** @import { Source } from "./arguments.js" */
+
+/** QueryMember is the part of useQuery in a client. Each subscription has its own query, which loads. */
+export class QueryMember {
+  /**
+   * @param {Source | null | undefined} source
+   * @param {Topics} topics
+   * @param {QueryOptions} options
+   */
+  constructor(source, topics, options) {
+    /** @private */
+    this.source = source;
+    /**
+     * The arguments of the latest render.
+     * @private
+     */
+    this.latest = { topics, options };
+    /**
+     * The topics that the query has.
+     * @private
+     */
+    this.topicsKey = keyOf(topics);
+    /**
+     * The options that the query has. It reads them at each load.
+     * @private
+     */
+    this.options = { ...options };
+    /**
+     * @private
+     * @type {SkeinQuery | null}
+     */
+    this.query = null;
+    /** @private */
+    this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
+    /**
+     * @private
+     * @type {HookControls | null}
+     */
+    this.controls = null;
+    this.view = new View(noData);
+
+    this.reload = () => reloadSoon(() => this.query);
+    /** @type {(render: () => void) => () => void} */
+    this.subscribe = (render) => {
+      this.view.render = render;
+      this.open();
+      return () => {
+        this.throttle.cancel();
+        this.view.keep(this.controls);
+        this.close();
+      };
+    };
+  }
+
+  /**
+   * changeTo compares the arguments of a render with those of the query. Other topics mean another screen, whose
+   * data must not be shown, unless the URL is still the same.
+   * @type {(topics: Topics, options: QueryOptions) => "none" | "topics" | "URL" | "other data"}
+   */
+  changeTo(topics, options) {
+    const url = urlOf(options?.load);
+    const isSameURL = url === urlOf(this.options.load);
+    if (keyOf(topics) === this.topicsKey) return isSameURL ? "none" : "URL";
+    return isSameURL && url !== undefined ? "topics" : "other data";
+  }
+
+  /** @type {(topics: Topics, options: QueryOptions) => void} */
+  rendered(topics, options) {
+    this.latest = { topics, options };
+    if (!this.query) return;
+    const differs = this.changeTo(topics, options) !== "none";
+    if (!differs) this.followOptions();
+    this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  followOptions() {
+    const { load, refresh, headers, credentials, onError } = this.latest.options ?? {};
+    const params = () => currentParams(this.latest.options);
+    const isNewRefresh = !Object.is(refresh, this.options.refresh);
+    Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
+    if (isNewRefresh) this.controls?.showOptions();
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  applyChange() {
+    const { topics, options } = this.latest;
+    const change = this.changeTo(topics, options);
+    if (change === "other data") {
+      this.close();
+      this.open();
+    } else {
+      void this.query?.reload(change === "URL" ? { load: options.load } : { topics });
+      this.topicsKey = keyOf(topics);
+      this.followOptions();
+      // The latest render has shown the change as pending, so React must render even if the query's state is the same.
+      this.view.state = { ...this.view.state };
+    }
+    this.copyState();
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  open() {
+    if (!this.source) return;
+    /** @type {{ query(topics: Topics, options: QueryOptions, hook: Hook): SkeinQuery }} */
+    const client = clientOf(this.source);
+    const { topics, options } = this.latest;
+    if (this.changeTo(topics, options) === "other data") this.view.forget();
+    this.topicsKey = keyOf(topics);
+    this.followOptions();
+    /** @type {Hook["onOpen"]} */
+    const onOpen = (controls) => (this.controls = controls);
+    const hook = { caller: "useQuery", options, component: {}, stock: false, onOpen };
+    this.query = client.query(topics, this.options, hook);
+    this.query.onChange(() => this.copyState());
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  close() {
+    this.query?.leave();
+    this.query = null;
+  }
+
+  /**
+   * @private
+   * @returns {void}
+   */
+  copyState() {
+    const { data, status, error } = this.query ?? noData;
+    this.view.show({ data, status, error });
+  }
+}

@@ -1,0 +1,21 @@
+// The states that the hooks return. React renders whenever a state is another object.
+
+/** @import { SkeinList, SkeinQuery } from "../../index.js" */
+/** @import { ChannelState as State } from "../../react.js" */
+
+/** @typedef {Pick<SkeinList, "items" | "status" | "error">} ListState */
+/** @typedef {Pick<SkeinQuery, "data" | "status" | "error">} QueryState */
+
+export const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
+export const joining = /** @type {State} */ ({ ...idle, status: "joining" });
+export const loading = /** @type {ListState} */ ({ items: [], status: "loading", error: null });
+export const noData = /** @type {QueryState} */ ({ data: undefined, status: "loading", error: null });
+export const catchingUp = /** @type {const} */ ({ status: "stale", error: { reason: "catching up" } });
+
+/**
+ * keptIfEqual keeps the object if nothing has changed, so that React need not render.
+ * @type {<T extends object>(before: T, next: T) => T}
+ */
+export function keptIfEqual(before, next) {
+  return Object.entries(next).every(([name, value]) => value === Object(before)[name]) ? before : next;
+}
