@@ -99,7 +99,8 @@ export interface SkeinQuery<Data = any> {
    * Loads again without a pause, for example after the user's own change, and joins closed channels again.
    * The promise resolves when a load that began after the call has ended, or none can run. It never rejects.
    */
-  reload(changes?: QueryChanges<Data>): Promise<void>;
+  reload<Result extends Reloading = Reloading>(changes?: QueryChanges<Data>): Result;
+  reload(changes?: QueryChanges<Data>): void;
   /** Ends the query. Other handles of its topics continue. */
   leave(): void;
 }
@@ -126,6 +127,12 @@ export interface Deletion {
 /** A list or a query is `loading` until its first load has succeeded, and later `stale` whenever it may lack a change. */
 export type ListStatus = "loading" | "current" | "stale";
 
+/**
+ * The promise of `reload`, which an effect or another `void` function may return. `reload` has a type parameter and a
+ * second signature only so that a stand-in such as `() => {}` has its type too.
+ */
+export type Reloading = Promise<void> & void;
+
 export interface ListError {
   /** Such as `not connected`, `catching up`, `logged out`, the reason of a rejected join, or `/messages: status 500`. */
   readonly reason: string;
@@ -148,7 +155,8 @@ export interface SkeinList<Item = any> {
    * Loads again, from now on with another `load` if one is given. The items stay, and are stale meanwhile.
    * A closed channel joins again. The promise is like that of a query.
    */
-  reload(changes?: { load?: ListOptions<Item>["load"] }): Promise<void>;
+  reload<Result extends Reloading = Reloading>(changes?: { load?: ListOptions<Item>["load"] }): Result;
+  reload(changes?: { load?: ListOptions<Item>["load"] }): void;
   /** Ends the list, like `leave` of its channel. */
   leave(options?: { discard?: boolean }): void;
 }

@@ -1149,6 +1149,16 @@ class SharedTopic {
   }
 }
 
+// src/base/effect.js
+
+function returnableFromEffect(promise) {
+  const { apply, bind, call } = Function.prototype;
+  const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
+
+  for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  return cleanup;
+}
+
 // src/base/secrets.js
 
 // The errors of WebSocket and fetch can quote the URL or the subprotocol, and both can have a token.
@@ -2423,7 +2433,7 @@ function handleOfList(list) {
       return list.reporter.error;
     },
     onChange: (listener) => list.reporter.onChange(listener),
-    reload: (changes) => list.reload(changes),
+    reload: (changes) => returnableFromEffect(list.reload(changes)),
     leave: (options) => list.leave(options),
   };
 }
@@ -2712,7 +2722,7 @@ function handleOfQuery(query) {
       return reporter.error;
     },
     onChange: (listener) => reporter.onChange(listener),
-    reload: (changes) => query.reload(changes),
+    reload: (changes) => returnableFromEffect(query.reload(changes)),
     leave: () => query.leave(),
   };
 }

@@ -1,4 +1,4 @@
-import type { ListOptions, PresenceEntries, PresenceEntry, QueryOptions, RestoredMessage, SendOptions, SkeinClient, SkeinList, SkeinQuery, Store, Topics } from "./index.js";
+import type { ListOptions, PresenceEntries, PresenceEntry, QueryOptions, Reloading, RestoredMessage, SendOptions, SkeinClient, SkeinList, SkeinQuery, Store, Topics } from "./index.js";
 
 export type { PresenceEntries, PresenceEntry };
 
@@ -84,7 +84,7 @@ export interface Reloadable {
    * it can be an `onClick`. The promise resolves when a load that began after the call has ended, or none can run.
    * It never rejects, and an effect may return it.
    */
-  readonly reload: () => Promise<void> & (() => void);
+  readonly reload: { <Result extends Reloading = Reloading>(): Result; (): void };
 }
 
 /**

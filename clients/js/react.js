@@ -130,13 +130,20 @@ function optionsOf(member) {
   };
 }
 
+// src/base/effect.js
+
+function returnableFromEffect(promise) {
+  const { apply, bind, call } = Function.prototype;
+  const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
+
+  for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  return cleanup;
+}
+
 // src/react/reload.js
 
 function reloadSoon(current) {
-  const promise = Promise.resolve().then(() => current()?.reload());
-  const cleanup = Object.setPrototypeOf(() => {}, Promise.prototype);
-  for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
-  return cleanup;
+  return returnableFromEffect(Promise.resolve().then(() => current()?.reload()));
 }
 
 // src/react/throttle.js

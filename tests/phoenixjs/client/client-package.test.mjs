@@ -96,6 +96,14 @@ test("TypeScript finds the types from both kinds of modules", () => {
     useList<object, Events>(client, "a", { event: "item", load: "/a", onRestore: (m) => m.event === "cursor" && m.payload.x });
     export const reloaded: Promise<void> = query.reload();
     export const effect: () => void | (() => void) = useQuery(client, "a", { load: "/a" }).reload;
+    const list = client.list("a", { event: "item", load: "/a" });
+    const hook = useQuery(client, "a", { load: "/a" });
+    export const effects: (typeof effect)[] = [() => query.reload(), () => list.reload(), () => hook.reload()];
+    export const handlers = [(): void => query.reload(), (): void => list.reload(), (): void => hook.reload()];
+    export const standIns: [typeof query.reload, typeof list.reload, typeof hook.reload] = [() => {}, async () => {}, () => {}];
+    export const actions: (() => Promise<void>)[] = [hook.reload, async () => await list.reload(), () => query.reload().then(() => {})];
+    // @ts-expect-error the promise has no value
+    hook.reload().then((value) => value.name);
     // @ts-expect-error there is no data while the query is loading
     useQuery<{ name: string }>(client, null, { load: "/a" }).data.name;`;
   for (const module of ["node16", "preserve"]) {

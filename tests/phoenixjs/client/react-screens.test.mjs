@@ -142,3 +142,20 @@ test("another URL does not make a closed useList join", async (t) => {
   await page.render({ load: "/b" });
   assert.deepEqual([await page.after(2000), page.joins.length], ["stale 1", 1]);
 });
+
+for (const [kind, options] of [["query", {}], ["list", { event: "item" }]]) {
+  test(`an effect can return the result of reload of a plain ${kind}`, async (t) => {
+    let live;
+    const page = await shown(t, (client, topic, load) => {
+      live ??= client[kind](topic, { load, ...options });
+      useEffect(() => live.reload(), [load]);
+      return useQuery(client, topic, { load });
+    });
+    await page.render({ load: "/b" });
+    assert.equal(await page.after(100), "current 1");
+
+    const reloading = live.reload();
+    assert.ok(reloading instanceof Promise);
+    assert.deepEqual(await Promise.all([reloading, reloading.finally(() => {})]), [undefined, undefined]);
+  });
+}

@@ -1,5 +1,6 @@
 import { callListener, describeThrown, guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
+import { returnableFromEffect } from "../base/effect.js";
 import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
 import { handleOf, subscribe } from "../channel/screen.js";
@@ -427,7 +428,7 @@ export function handleOfList(list) {
       return list.reporter.error;
     },
     onChange: (listener) => list.reporter.onChange(listener),
-    reload: (changes) => list.reload(changes),
+    reload: (/** @type {object | undefined} */ changes) => returnableFromEffect(list.reload(changes)),
     leave: (options) => list.leave(options),
   };
 }

@@ -1,4 +1,5 @@
 import { callListener } from "../base/callback.js";
+import { returnableFromEffect } from "../base/effect.js";
 import { warnOfSimilarEvent } from "../base/options.js";
 import { failure, jsonIn } from "../base/request.js";
 import { checkJSON } from "../channel/message.js";
@@ -439,7 +440,7 @@ export function handleOfQuery(query) {
       return reporter.error;
     },
     onChange: (listener) => reporter.onChange(listener),
-    reload: (changes) => query.reload(changes),
+    reload: (/** @type {object | undefined} */ changes) => returnableFromEffect(query.reload(changes)),
     leave: () => query.leave(),
   };
 }

@@ -1,0 +1,12 @@
+/**
+ * returnableFromEffect returns a promise that is also a harmless function. After useEffect(() => reload()), React
+ * calls the result as the effect's cleanup, and would unmount the whole app if that failed.
+ * @type {(promise: Promise<void>) => Promise<void>}
+ */
+export function returnableFromEffect(promise) {
+  const { apply, bind, call } = Function.prototype;
+  const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
+
+  for (const name of /** @type {const} */ (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  return cleanup;
+}
