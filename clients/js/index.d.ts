@@ -99,8 +99,7 @@ export interface SkeinQuery<Data = any> {
    * Loads again without a pause, for example after the user's own change, and joins closed channels again.
    * The promise resolves when a load that began after the call has ended, or none can run. It never rejects.
    */
-  reload<Result extends Reloading = Reloading>(changes?: QueryChanges<Data>): Result;
-  reload(changes?: QueryChanges<Data>): void;
+  reload(changes?: QueryChanges<Data>): Reloading;
   /** Ends the query. Other handles of its topics continue. */
   leave(): void;
 }
@@ -128,10 +127,10 @@ export interface Deletion {
 export type ListStatus = "loading" | "current" | "stale";
 
 /**
- * The promise of `reload`, which an effect or another `void` function may return. `reload` has a type parameter and a
- * second signature only so that a stand-in such as `() => {}` has its type too.
+ * The result of `reload` is a `Promise<void>`. That type would reject an effect or a `void` function that returns it,
+ * and a stand-in such as `reload: () => {}`.
  */
-export type Reloading = Promise<void> & void;
+export type Reloading = any;
 
 export interface ListError {
   /** Such as `not connected`, `catching up`, `logged out`, the reason of a rejected join, or `/messages: status 500`. */
@@ -155,8 +154,7 @@ export interface SkeinList<Item = any> {
    * Loads again, from now on with another `load` if one is given. The items stay, and are stale meanwhile.
    * A closed channel joins again. The promise is like that of a query.
    */
-  reload<Result extends Reloading = Reloading>(changes?: { load?: ListOptions<Item>["load"] }): Result;
-  reload(changes?: { load?: ListOptions<Item>["load"] }): void;
+  reload(changes?: { load?: ListOptions<Item>["load"] }): Reloading;
   /** Ends the list, like `leave` of its channel. */
   leave(options?: { discard?: boolean }): void;
 }

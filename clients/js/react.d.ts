@@ -84,7 +84,7 @@ export interface Reloadable {
    * it can be an `onClick`. The promise resolves when a load that began after the call has ended, or none can run.
    * It never rejects, and an effect may return it.
    */
-  readonly reload: { <Result extends Reloading = Reloading>(): Result; (): void };
+  readonly reload: () => Reloading;
 }
 
 /**

@@ -102,8 +102,7 @@ test("TypeScript finds the types from both kinds of modules", () => {
     export const handlers = [(): void => query.reload(), (): void => list.reload(), (): void => hook.reload()];
     export const standIns: [typeof query.reload, typeof list.reload, typeof hook.reload] = [() => {}, async () => {}, () => {}];
     export const actions: (() => Promise<void>)[] = [hook.reload, async () => await list.reload(), () => query.reload().then(() => {})];
-    // @ts-expect-error the promise has no value
-    hook.reload().then((value) => value.name);
+    for (const live of [query, list] as const) live.reload({ load: "/b" });
     // @ts-expect-error there is no data while the query is loading
     useQuery<{ name: string }>(client, null, { load: "/a" }).data.name;`;
   for (const module of ["node16", "preserve"]) {
