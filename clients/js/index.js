@@ -792,6 +792,7 @@ class Screen {
     this.onProgress = null;
     this.onChannelEvent = null;
     this.reopen = () => {};
+    this.closedTopic = null;
     this.observers = (new Set());
     this.shown = {};
     this.reader = new Reader(channel.wire.topic, options, {
@@ -834,6 +835,12 @@ class Screen {
     if (this.left) return;
     this.reopen();
     this.channel.askToReturn();
+  }
+
+  rejoinUnlessRefused() {
+    const { topic } = this;
+    this.rejoin();
+    if (this.topic !== topic && !this.channel.isJoined) this.closedTopic = topic;
   }
 
   listenersOf(event) {
@@ -1029,6 +1036,8 @@ function presenceEntries(users) {
 
 // src/channel/topic.js
 
+const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
+
 class SharedTopic {
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
@@ -1074,7 +1083,7 @@ class SharedTopic {
   takeOver(screen) {
     const closed = screen.topic;
     const isNew = this.fresh && this.screens.size === 0;
-    const companions = [...closed.screens].filter(({ hook }) => hook?.caller === "usePresence");
+    const companions = [...closed.screens].filter(showsOnlyPresence);
 
     for (const each of [screen, ...companions]) {
       closed.remove(each);
@@ -1082,9 +1091,43 @@ class SharedTopic {
       this.add(each);
     }
 
-    if (!isNew) return;
-    this.sources = [...new Set(closed.sources)];
-    this.channel.isReturning = true;
+    if (isNew) this.sources = [...new Set(closed.sources)];
+    this.channel.isReturning = !this.channel.isJoined;
+  }
+
+  settleReturns() {
+    const { channel, screens } = this;
+    if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
+    if (!channel.wasRefused || channel.wire.status !== "waiting") return;
+
+    channel.wasRefused = false;
+    if (channel.owesAttempt) return channel.askToReturn();
+
+    for (const screen of [...screens]) {
+      const { closedTopic } = screen;
+      if (!closedTopic) continue;
+
+      screen.notify(); // reports the edge's reason
+      this.sendBack(screen, closedTopic);
+      const others = [...screens];
+      if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
+    }
+  }
+
+  sendBack(screen, closed) {
+    const { outbox } = this.channel;
+    if (screen.left) return;
+
+    this.remove(screen);
+    screen.closedTopic = null;
+    screen.moveTo(closed);
+    screen.reader.finish();
+    closed.screens.add(screen);
+
+    for (const message of [...outbox.queue]) {
+      if (message.sender === screen) outbox.giveUp(message, "channel closed");
+    }
+    screen.notify();
   }
 
   remove(screen) {
@@ -1094,6 +1137,7 @@ class SharedTopic {
   }
 
   changed() {
+    this.settleReturns();
     if (this.channel.ended) this.onClosed();
     if (this.screens.size === 0) this.reconcileSoon();
     if (this.screens.size === 0) this.reportRejection();
@@ -2271,7 +2315,7 @@ class LiveList {
     if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
     if (load !== undefined) this.options.load = load;
 
-    this.screen.rejoin();
+    this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
@@ -2344,7 +2388,9 @@ class LiveList {
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
-    const rejection = rejectionOf(connection, [channel]);
+    // An attempt to return changes no error, or a page that reloads after each error would never rest.
+    const closed = this.screen.closedTopic?.channel;
+    const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
       return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
@@ -2531,20 +2577,28 @@ class LiveQuery {
   }
 
   reload(argument) {
+    this.change(argument);
+    if (this.hasLeft) return Promise.resolve();
+
+    for (const { screen } of this.joins.values()) screen.rejoin();
+    return this.refetcher.reload();
+  }
+
+  change(argument) {
     const { load, topics } = changesOf("query.reload", argument);
     const names = topics === undefined ? null : checkedTopics(topics);
     if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
-    if (this.hasLeft) return Promise.resolve();
+    if (this.hasLeft) return;
 
     if (load !== undefined) {
       this.options.load = load;
       this.restart();
     }
     if (names) this.setTopics(names);
-    for (const { screen } of this.joins.values()) screen.rejoin();
+    for (const { screen } of this.joins.values()) screen.reopen();
 
+    this.refetcher.request();
     this.updateSoon();
-    return this.refetcher.reload();
   }
 
   leave() {
@@ -5404,6 +5458,8 @@ class ChannelState {
     this.wanted = false;
     this.deferred = false;
     this.isReturning = false;
+    this.owesAttempt = false;
+    this.wasRefused = false;
     this.failures = 0;
     this.timeLimit = new TimeLimit();
     this.retryAfter = new RetryAfter();
@@ -5451,7 +5507,10 @@ class ChannelState {
 
   askToReturn() {
     const edgeIsBusy = this.error?.retry_after_ms !== undefined;
-    if (!this.isReturning || this.wire.status !== "waiting" || edgeIsBusy) return;
+    if (!this.isReturning || edgeIsBusy) return;
+
+    this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
+    if (this.owesAttempt) return;
 
     this.renewal.requireFreshToken();
     this.joinNow();
@@ -5477,7 +5536,7 @@ class ChannelState {
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
     [this.failures, this.response, this.error] = [0, reply, null];
-    this.isReturning = false;
+    this.isReturning = this.owesAttempt = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
     this.renewal.joined();
@@ -5528,14 +5587,22 @@ class ChannelState {
       this.renewal.replied(reply, ref);
       this.outbox.replied(reply, ref);
     } else if (reply.status !== "ok") {
-      this.error = reply.response ?? {};
-      this.retryAfter.refused(reply.response);
-      this.renewal.joinRejected(reply.response?.reason);
+      this.joinRejected(reply.response ?? {});
     }
     const reason = reply.status === "error" && reply.response?.reason;
     if (reason === anotherUser || reason === "token of another user") {
       this.connection.identity.reconnectIfTokenDiffers();
     }
+  }
+
+  joinRejected(response) {
+    const { inherits } = this.renewal;
+    this.error = response;
+    this.retryAfter.refused(response);
+    this.renewal.joinRejected(response.reason);
+
+    const triesWithoutToken = this.renewal.inherits && !inherits;
+    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === undefined;
   }
 
   failed(reason) {
@@ -6323,6 +6390,7 @@ class Client {
         checkLoadOptions(`query "${names}"`, options, "JSON");
         query.updateSoon();
       },
+      change: (changes) => query.change(changes),
       watchUser: (forget) => this.watchUser(query.loginOfData, forget),
     });
     return handleOfQuery(query);

@@ -211,6 +211,7 @@ class Client {
         checkLoadOptions(`query "${names}"`, options, "JSON");
         query.updateSoon();
       },
+      change: (changes) => query.change(changes),
       watchUser: (forget) => this.watchUser(query.loginOfData, forget),
     });
     return handleOfQuery(query);

@@ -67,3 +67,33 @@ for (const [version, { LongPoll, Socket }] of Object.entries(versions)) {
     });
   }
 }
+
+for (const [version, { Socket }] of [...Object.entries(versions), ["absent", {}]]) {
+  for (const hasQuery of [false, true]) {
+    test(`phoenix ${version}: a refused return closes a list ${hasQuery ? "beside a query" : "again"}`, async (t) => {
+      const site = Object.assign(new Site(t, { Socket, getToken: () => "token" }), { value: [{ id: 1 }] });
+      const list = site.client.list("project:1", { event: "item", load: site.load });
+      const query = hasQuery ? site.query() : null;
+      await site.pass(2000);
+      site.rejections.set("project:1", "no member");
+      site.closeChannel();
+      await site.pass(2000);
+
+      query?.reload();
+      const reloading = list.reload();
+      await assert.rejects(list.channel.send("say"), { reason: "channel closed" });
+      await reloading;
+      assert.deepEqual([stateOf(list), list.channel.state, list.items], ["stale: removed", "closed", site.value]);
+      assert.ok(site.errors.includes('join "project:1": no member'), `${site.errors}`);
+
+      site.drop();
+      await site.pass(60_000, 2000);
+      assert.equal(site.joins.length > 2, hasQuery, `${site.joins}`);
+
+      site.rejections.clear();
+      await list.reload();
+      await list.channel.send("say");
+      assert.equal(stateOf(list), "current");
+    });
+  }
+}

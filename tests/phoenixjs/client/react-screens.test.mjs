@@ -159,3 +159,32 @@ for (const [kind, options] of [["query", {}], ["list", { event: "item" }]]) {
     assert.deepEqual(await Promise.all([reloading, reloading.finally(() => {})]), [undefined, undefined]);
   });
 }
+
+test("a useList that reloads after each error tries one return, and keeps its presence for the next", async (t) => {
+  const page = await shown(t, (...args) => {
+    const list = hooks.useList(...args);
+    useEffect(() => void (list.error?.reason === "removed" && list.reload()), [list.error]);
+    return list;
+  });
+  page.rejections.set("project:1", "no member");
+  page.closeChannel();
+  await page.after(100);
+  assert.deepEqual([await page.after(15_000), page.joins.length], ["stale 1", 2]);
+
+  page.rejections.clear();
+  await act(async () => page.result.reload());
+  page.write(null, null, "project:1", "presence_state", { ada: { metas: [{ phx_ref: "1" }] } });
+  assert.deepEqual([await page.after(0), page.users.length, page.joinParams.user_id], ["current 1", 1, "ada"]);
+});
+
+for (const [name, joins] of [["useList", 1], ["useQuery", 2]]) {
+  test(`the URLs of a closed ${name} cost no token, and skip no pause`, async (t) => {
+    const getToken = t.mock.fn(() => "token");
+    const page = await shown(t, hooks[name], { getToken });
+    page.rejections.set("project:1", "no member");
+    page.closeChannel();
+    await page.after(3000);
+    for (const load of ["/b", "/c", "/d"]) await page.render({ load });
+    assert.deepEqual([page.joins.length, getToken.mock.callCount()], [joins, 1]);
+  });
+}

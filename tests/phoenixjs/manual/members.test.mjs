@@ -70,7 +70,7 @@ test("a page joins and leaves the rooms of its user, also after a gap", async (t
     await eventually("the removal", () => chat.channel.state === "closed" && !joined.has("room:7"));
     if (isImpatient) {
       await chat.reload(); // the old token would still allow the join
-      assert.equal(chat.error.reason, "not allowed for this user");
+      await assert.rejects(chat.channel.send("typing"), { reason: "channel closed" });
     }
     await invite(7);
     await eventually("the return", () => chat.status === "current");

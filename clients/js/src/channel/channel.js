@@ -4,7 +4,7 @@ import { TimeLimit, stalledError } from "../base/time-limit.js";
 import { anotherUser } from "../login/admission.js";
 import { userEvent } from "../login/identity.js";
 import { positionOf } from "./cursor.js";
-import { Outbox } from "./outbox.js";
+import { Outbox, isTemporary } from "./outbox.js";
 import { TokenRenewal } from "./token-renewal.js";
 
 /** @import { JoinReply, Params, Reply } from "../../phoenix.js" */
@@ -64,6 +64,10 @@ export class ChannelState {
     this.deferred = false;
     /** Whether the channel replaces one that the server has closed, and has yet to join. */
     this.isReturning = false;
+    /** Whether the application has asked for the return during an attempt, which may have begun too early. */
+    this.owesAttempt = false;
+    /** Whether the edge has just rejected a join, for a reason that waiting does not cure. Its topic resets this. */
+    this.wasRefused = false;
     /** The number of failed joins in a row. */
     this.failures = 0;
     /** The time limit of a join. */
@@ -157,7 +161,10 @@ export class ChannelState {
    */
   askToReturn() {
     const edgeIsBusy = this.error?.retry_after_ms !== undefined;
-    if (!this.isReturning || this.wire.status !== "waiting" || edgeIsBusy) return;
+    if (!this.isReturning || edgeIsBusy) return;
+
+    this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
+    if (this.owesAttempt) return;
 
     this.renewal.requireFreshToken();
     this.joinNow();
@@ -189,7 +196,7 @@ export class ChannelState {
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
     [this.failures, this.response, this.error] = [0, reply, null];
-    this.isReturning = false;
+    this.isReturning = this.owesAttempt = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
     this.renewal.joined();
@@ -261,14 +268,23 @@ export class ChannelState {
       this.renewal.replied(reply, ref);
       this.outbox.replied(reply, ref);
     } else if (reply.status !== "ok") {
-      this.error = reply.response ?? {};
-      this.retryAfter.refused(reply.response);
-      this.renewal.joinRejected(reply.response?.reason);
+      this.joinRejected(reply.response ?? {});
     }
     const reason = reply.status === "error" && reply.response?.reason;
     if (reason === anotherUser || reason === "token of another user") {
       this.connection.identity.reconnectIfTokenDiffers();
     }
+  }
+
+  /** @type {(response: Params) => void} */
+  joinRejected(response) {
+    const { inherits } = this.renewal;
+    this.error = response;
+    this.retryAfter.refused(response);
+    this.renewal.joinRejected(response.reason);
+
+    const triesWithoutToken = this.renewal.inherits && !inherits;
+    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === undefined;
   }
 
   /** @type {(reason: unknown) => void} */

@@ -9,7 +9,7 @@ import { Reader } from "./reader.js";
 /** @import { MessageListener } from "./reader.js" */
 
 /**
- * Hook is what react.js passes to join besides the options. It is no part of the API.
+ * Hook is what a hook of React passes to join besides the options. It is no part of the API.
  * @typedef {object} Hook
  * @property {string} caller the name of the hook
  * @property {object} options as the application has passed them
@@ -25,6 +25,7 @@ import { Reader } from "./reader.js";
 /**
  * @typedef {object} HookControls
  * @property {() => void} showOptions shows the effect of new options at once
+ * @property {(changes: api.QueryChanges) => void} [change] gives a query another URL or other topics
  * @property {(forget: () => void) => (() => void) | null} watchUser calls forget when the present data may no longer
  *   be the user's, even after leave. It returns a function that ends this, or null if that is the case already.
  */
@@ -64,6 +65,11 @@ export class Screen {
     this.onChannelEvent = null;
     /** It gives the screen another channel if the server has closed its own. The client sets it. */
     this.reopen = () => {};
+    /**
+     * The closed topic to which the screen goes back if the edge refuses its return. It is null after a join.
+     * @type {import("./topic.js").SharedTopic | null}
+     */
+    this.closedTopic = null;
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
     /**
      * What the observers have seen last.
@@ -119,6 +125,16 @@ export class Screen {
     if (this.left) return;
     this.reopen();
     this.channel.askToReturn();
+  }
+
+  /**
+   * rejoinUnlessRefused is like rejoin, but a refusal closes the screen again, so that its messages fail.
+   * @returns {void}
+   */
+  rejoinUnlessRefused() {
+    const { topic } = this;
+    this.rejoin();
+    if (this.topic !== topic && !this.channel.isJoined) this.closedTopic = topic;
   }
 
   /** @type {(event: string) => MessageListener[]} */

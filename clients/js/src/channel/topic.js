@@ -4,6 +4,9 @@ import { PresenceList } from "./presence.js";
 
 /** @import { Screen } from "./screen.js" */
 
+/** @type {(screen: Screen) => boolean} */
+const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
+
 /**
  * SharedTopic is the one channel of all screens of a topic. It stays open while it has screens, or messages without a
  * reply.
@@ -80,7 +83,7 @@ export class SharedTopic {
   takeOver(screen) {
     const closed = screen.topic;
     const isNew = this.fresh && this.screens.size === 0;
-    const companions = [...closed.screens].filter(({ hook }) => hook?.caller === "usePresence");
+    const companions = [...closed.screens].filter(showsOnlyPresence);
 
     for (const each of [screen, ...companions]) {
       closed.remove(each);
@@ -88,9 +91,51 @@ export class SharedTopic {
       this.add(each);
     }
 
-    if (!isNew) return;
-    this.sources = [...new Set(closed.sources)];
-    this.channel.isReturning = true;
+    if (isNew) this.sources = [...new Set(closed.sources)];
+    this.channel.isReturning = !this.channel.isJoined;
+  }
+
+  /**
+   * settleReturns acts on the result of a join for the screens that have come from a closed topic.
+   * @returns {void}
+   */
+  settleReturns() {
+    const { channel, screens } = this;
+    if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
+    if (!channel.wasRefused || channel.wire.status !== "waiting") return;
+
+    channel.wasRefused = false;
+    if (channel.owesAttempt) return channel.askToReturn();
+
+    for (const screen of [...screens]) {
+      const { closedTopic } = screen;
+      if (!closedTopic) continue;
+
+      screen.notify(); // reports the edge's reason
+      this.sendBack(screen, closedTopic);
+      const others = [...screens];
+      if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
+    }
+  }
+
+  /**
+   * sendBack undoes takeOver for one screen, and fails the messages that it has sent meanwhile.
+   * @type {(screen: Screen, closed: SharedTopic) => void}
+   */
+  sendBack(screen, closed) {
+    const { outbox } = this.channel;
+    if (screen.left) return;
+
+    this.remove(screen);
+    screen.closedTopic = null;
+    screen.moveTo(closed);
+    screen.reader.finish();
+    closed.screens.add(screen);
+
+    for (const message of [...outbox.queue]) {
+      if (message.sender === screen) outbox.giveUp(message, "channel closed");
+    }
+    screen.notify();
   }
 
   /** @type {(screen: Screen) => void} */
@@ -102,6 +147,7 @@ export class SharedTopic {
 
   /** @returns {void} */
   changed() {
+    this.settleReturns();
     if (this.channel.ended) this.onClosed();
     if (this.screens.size === 0) this.reconcileSoon();
     if (this.screens.size === 0) this.reportRejection();

@@ -225,7 +225,7 @@ export class LiveList {
     if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
     if (load !== undefined) this.options.load = load;
 
-    this.screen.rejoin();
+    this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
@@ -316,7 +316,9 @@ export class LiveList {
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
-    const rejection = rejectionOf(connection, [channel]);
+    // An attempt to return changes no error, or a page that reloads after each error would never rest.
+    const closed = this.screen.closedTopic?.channel;
+    const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
       return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
@@ -428,7 +430,7 @@ export function handleOfList(list) {
       return list.reporter.error;
     },
     onChange: (listener) => list.reporter.onChange(listener),
-    reload: (/** @type {object | undefined} */ changes) => returnableFromEffect(list.reload(changes)),
+    reload: (changes) => returnableFromEffect(list.reload(changes)),
     leave: (options) => list.leave(options),
   };
 }

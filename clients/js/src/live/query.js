@@ -178,20 +178,32 @@ export class LiveQuery {
 
   /** @type {(argument?: api.QueryChanges) => Promise<void>} */
   reload(argument) {
+    this.change(argument);
+    if (this.hasLeft) return Promise.resolve();
+
+    for (const { screen } of this.joins.values()) screen.rejoin();
+    return this.refetcher.reload();
+  }
+
+  /**
+   * change can follow each key that a user types, so it asks for no token, and skips no pause of a rejected join.
+   * @type {(argument?: api.QueryChanges) => void}
+   */
+  change(argument) {
     const { load, topics } = changesOf("query.reload", argument);
     const names = topics === undefined ? null : checkedTopics(topics);
     if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
-    if (this.hasLeft) return Promise.resolve();
+    if (this.hasLeft) return;
 
     if (load !== undefined) {
       this.options.load = load;
       this.restart();
     }
     if (names) this.setTopics(names);
-    for (const { screen } of this.joins.values()) screen.rejoin();
+    for (const { screen } of this.joins.values()) screen.reopen();
 
+    this.refetcher.request();
     this.updateSoon();
-    return this.refetcher.reload();
   }
 
   /** @returns {void} */
@@ -440,7 +452,7 @@ export function handleOfQuery(query) {
       return reporter.error;
     },
     onChange: (listener) => reporter.onChange(listener),
-    reload: (/** @type {object | undefined} */ changes) => returnableFromEffect(query.reload(changes)),
+    reload: (changes) => returnableFromEffect(query.reload(changes)),
     leave: () => query.leave(),
   };
 }

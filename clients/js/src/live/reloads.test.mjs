@@ -104,7 +104,7 @@ for (const kind of ["query", "list"]) {
     site.rejections.set("project:1", "no member");
     const early = reload();
     await site.pass(30_000, 500);
-    assert.match(early.shown, /^stale: no member/);
+    assert.match(early.shown, kind === "list" ? /^stale: removed/ : /^stale: no member/);
     site.rejections.clear();
     reload();
     await site.pass(0);
@@ -112,6 +112,31 @@ for (const kind of ["query", "list"]) {
     await site.pass(2000);
     assert.equal(stateOf(live), "current");
   });
+
+  test(`a reload of a ${kind} counts although an earlier one is being refused`, async (t) => {
+    const { site, live, reload } = await removed(t, kind);
+    let result;
+    t.mock.method(site.rejections, "get").mock.mockImplementationOnce(() => {
+      result = reload();
+      return "no member";
+    });
+    reload();
+    await site.pass(0);
+    assert.match(result.shown, /"id":2/);
+    assert.equal(site.joinParams.token, "token-3");
+    await site.pass(2000);
+    assert.equal(stateOf(live), "current");
+  });
+
+  for (const reason of ["unavailable", "token invalid"]) {
+    test(`a returning ${kind} tries again after "${reason}"`, async (t) => {
+      const { site, live, reload } = await removed(t, kind);
+      t.mock.method(site.rejections, "get").mock.mockImplementationOnce(() => reason);
+      reload();
+      await site.pass(5000);
+      assert.equal(stateOf(live), "current");
+    });
+  }
 
   test(`a closed ${kind} drops its data for another user`, async (t) => {
     const { site, live } = await removed(t, kind);

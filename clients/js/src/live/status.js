@@ -11,7 +11,7 @@ export const catchingUp = "catching up";
 
 /**
  * rejectionOf returns why the server has refused the connection, or has rejected or closed one of the channels.
- * @type {(connection: Connection, channels: api.SkeinChannel[]) => unknown}
+ * @type {(connection: Connection, channels: Pick<api.SkeinChannel, "state" | "error">[]) => unknown}
  */
 export function rejectionOf(connection, channels) {
   const closed = channels.find(({ state }) => state === "closed");

@@ -104,7 +104,7 @@ export class QueryMember {
       this.close();
       this.open();
     } else {
-      void this.query?.reload(change === "URL" ? { load: options.load } : { topics });
+      this.controls?.change?.(change === "URL" ? { load: options.load } : { topics });
       this.topicsKey = keyOf(topics);
       this.followOptions();
       // The latest render has shown the change as pending, so React must render even if the query's state is the same.
