@@ -30,6 +30,28 @@ jobs:
           node-version: 20
       - run: make test
 
+  # The first command of the README, with the make and the bash of macOS.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - run: |
+          make dev &
+          dev=$!
+          until curl -fs http://127.0.0.1:4000/readyz; do
+            kill -0 "$dev"
+            sleep 1
+          done
+          curl -fsS http://127.0.0.1:4000/ | grep '<title>Skein</title>'
+          bin/skein verify --via socket --subscribers 20 --topics 2 --rate 20 --duration 5s
+          kill "$dev"
+
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
