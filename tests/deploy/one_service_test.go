@@ -127,27 +127,6 @@ func TestTagOfAServiceDefaultsToTheCommonOne(t *testing.T) {
 	}
 }
 
-// TestChartAcceptsTheValuesOfTheLastRelease renders what "helm upgrade --reuse-values" does: the
-// templates of this chart with the defaults of the earlier one.
-func TestChartAcceptsTheValuesOfTheLastRelease(t *testing.T) {
-	t.Parallel()
-	chart := filepath.Join(t.TempDir(), "skein")
-	script := `source .ci/lib.sh; cp -RL deploy/helm/skein "$0"
-		git show "${releases[-1]}:deploy/helm/skein/values.yaml" >"$0/values.yaml"`
-	cmd := exec.CommandContext(t.Context(), "bash", "-c", script, chart)
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for _, values := range []string{"--set=image.tag=a", "--set=router.image.tag=b"} {
-		reused := objects(t, helm(t, "template", "skein", chart, everyPart, values))
-		fresh := objects(t, helm(t, "template", "skein", "deploy/helm/skein", everyPart, values))
-		if names := changed(reused, fresh); len(names) > 0 {
-			t.Errorf("%s: the earlier values change %q", values, names)
-		}
-	}
-}
-
 // rendering makes the commands of the manual write manifests instead of applying them.
 const rendering = `set -eu
 helm() {

@@ -206,6 +206,11 @@ func TestChartNamesUnusableSettings(t *testing.T) {
 		"edge.settings.agent=:7000,haproxy.enabled=true":           "must keep the port 4002",
 		"edge.settings.drain-delay=45":                             "write it like 45s",
 		"edge.settings.public-tls-cert=a.crt,haproxy.enabled=true": "sends plain HTTP",
+		"edgeGroups.blue.enabled=false":                            "leaves no edges",
+		"edgeGroups.red.enabled=true":                              "red",
+		"edgeGroups.green.settings.proxy_protocol=true":            "a group cannot choose",
+		"edgeGroups.green.enabled=true,autoscaling.enabled=true":   "set replicas",
+		"edgeGroups.green.replicas=1,edge.env[0].name=SKEIN_GROUP": "remove SKEIN_GROUP",
 		"settings.token.audience=chat":                             "audience",
 	} {
 		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", "--set", setting).CombinedOutput()
