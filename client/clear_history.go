@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -24,18 +25,26 @@ type ClearedHistory struct {
 // An empty history is no error. While a router or the store is unreachable, the call is tried again until the deadline.
 // After an error, the messages may or may not be erased, and it is safe to repeat the call.
 func (c *Client) ClearHistory(ctx context.Context, topic string) (ClearedHistory, error) {
-	resp, err := call(ctx, c, idempotent, router.clearHistory, &routerv1.ClearHistoryRequest{Topic: topic})
-	if status.Code(err) == codes.Unimplemented {
-		err = fmt.Errorf("the router is too old; upgrade it to 0.12.0 or later: %w", err)
+	// Routers wait for seconds before they fail, so the deadline usually ends an attempt, which then has no cause.
+	var cause atomic.Pointer[status.Status]
+	try := func(
+		r router, ctx context.Context, req *routerv1.ClearHistoryRequest, options ...grpc.CallOption,
+	) (*routerv1.ClearHistoryResponse, error) {
+		resp, err := routerv1.NewRouterServiceClearHistoryClient(r.conn).ClearHistory(ctx, req, options...)
+		if status.Code(err) == codes.Unavailable {
+			cause.CompareAndSwap(nil, status.Convert(err))
+		}
+		return resp, err
 	}
-	if err != nil {
-		return ClearedHistory{}, fmt.Errorf("clear history of %q: %w", topic, err)
-	}
-	return ClearedHistory{Cursor: resp.GetCursor(), OnlyThisSite: resp.GetOnlyThisSite()}, nil
-}
 
-func (r router) clearHistory(
-	ctx context.Context, req *routerv1.ClearHistoryRequest, options ...grpc.CallOption,
-) (*routerv1.ClearHistoryResponse, error) {
-	return routerv1.NewRouterServiceClearHistoryClient(r.conn).ClearHistory(ctx, req, options...)
+	resp, err := call(ctx, c, idempotent, try, &routerv1.ClearHistoryRequest{Topic: topic})
+	switch {
+	case err == nil:
+		return ClearedHistory{Cursor: resp.GetCursor(), OnlyThisSite: resp.GetOnlyThisSite()}, nil
+	case status.Code(err) == codes.Unimplemented:
+		err = fmt.Errorf("the router is too old; upgrade it to 0.12.0 or later: %w", err)
+	case status.Code(err) == codes.DeadlineExceeded && cause.Load() != nil:
+		err = fmt.Errorf("%w; the first attempt failed with: %s", err, cause.Load().Message())
+	}
+	return ClearedHistory{}, fmt.Errorf("clear history of %q: %w", topic, err)
 }
