@@ -59,6 +59,8 @@ var elsewhere = []struct {
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/disconnect"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/presence/list"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/openapi.json"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
+	{ref{"docs/erase-a-history.md", "curl http://127.0.0.1:5002/v1/history/clear"}, "tests/compat/erasure_test.go", "TestErasureAsInTheManual"},
+	{ref{"docs/erase-a-history.md", "curl http://127.0.0.1:5002/v1/publish"}, "tests/compat/erasure_test.go", "TestErasureAsInTheManual"},
 	{ref{"docs/one-server.md", "make deb"}, "tests/debian/debian_test.go", "TestPackageUnderSystemd"},
 	{ref{"docs/one-server.md", "apt install"}, "tests/debian/debian_test.go", "TestPackageUnderSystemd"},
 	{ref{"docs/deploy.md", "apt install"}, "tests/debian/debian_test.go", "TestPackageUnderSystemd"},

@@ -9,6 +9,7 @@
 //   - A message that a client sends until it has a reply is acknowledged in the end, and follows
 //     the earlier ones of this client, even if these had no reply yet.
 //   - No cursor names two messages.
+//   - After a history was cleared, no read finds a message that was acknowledged before.
 //   - An idle fleet does almost no work.
 package checker
 
@@ -52,6 +53,7 @@ type message struct {
 	number       int
 	published    int // step
 	acknowledged int // step, or 0
+	erased       int // step, or 0
 	received     bool
 	positions    []channel.Position // one for each history that has it
 }
