@@ -55,11 +55,12 @@ func TestSlowProcesses(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 13))
 		p := slowPlan{
 			slow:     pick(random, nobody, edgeLags, edgeLags, edgePauses, edgePauses, routerPauses, routerPauses, presencePauses),
-			length:   drawPause(random),
+			length:   max(drawPause(random), drawPause(random)),
 			change:   pick(random, stays, stops, restarts, replaced, replaced, crashes, crashes, visited),
 			timeouts: drawTimeouts(seed),
 		}
-		p.after = time.Duration(random.Int64N(int64(p.length))) - 300*time.Millisecond
+		latest := pick(random, time.Second, p.length) // an early change has to wait the longest
+		p.after = time.Duration(random.Int64N(int64(latest))) - 300*time.Millisecond
 		p.run(t, seed)
 	})
 }
@@ -68,11 +69,13 @@ func TestKnownSlowProcesses(t *testing.T) {
 	const s = time.Second
 	for name, p := range map[string]slowPlan{
 		"an update waits":             {edgePauses, 7 * s, replaced, 0, nil},
-		"a stop waits":                {edgePauses, 17 * s, stops, 11 * s, nil},
+		"a stop waits":                {edgePauses, 7 * s, stops, s, nil},
+		"a late stop waits too":       {edgePauses, 17 * s, stops, 11 * s, nil},
 		"a stop gives up":             {edgeLags, 50 * s, stops, 22 * s, nil},
 		"a crash loses a backlog":     {edgeLags, 10 * s, crashes, 6 * s, nil},
 		"a crash interrupts nobody":   {nobody, s, crashes, 0, nil},
 		"an owner comes and goes":     {edgePauses, 18 * s, visited, 0, nil},
+		"a new owner crashes early":   {edgePauses, 7 * s, visited, -s / 5, nil},
 		"a frozen router returns":     {routerPauses, 20 * s, stays, 0, nil},
 		"a patient fleet only delays": {routerPauses, 10 * s, replaced, s, timeouts{15 * s}},
 	} {

@@ -89,6 +89,35 @@ func (c *core) beginTenure(p *routerStream, fx *effects) {
 	p.inbox.exits = false
 }
 
+// noteLateOwners follows a view that has arrived late. A router that has become ready in it may end before this
+// edge has heard that from the router itself.
+func (c *core) noteLateOwners(before, after ring.Ring) {
+	for _, m := range after.Members() {
+		if before.Has(m.ID) {
+			continue
+		}
+		if p := c.streams[m.ID]; p != nil {
+			p.lag.behind = p.lag.behind || p.lag.silent(c.now)
+			continue
+		}
+
+		b := c.inboxes[m.ID]
+		if b == nil || b.incarnation < m.Incarnation {
+			if b != nil {
+				c.replaced[m.ID] = b
+			}
+			b = &inbox{incarnation: m.Incarnation, used: c.now}
+			c.inboxes[m.ID] = b
+		}
+		if !b.seen {
+			b.ended = c.now
+			b.ring = after
+		}
+		b.waited = 0
+		b.raise(backlog)
+	}
+}
+
 // interruptTenure follows the end of a stream.
 func (c *core) interruptTenure(p *routerStream, fx *effects) {
 	if other := c.streams[p.id]; p.seed || other != nil && other.inbox == p.inbox {

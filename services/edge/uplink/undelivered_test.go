@@ -83,3 +83,18 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 		})
 	}
 }
+
+func TestNoticeAboutAnOwnerThatALaggingEdgeNeverMet(t *testing.T) {
+	b, topic := newBench(t), owned("b", "a", "b")
+	s := b.attach("a", viewOf("a"))
+	b.core.want(topic)
+	s.deliverFor(time.Second, true)
+	s.deliverFor(time.Second, false)
+
+	s.report(viewOf("a", "b"))
+	s.report(viewOf("a"))
+	b.pass(backlogTime)
+	if b.failed == nil || !b.failed(topic) || b.failed(owned("a", "a", "b")) {
+		t.Error("exactly the topics of the router must fail")
+	}
+}

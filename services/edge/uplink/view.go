@@ -79,6 +79,9 @@ func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) bo
 		return false
 	}
 	moved := first || p.view.hash != next.hash
+	if !first && (p.lag.behind || p.lag.silent(c.now)) {
+		c.noteLateOwners(p.view.ring, next.ring)
+	}
 	p.view = next
 	if first {
 		c.attached[p] = struct{}{}

@@ -69,7 +69,7 @@ func (x *Exchange) SlowEdges() fanout.Slow {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	slow := x.audience.Edges.Slow()
-	slow.Missing, slow.Unreported = x.members.Lacking(x.audience.Edges.Attached())
+	slow.Missing, slow.Unreported = x.members.Lacking(x.audience.Edges.Acquainted())
 	return slow
 }
 

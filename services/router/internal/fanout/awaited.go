@@ -6,6 +6,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // The start and the stop of a router wait for the edges that may have clients. No message waits with them: fences
@@ -58,6 +59,18 @@ func (es *Edges) Slow() (slow Slow) {
 		}
 	}
 	return slow
+}
+
+// Acquainted returns the edges that have received a view of this router, which their first interests show. A hello
+// does not: an edge that falls behind just after it would not know that this router has messages for it.
+func (es *Edges) Acquainted() publish.Edges {
+	edges := publish.Edges{}
+	for id, e := range es.byID {
+		if e.interests != nil {
+			edges[id] = e.Hello.GetIncarnation()
+		}
+	}
+	return edges
 }
 
 // Moved reports whether all edges use the current view, except for those that have probably
