@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { transformSync } from "esbuild";
 import { Activity, act, createElement as h, startTransition, useEffect, useLayoutEffect, useOptimistic } from "react";
 import { blocks, evaluate } from "../lib/blocks.mjs";
-import { useList, usePresence, useQuery } from "../react.mjs";
+import { useChannel, useList, usePresence, useQuery } from "../react.mjs";
 import { Page } from "./react-page.mjs";
 
 const hooks = {
@@ -110,6 +110,21 @@ for (const [name, useLive] of Object.entries(hooks)) {
     });
     await page.render({ load: "/b" });
     assert.equal(await page.after(100), "current 1");
+  });
+
+  test(`the hook of docs/members.md brings back a ${name} whose removal was undone at once`, async (t) => {
+    const [recipe] = blocks("docs/members.md", "jsx");
+    const page = await shown(t, (client, topic, load) => {
+      const live = useLive(client, topic, load);
+      evaluate(recipe, { client, useChannel }, "useReturn").useReturn("ada", 1, live.reload);
+      return live;
+    });
+
+    page.closeChannel();
+    page.publish("user:ada", "room", { id: 1, deleted: true });
+    page.publish("user:ada", "room", { id: 1 });
+    page.change(2);
+    assert.equal(await page.after(5000), "current 2");
   });
 
   test(`the checkbox of docs/react.md does not flip back with ${name}`, async (t) => {
