@@ -2484,6 +2484,234 @@ function handleOfList(list) {
   };
 }
 
+// src/channel/outbox.js
+
+const maxQueued = 5000; // messages of one channel
+const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
+const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
+const maxInFlightSize = 64 * 2 ** 10;
+const temporaryReasons = [
+  "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
+];
+
+const isTemporary = (reason) => temporaryReasons.includes(String(reason));
+
+const numberOf = (ref) => String(ref).split(";")[0];
+
+const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+
+class Outbox {
+  constructor(owner) {
+    this.owner = owner;
+    this.queue = (new Set());
+    this.size = 0;
+    this.attempts = new Map();
+    this.round = new Set();
+    this.backlog = new Set();
+    this.failures = 0;
+    this.pause = undefined;
+    this.postponed = null;
+    this.watchers = (new Set());
+  }
+
+  get next() {
+    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.blocksSending;
+    return ready ? this.queue.values().next().value : undefined;
+  }
+
+  find(ref) {
+    return this.attempts.get(numberOf(ref));
+  }
+
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
+      return reply.reject(new SendError(event, "queue full"));
+    }
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.owner.store?.add(message);
+    this.flush();
+  }
+
+  merge(messages, timeOf) {
+    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) {
+      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    }
+  }
+
+  watch(onRestore, report, { queued }) {
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
+    };
+  }
+
+  announce() {
+    const { identity } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (!identity.mayShow(login)) continue;
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
+      }
+    }
+  }
+
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.backlog.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.remove(message, replied);
+  }
+
+  fail(message, error) {
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
+    this.flushSoon(); // the same signal may abort further messages
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  cancel(message, reason) {
+    if (!this.queue.has(message)) return;
+    this.owner.store?.tellCancelled(message);
+    this.fail(message, reason ?? abortError(message.event));
+  }
+
+  giveUp(message, reason) {
+    this.fail(message, new SendError(message.event, reason));
+  }
+
+  endedElsewhere(message, { sent, response }) {
+    message.announced = true; // that tab has told the app
+    this.remove(message, { replied: sent });
+    if (sent) message.reply.resolve(response);
+    else message.reply.reject(abortError(message.event));
+    this.flushSoon();
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  identified() {
+    const { identity } = this.owner.connection;
+    for (const message of this.queue) {
+      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
+      else message.login = identity.bestLoginFor(message.login);
+    }
+    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+    this.flushSoon();
+  }
+
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
+  }
+
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
+    this.round.clear();
+    this.owner.connection.sizes.passed();
+  }
+
+  endPause() {
+    clearTimeout(this.pause);
+    [this.pause, this.postponed] = [undefined, null];
+  }
+
+  flushSoon() {
+    void Promise.resolve().then(() => this.flush());
+  }
+
+  flush() {
+    if (!this.next) return;
+    const { round } = this;
+    const { identity, sizes } = this.owner.connection;
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      // After a failure, one message finds out whether the next attempt succeeds.
+      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      this.transmit(message);
+    }
+  }
+
+  transmit(message) {
+    const { connection, cursor } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
+    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+    this.round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    cursor?.expectJump();
+    try {
+      this.owner.write(event, payload, ref);
+    } catch (error) {
+      this.fail(message, error); // it cannot be encoded
+    }
+  }
+
+  replied(reply, ref) {
+    const message = this.find(ref);
+    if (!message) return;
+    const reason = reply.response?.reason;
+    if (reply.status === "error" && isTemporary(reason)) {
+      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
+      if (isOfThisRound) this.postpone(message, reply);
+      return;
+    }
+    this.failures = 0;
+    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
+    this.remove(message, { replied: true });
+    if (reply.status === "ok") message.reply.resolve(reply.response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    this.flush();
+  }
+
+  postpone(message, reply) {
+    this.round.clear();
+    this.owner.connection.sizes.passed(message);
+    this.postponed = message;
+    this.pause = setTimeout(() => {
+      this.endPause();
+      this.flush();
+    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+    const reason = String(reply.response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
+  }
+}
+
 // src/live/query.js
 
 const changeEvent = "changed";
@@ -2510,6 +2738,13 @@ function checkedTopics(topics) {
   }
   checkJSON(names, "query: a topic");
   return names;
+}
+
+function deniesAccess(rejection) {
+  if (!rejection) return false;
+
+  const { reason, retry_after_ms: pause } = Object(rejection);
+  return !isTemporary(reason) && pause === undefined && reason !== "token invalid" && reason !== "join crashed";
 }
 
 class LiveQuery {
@@ -2661,12 +2896,23 @@ class LiveQuery {
       if (this.isReplaying(screen)) return this.invalidate();
       if (this.refetcher.changed()) this.updateSoon();
     });
+    this.watchAccess(channel);
+    this.joins.set(topic, { screen, channel });
+  }
+
+  watchAccess(channel) {
+    let access = channel.state === "joined" ? "granted" : "unknown";
+
     channel.onChange(() => {
-      // The close of a removed member's channel can overtake the message about the removal.
-      if (channel.state === "closed") this.refetcher.changed();
+      const isJoined = channel.state === "joined";
+      const isRemoved = access === "granted" && deniesAccess(channel.error);
+      const outdatesRefusal = access === "lost" && isJoined && this.refusal !== null;
+      if (channel.state === "closed" || isRemoved || outdatesRefusal) this.refetcher.changed();
+
+      if (isJoined) access = "granted";
+      else if (isRemoved) access = "lost";
       this.updateSoon();
     });
-    this.joins.set(topic, { screen, channel });
   }
 
   isReplaying(screen) {
@@ -5072,234 +5318,6 @@ function parseRefusal(reason) {
     return JSON.parse(reason);
   } catch {
     return null; // a proxy has changed the reason, so the usual backoff applies
-  }
-}
-
-// src/channel/outbox.js
-
-const maxQueued = 5000; // messages of one channel
-const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
-const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
-const maxInFlightSize = 64 * 2 ** 10;
-const temporaryReasons = [
-  "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
-];
-
-const isTemporary = (reason) => temporaryReasons.includes(String(reason));
-
-const numberOf = (ref) => String(ref).split(";")[0];
-
-const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
-
-class Outbox {
-  constructor(owner) {
-    this.owner = owner;
-    this.queue = (new Set());
-    this.size = 0;
-    this.attempts = new Map();
-    this.round = new Set();
-    this.backlog = new Set();
-    this.failures = 0;
-    this.pause = undefined;
-    this.postponed = null;
-    this.watchers = (new Set());
-  }
-
-  get next() {
-    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.blocksSending;
-    return ready ? this.queue.values().next().value : undefined;
-  }
-
-  find(ref) {
-    return this.attempts.get(numberOf(ref));
-  }
-
-  add(message, signal) {
-    const { event, reply } = message;
-    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
-    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
-      return reply.reject(new SendError(event, "queue full"));
-    }
-    const abort = () => this.cancel(message, signal?.reason);
-    signal?.addEventListener("abort", abort);
-    message.unlisten = () => signal?.removeEventListener("abort", abort);
-    this.queue.add(message);
-    this.size += message.size;
-    this.owner.store?.add(message);
-    this.flush();
-  }
-
-  merge(messages, timeOf) {
-    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    for (const { size } of messages) this.size += size;
-    for (const watcher of this.watchers) {
-      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    }
-  }
-
-  watch(onRestore, report, { queued }) {
-    const show = (message) => callListener(report, () => onRestore(message));
-    const watcher = { due: new Set(queued ? this.queue : []), show };
-    this.watchers.add(watcher);
-    return () => {
-      watcher.due.clear();
-      this.watchers.delete(watcher);
-    };
-  }
-
-  announce() {
-    const { identity } = this.owner.connection;
-    for (const { due, show } of this.watchers) {
-      for (const message of due) {
-        const { login, event, payload, key, reply } = message;
-        if (!identity.mayShow(login)) continue;
-        due.delete(message);
-        message.announced = true;
-        show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
-      }
-    }
-  }
-
-  remove(message, { replied }) {
-    message.unlisten?.();
-    for (const { due } of this.watchers) due.delete(message);
-    for (const ref of message.refs) this.attempts.delete(ref);
-    this.round.delete(message);
-    this.backlog.delete(message);
-    this.queue.delete(message);
-    this.size -= message.size;
-    if (this.queue.size === 0 || message === this.postponed) this.endPause();
-    this.owner.connection.sizes.passed(message);
-    this.owner.store?.remove(message, replied);
-  }
-
-  fail(message, error) {
-    this.remove(message, { replied: false });
-    message.reply.reject(error);
-    this.flushSoon(); // the same signal may abort further messages
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-
-  cancel(message, reason) {
-    if (!this.queue.has(message)) return;
-    this.owner.store?.tellCancelled(message);
-    this.fail(message, reason ?? abortError(message.event));
-  }
-
-  giveUp(message, reason) {
-    this.fail(message, new SendError(message.event, reason));
-  }
-
-  endedElsewhere(message, { sent, response }) {
-    message.announced = true; // that tab has told the app
-    this.remove(message, { replied: sent });
-    if (sent) message.reply.resolve(response);
-    else message.reply.reject(abortError(message.event));
-    this.flushSoon();
-    if (this.queue.size === 0) this.owner.onChange();
-  }
-
-  identified() {
-    const { identity } = this.owner.connection;
-    for (const message of this.queue) {
-      if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
-      else message.login = identity.bestLoginFor(message.login);
-    }
-    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
-    this.flushSoon();
-  }
-
-  clear(reason) {
-    for (const message of [...this.queue]) this.giveUp(message, reason);
-  }
-
-  joined() {
-    this.backlog = new Set(this.queue);
-    this.flush();
-  }
-
-  interrupt(reason) {
-    const [oldest] = this.round;
-    if (oldest && reason) this.countFailure(oldest, reason);
-    this.round.clear();
-    this.owner.connection.sizes.passed();
-  }
-
-  endPause() {
-    clearTimeout(this.pause);
-    [this.pause, this.postponed] = [undefined, null];
-  }
-
-  flushSoon() {
-    void Promise.resolve().then(() => this.flush());
-  }
-
-  flush() {
-    if (!this.next) return;
-    const { round } = this;
-    const { identity, sizes } = this.owner.connection;
-    let size = 0;
-    for (const message of this.queue) {
-      size += message.size;
-      if (round.has(message)) continue;
-      // After a failure, one message finds out whether the next attempt succeeds.
-      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
-      if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
-      this.transmit(message);
-    }
-  }
-
-  transmit(message) {
-    const { connection, cursor } = this.owner;
-    const { event, key, payload } = message;
-    const number = connection.wire.makeRef();
-    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
-    this.round.add(message);
-    message.refs.push(number);
-    this.attempts.set(number, message);
-    cursor?.expectJump();
-    try {
-      this.owner.write(event, payload, ref);
-    } catch (error) {
-      this.fail(message, error); // it cannot be encoded
-    }
-  }
-
-  replied(reply, ref) {
-    const message = this.find(ref);
-    if (!message) return;
-    const reason = reply.response?.reason;
-    if (reply.status === "error" && isTemporary(reason)) {
-      const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
-      if (isOfThisRound) this.postpone(message, reply);
-      return;
-    }
-    this.failures = 0;
-    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
-    this.remove(message, { replied: true });
-    if (reply.status === "ok") message.reply.resolve(reply.response);
-    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
-    this.flush();
-  }
-
-  postpone(message, reply) {
-    this.round.clear();
-    this.owner.connection.sizes.passed(message);
-    this.postponed = message;
-    this.pause = setTimeout(() => {
-      this.endPause();
-      this.flush();
-    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
-    const reason = String(reply.response?.reason);
-    if (reason !== "earlier push failed") this.countFailure(message, reason);
-  }
-
-  countFailure(message, reason) {
-    if (++message.failures !== worthReporting) return;
-    const { owner } = this;
-    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
-    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
 }
 

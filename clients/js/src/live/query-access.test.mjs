@@ -95,3 +95,37 @@ for (const changes of [undefined, { topics: "project:1" }]) {
     assert.deepEqual([query.data, stateOf(query), site.joins.length], [2, "current", 2]);
   });
 }
+
+test("a query learns of a removal and of a return from its joins alone", async (t) => {
+  const site = new Site(t);
+  const query = site.query();
+  await site.pass(100);
+
+  site.failure = httpError(403);
+  site.rejections.set("project:1", "no member");
+  site.drop();
+  await site.pass(3000);
+  assert.equal(query.error.status, 403);
+
+  await site.pass(200_000, 5000);
+  site.failure = null;
+  site.rejections.clear();
+  while (site.joined.size === 0) await site.pass(500);
+  await site.pass(1300);
+  assert.equal(stateOf(query), "current");
+});
+
+for (const [reason, loads] of [["no member", 2], ["unavailable", 1], ["token expired", 1], ["token invalid", 1]]) {
+  test(`a query has loaded ${loads} times after many joins have failed with "${reason}"`, async (t) => {
+    const site = new Site(t);
+    const query = site.query("project:1", { refresh: Infinity });
+    await site.pass(100);
+
+    site.rejections.set("project:1", reason);
+    site.drop();
+    await site.pass(30_000, 1000);
+    site.rejections.clear();
+    await site.pass(60_000, 1000);
+    assert.deepEqual([stateOf(query), site.loads.length], ["current", loads]);
+  });
+}

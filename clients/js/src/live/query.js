@@ -3,6 +3,7 @@ import { returnableFromEffect } from "../base/effect.js";
 import { warnOfSimilarEvent } from "../base/options.js";
 import { failure, jsonIn } from "../base/request.js";
 import { checkJSON } from "../channel/message.js";
+import { isTemporary } from "../channel/outbox.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
@@ -44,6 +45,17 @@ export function checkedTopics(topics) {
   }
   checkJSON(names, "query: a topic");
   return names;
+}
+
+/**
+ * deniesAccess tells a decision about the user from an outage or a change of keys, which hit all pages at once.
+ * @type {(rejection: api.SkeinChannel["error"]) => boolean}
+ */
+function deniesAccess(rejection) {
+  if (!rejection) return false;
+
+  const { reason, retry_after_ms: pause } = Object(rejection);
+  return !isTemporary(reason) && pause === undefined && reason !== "token invalid" && reason !== "join crashed";
 }
 
 /**
@@ -297,12 +309,30 @@ export class LiveQuery {
       if (this.isReplaying(screen)) return this.invalidate();
       if (this.refetcher.changed()) this.updateSoon();
     });
+    this.watchAccess(channel);
+    this.joins.set(topic, { screen, channel });
+  }
+
+  /**
+   * watchAccess loads when the user loses or regains a topic. The close or the disconnect of a removed member can
+   * overtake the message about the removal.
+   * @private
+   * @type {(channel: api.SkeinChannel) => void}
+   */
+  watchAccess(channel) {
+    /** @type {"unknown" | "granted" | "lost"} */
+    let access = channel.state === "joined" ? "granted" : "unknown";
+
     channel.onChange(() => {
-      // The close of a removed member's channel can overtake the message about the removal.
-      if (channel.state === "closed") this.refetcher.changed();
+      const isJoined = channel.state === "joined";
+      const isRemoved = access === "granted" && deniesAccess(channel.error);
+      const outdatesRefusal = access === "lost" && isJoined && this.refusal !== null;
+      if (channel.state === "closed" || isRemoved || outdatesRefusal) this.refetcher.changed();
+
+      if (isJoined) access = "granted";
+      else if (isRemoved) access = "lost";
       this.updateSoon();
     });
-    this.joins.set(topic, { screen, channel });
   }
 
   /**
