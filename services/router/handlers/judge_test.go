@@ -250,8 +250,7 @@ var knownFailures = map[uint64][]string{
 	183: {"1 the pool is never exhausted for long"},
 
 	// The event has never been quick, so responses to typing hide the stall.
-	8:  {"2 a stall loses no stored message"},
-	69: {"2 a stall loses no stored message", "2 plain pushes outlast a stall"},
+	8: {"2 a stall loses no stored message"},
 }
 
 func (v *verdicts) check(o *observed, property string, holds bool, format string, args ...any) {

@@ -307,3 +307,30 @@ func TestAnOlderResponseDoesNotUndoTheSignOfAFreeWorker(t *testing.T) {
 		t.Errorf("%d calls stay open, want %d", open, len(slow))
 	}
 }
+
+func TestResponsesOfOtherKindsTurnNoStallIntoAFullPool(t *testing.T) {
+	b := newBench()
+	stalled := b.pushes("save", 6)
+	b.now = b.now.Add(second)
+	b.answer("typing", 1)
+	open := b.timeOut(stalled...)
+
+	b.pushes("save", 2)
+	if closed := b.closed(timeout); open < len(stalled) || len(closed) > 0 {
+		t.Errorf("%d of %d calls stayed open, and %d were closed later", open, len(stalled), len(closed))
+	}
+}
+
+func TestOneUserWithABlockedEventBorrowsOneWorker(t *testing.T) {
+	b := newBench()
+	open := 0
+	for range 10 {
+		blocked := b.push("export", 0)
+		b.answerAnother()
+		open += b.timeOut(blocked)
+	}
+
+	if open != 1 {
+		t.Errorf("%d calls stay open, want 1", open)
+	}
+}
