@@ -62,7 +62,7 @@ type claims struct{}
 
 func newChat(secret []byte) handlerv1.ChannelHandlerServer {
 	c := &chat{secret: secret, names: map[string]bool{}, rooms: map[string]*room{}}
-	return handler.New(
+	service := handler.New(
 		handler.OnJoin("*", c.join),
 		handler.OnPush("*", "say", c.say),
 		handler.OnPush("*", "invite", c.invite),
@@ -70,11 +70,16 @@ func newChat(secret []byte) handlerv1.ChannelHandlerServer {
 			return handler.Reject("unknown event: use say or invite")
 		}),
 	)
+	return ownReasons{service}
 }
 
 // join decides whether a client may join a room. The first join with a name needs no
 // token, and the reply contains one.
 func (c *chat) join(_ context.Context, join *handler.Join[claims], user login) error {
+	if !goodName.MatchString(user.Name) {
+		return handler.Reject(badName)
+	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

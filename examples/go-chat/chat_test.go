@@ -106,3 +106,19 @@ func TestPrivateRooms(t *testing.T) {
 		t.Errorf("bob cannot join after the invitation: %v", got)
 	}
 }
+
+func TestPayloadsThatDoNotFit(t *testing.T) {
+	c := newChat([]byte("secret"))
+	binary := &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: []byte("{}")}}
+	for _, sent := range []*payloadv1.Payload{binary, payload(t, []int{1})} {
+		joined, err := c.Join(t.Context(), &handlerv1.JoinRequest{Params: sent})
+		if joined.GetRejection().GetReason() != badName {
+			t.Errorf("join with %v: %v, %v", sent, joined, err)
+		}
+
+		pushed, err := c.Push(t.Context(), &handlerv1.PushRequest{Event: "say", Payload: sent})
+		if pushed.GetRejection().GetReason() != "the payload must be an object" {
+			t.Errorf("push of %v: %v, %v", sent, pushed, err)
+		}
+	}
+}
