@@ -125,6 +125,18 @@ func TestPushes(t *testing.T) {
 	}
 }
 
+func TestANilMapIsAnEmptyObject(t *testing.T) {
+	service := onAnyPush(func(_ context.Context, p *push) error {
+		p.Assign(map[string]int(nil))
+		return nil
+	})
+
+	got, err := service.Push(t.Context(), &handlerv1.PushRequest{})
+	if got.GetAssigns() != "{}" {
+		t.Errorf("got %v (%v), want empty assigns", got, err)
+	}
+}
+
 func TestPlainPushesGetDifferentKeys(t *testing.T) {
 	keys := map[string]bool{}
 	service := onAnyPush(func(_ context.Context, p *push) error {

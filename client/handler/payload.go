@@ -3,6 +3,7 @@ package handler
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"github.com/skein-mesh/skein/client"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -52,7 +53,9 @@ func decodeState(name, text string, v any) error {
 type encoder struct{ err error }
 
 func (e *encoder) text(v any) string {
-	if v == nil {
+	value := reflect.ValueOf(v)
+	nilMap := value.Kind() == reflect.Map && value.IsNil() // null is invalid for assigns and presences
+	if v == nil || nilMap {
 		return "{}"
 	}
 
