@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
@@ -74,17 +75,19 @@ func (s *service) codeOf(ctx context.Context, id messageID, err error) codes.Cod
 }
 
 const (
-	maxDoubtfulRetries = 8      // of one message
-	maxDoubts          = 10_000 // messages whose retries are counted
+	// doubtTime outlasts a restart or a failover of a database. A number of attempts would not, because each client
+	// chooses its own pauses.
+	doubtTime = 2 * time.Minute
+	maxDoubts = 10_000 // messages
 )
 
-// doubts counts how often each message has failed with an error that may or may not be temporary.
+// doubts has the time at which each message first failed with an error that may or may not be temporary.
 type doubts struct {
-	mu       sync.Mutex // guards failures
-	failures map[messageID]int
+	mu    sync.Mutex // guards since
+	since map[messageID]time.Time
 }
 
-// allowRetry counts such a failure, and reports whether the client should try again.
+// allowRetry records such a failure, and reports whether the client should try again.
 func (d *doubts) allowRetry(id messageID) bool {
 	if id.key == "" { // a join or a plain push holds up no later message
 		return true
@@ -92,10 +95,15 @@ func (d *doubts) allowRetry(id messageID) bool {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.failures == nil || len(d.failures) >= maxDoubts { // forgetting only allows a few more retries
-		d.failures = map[messageID]int{}
+
+	first, known := d.since[id]
+	if known {
+		return time.Since(first) < doubtTime
 	}
 
-	d.failures[id]++
-	return d.failures[id] <= maxDoubtfulRetries
+	if d.since == nil || len(d.since) >= maxDoubts { // forgetting only allows more retries
+		d.since = map[messageID]time.Time{}
+	}
+	d.since[id] = time.Now()
+	return true
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"google.golang.org/grpc/codes"
@@ -83,22 +85,32 @@ func TestErrorsAreClassifiedLoggedAndHidden(t *testing.T) {
 	}
 }
 
-func TestTruncatedDataDoesNotBlockItsSender(t *testing.T) {
+func TestDoubtfulErrorsOutlastAnOutageButBlockNoSenderForever(t *testing.T) {
 	captureLog(t)
-	service := onAnyPush(func(context.Context, *push) error { return io.ErrUnexpectedEOF })
+	for cause, atLast := range map[error]codes.Code{
+		io.EOF:              codes.Internal,
+		io.ErrUnexpectedEOF: codes.Internal,
 
-	for _, key := range []string{"first", "second"} {
-		for attempt := range 9 {
-			want := codes.Unavailable
-			if attempt == 8 {
-				want = codes.Internal
-			}
+		&pgconn.PgError{Severity: "ERROR", Code: "08P01"}: codes.Internal,
+		&pgconn.PgError{Severity: "FATAL", Code: "08P01"}: codes.Unavailable,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			service := onAnyPush(func(context.Context, *push) error { return fmt.Errorf("store: %w", cause) })
+			for _, key := range []string{"first", "second"} {
+				for second := range 121 {
+					want := codes.Unavailable
+					if second == 120 {
+						want = atLast
+					}
 
-			_, err := service.Push(t.Context(), &handlerv1.PushRequest{Key: key})
-			if status.Code(err) != want {
-				t.Fatalf("attempt %d of the %s message: got %v, want %v", attempt, key, err, want)
+					_, err := service.Push(t.Context(), &handlerv1.PushRequest{Key: key})
+					if status.Code(err) != want {
+						t.Fatalf("%v, %s message, after %d s: got %v, want %v", cause, key, second, err, want)
+					}
+					time.Sleep(time.Second) // virtual time
+				}
 			}
-		}
+		})
 	}
 }
 

@@ -28,7 +28,8 @@ import (
 //     or a serialization failure.
 //
 // [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
-// Each process therefore allows one message eight retries after these errors, and then fails it.
+// Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
+// applies to a protocol violation that PostgreSQL reports without closing the connection.
 func Temporary(err error) error {
 	if err == nil {
 		return nil
@@ -68,7 +69,7 @@ func isTemporary(err error) bool {
 	case *url.Error:
 		return cause.Timeout() || isAny(cause, io.EOF, io.ErrUnexpectedEOF)
 	case interface{ SQLState() string }:
-		return isTemporaryState(cause.SQLState())
+		return isTemporaryState(cause.SQLState()) && !isProtocolViolation(err)
 	case interface{ GRPCStatus() *status.Status }:
 		code := cause.GRPCStatus().Code()
 		return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Aborted
@@ -102,7 +103,14 @@ func isTemporaryState(state string) bool {
 // isDoubtful recognizes errors that a broken connection causes, but that can also recur with every attempt.
 func isDoubtful(err error) bool {
 	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
-	return unusableConnection || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+	return unusableConnection || isProtocolViolation(err) || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+}
+
+// isProtocolViolation recognizes the error for a NUL in the text of a query, or for a missing parameter. PgBouncer
+// reports an outage with the same state, but usually as FATAL. Only the text of pgx shows the severity.
+func isProtocolViolation(err error) bool {
+	cause, ok := err.(interface{ SQLState() string })
+	return ok && cause.SQLState() == "08P01" && !strings.HasPrefix(err.Error(), "FATAL")
 }
 
 // isOverload excludes gRPC's size limits, which have the same code.
