@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -132,13 +133,18 @@ func (e eraser) EraseHistory(
 
 	rivals := e.rivals() // first, because one can return at any time
 	head, err := e.router.exchange.ClearHistory(ctx, topic)
+
+	var causes []string
 	if err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
+		causes = append(causes, err.Error())
 	}
 	if len(rivals) > 0 {
-		return nil, status.Errorf(codes.Unavailable,
+		causes = append(causes, fmt.Sprintf(
 			"unreachable routers may still serve the history from their memory: %s; reconnect or replace them",
-			strings.Join(rivals, ", "))
+			strings.Join(rivals, ", ")))
+	}
+	if len(causes) > 0 {
+		return nil, status.Error(codes.Unavailable, strings.Join(causes, "; "))
 	}
 	return &meshv1.EraseHistoryResponse{Epoch: head.Epoch, Offset: head.Offset}, nil
 }

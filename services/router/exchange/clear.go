@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -32,22 +33,29 @@ func (x *Exchange) ClearHistory(ctx context.Context, topic string) (channel.Posi
 		if r.err != nil {
 			return channel.Position{}, fmt.Errorf("the history store failed: %w", r.err)
 		}
-		return r.head, x.awaitDeliveries(ctx)
+		return r.head, x.awaitDeliveries(ctx, topic)
 	}
 }
 
 // awaitDeliveries waits for a fence. Otherwise a client that joins later could receive a removed message that is still
-// on the way to its edge.
-func (x *Exchange) awaitDeliveries(ctx context.Context) error {
-	returned := make(chan struct{})
+// on the way to its edge. A fence also ends after a timeout, so this checks who has returned it.
+func (x *Exchange) awaitDeliveries(ctx context.Context, topic string) error {
+	edges := x.audience.Edges
+	ended := make(chan []string, 1)
+	var fence uint64
+
 	x.begin()
-	x.fences.Begin(x.opts.Now(), func() { close(returned) })
+	x.fences.Begin(x.opts.Now(), func() { ended <- edges.Behind(topic, fence) })
+	fence = edges.LastFence()
 	x.commit()
 
 	select {
 	case <-ctx.Done():
 		return fmt.Errorf("an edge or a router has not responded: %w", ctx.Err())
-	case <-returned:
+	case behind := <-ended:
+		if len(behind) > 0 {
+			return fmt.Errorf("slow or unreachable edges may still deliver the messages: %s", strings.Join(behind, ", "))
+		}
 		return nil
 	}
 }
