@@ -1,7 +1,8 @@
 // Writes the files through which the services of deploy/compose receive their options. With --check, it fails if
 // one is out of date. docs/decisions/0048-options-in-compose.md explains their form.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 
 process.chdir(fileURLToPath(new URL("../../deploy/compose/", import.meta.url)));
@@ -38,22 +39,82 @@ function ownVariables(service) {
     .sort();
 }
 
-/** @type {Record<string, string[]>} The variables of each file in env/. */
+/** @type {Record<string, string[]>} The variables without a default, by their receiver. */
 const lists = { common, outbox: ["SKEIN_DATABASE", "SKEIN_NOTIFY_DATABASE", "SKEIN_POLL"] };
 for (const service of services) lists[service] = ownVariables(service);
 
-/** @type {(variable: string) => string} The name under which a Compose file hands a value to an env file. */
-const given = (variable) => `given_${variable.replace("SKEIN_", "").toLowerCase()}`;
+/** @type {Record<string, string>} */
+const defaults = {
+  // Compose cannot set a variable for one profile. With #optional, services record no traces until the
+  // name of the collector exists, so the profile "observability" is all that tracing needs.
+  OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4317#optional",
+  OTEL_METRICS_EXPORTER: "none", // Prometheus scrapes the metrics
+  SKEIN_DEMO: "true",
+};
+
+/** @typedef {{lists: string[], defaulted: string[]}} Options What one service receives. */
+/** @typedef {(options: Options, root: string) => string[]} Form How it does so; root leads to deploy/compose. */
+
+/** @type {(service: string) => Options} */
+const inFleet = (service) => ({
+  lists: ["common", service],
+  defaulted: Object.keys(defaults).filter((variable) => variable !== "SKEIN_DEMO" || service === "edge"),
+});
+
+/** @type {(service: string) => Options} */
+const inDevelopment = (service) => ({ lists: [service], defaulted: [] });
+
+// internal/assembly/compose.go and deploy/compose/replace know the placeholder, and the names of the copies.
+const placeholder = "needs-skein-0.12";
+
+/** @type {(variable: string) => string} */
+const copyOf = (variable) => `given_to_${variable.toLowerCase()}`;
 
 /** @type {(lines: string[]) => string[]} */
 const indent = (lines) => lines.map((line) => `  ${line}`);
 
-/** @type {(folder: string, names: string[]) => string[]} */
-const throughEnvFiles = (folder, names) => [
-  `env_file: [${names.map((name) => `${folder}/${name}.env`).join(", ")}]`,
-  "environment:",
-  ...names.flatMap((name) => lists[name]).map((variable) => `  ${given(variable)}: \${${variable}:-}`),
-];
+/** @type {(variable: string) => string} */
+const withDefault = (variable) => `  - ${variable}=\${${variable}:-${defaults[variable]}}`;
+
+/** @type {Form} */
+function forCompose(options, root) {
+  const plain = options.lists.flatMap((name) => lists[name]);
+
+  return [
+    "env_file:",
+    ...options.defaulted.map((variable) => `  - ${root}/env/\${${variable}:+given/}${variable}.env`),
+    ...plain.map((variable) => `  - ${root}/env/given\${${variable}:+/${variable}}.env`),
+    "environment:",
+    ...[...options.defaulted, ...plain].map((variable) => `  ${copyOf(variable)}: \${${variable}:-}`),
+  ];
+}
+
+/** @type {Form} */
+function forCompose1(options, root) {
+  // Here the value itself is a segment of the path, which a URL cannot be.
+  const urls = options.defaulted.filter((variable) => defaults[variable].includes("/"));
+  const words = options.defaulted.filter((variable) => !urls.includes(variable));
+
+  return [
+    "env_file:",
+    ...words.map((variable) => `  - ${root}/env/given/\${${variable}:-}/../${variable}.env`),
+    ...options.lists.map((name) => `  - ${root}/v1/env/${name}.env`),
+    ...(urls.length > 0 ? ["environment:", ...urls.map(withDefault)] : []),
+  ];
+}
+
+/** @type {Form} */
+function forPodman(options) {
+  const plain = options.lists
+    .flatMap((name) => lists[name])
+    .filter((variable) => variable !== "SKEIN_API_KEYS"); // it would override env/no-api-keys.env
+
+  return [
+    "environment:",
+    ...options.defaulted.map(withDefault),
+    ...plain.map((variable) => `  - \${${variable}:+${variable}=$${variable}}`),
+  ];
+}
 
 /** @type {(service: string, tag: string) => string[]} */
 function image(service, tag) {
@@ -67,43 +128,48 @@ function write(file, purpose, lines) {
   const text = [`# ${purpose}`, origin, "", ...lines, ""].join("\n");
 
   if (!process.argv.includes("--check")) {
+    mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, text);
   } else if (readFileSync(file, "utf8") !== text) {
     throw new Error(`deploy/compose/${file} is out of date: run make gen and commit the result`);
   }
 }
 
-/** @type {(file: string, purpose: string, names: string[], define: (service: string) => string[]) => void} */
+/** @typedef {(service: string, root: string) => string[]} Definition */
+
+/** @type {(file: string, purpose: string, names: string[], define: Definition) => void} */
 function writeServices(file, purpose, names, define) {
-  write(file, purpose, ["services:", ...indent(names.flatMap((name) => [`${name}:`, ...indent(define(name))]))]);
+  const root = relative(dirname(file), ".") || ".";
+  const definitions = names.flatMap((name) => [`${name}:`, ...indent(define(name, root))]);
+
+  write(file, purpose, ["services:", ...indent(definitions)]);
 }
 
+write("env/given.env", "Services read this empty file in place of each file in given/ whose variable is not set.", []);
+for (const variable of new Set([...Object.values(lists).flat(), ...Object.keys(defaults)])) {
+  write(`env/given/${variable}.env`, 'Passes on the value of your shell, of .env or of an "include".', [
+    `${variable}=\${${copyOf(variable)}:-${placeholder}}`,
+    variable,
+  ]);
+}
+for (const [variable, value] of Object.entries(defaults)) {
+  write(`env/${variable}.env`, "The default of the Compose fleet.", [`${variable}="${value}"`]);
+}
 for (const [name, variables] of Object.entries(lists)) {
   const receiver = name === "common" ? "every service" : `the service ${name}`;
-  write(`env/${name}.env`, `The variables that ${receiver} takes from your shell or from .env.`, [
-    '# These lines find the values of the env_file of an "include".',
-    ...variables.map((variable) => `${variable}=\${${variable}:-\${${given(variable)}:-}}`),
-    "",
-    "# Compose 1 finds the values of .env only for a bare name.",
-    ...variables,
-  ]);
+  write(`v1/env/${name}.env`, `The variables that ${receiver} takes from your shell or from .env.`, variables);
 }
 
 const withOutbox = [...services, "outbox"];
-writeServices("options.yaml", "The options of services that name their own images.", services, (service) =>
-  throughEnvFiles("./env", [service]));
-writeServices("tags/images.yaml", "Images and options of services without their own tag.", withOutbox, (service) => [
-  ...image(service, "SKEIN_TAG"),
-  ...throughEnvFiles("../env", ["common", service]),
-]);
-writeServices("tags/own/images.yaml", "Images and options of services with their own tag.", services, (service) => [
-  ...image(service, `SKEIN_${service.toUpperCase()}_TAG`),
-  ...throughEnvFiles("../../env", ["common", service]),
-]);
-writeServices("tags/podman.yaml", "The form of images.yaml for podman-compose.", withOutbox, (service) => [
-  ...image(service, "SKEIN_TAG"),
-  "environment:",
-  ...[...common, ...lists[service]]
-    .filter((variable) => variable !== "SKEIN_API_KEYS") // it would override env/no-api-keys.env
-    .map((variable) => `  - \${${variable}:+${variable}=$${variable}}`),
-]);
+for (const [folder, form] of Object.entries({ ".": forCompose, v1: forCompose1 })) {
+  writeServices(`${folder}/options.yaml`, "The options of services that name their own images.", services,
+    (service, root) => form(inDevelopment(service), root));
+  writeServices(`${folder}/tags/images.yaml`, "Images and options of services without their own tag.", withOutbox,
+    (service, root) => [...image(service, "SKEIN_TAG"), ...form(inFleet(service), root)]);
+  writeServices(`${folder}/tags/own/images.yaml`, "Images and options of services with their own tag.", services,
+    (service, root) => [...image(service, `SKEIN_${service.toUpperCase()}_TAG`), ...form(inFleet(service), root)]);
+}
+writeServices("develop/podman.yaml", "The form of options.yaml for podman-compose.", services,
+  (service, root) => forPodman(inDevelopment(service), root));
+writeServices("tags/podman.yaml", "The form of images.yaml for podman-compose.", withOutbox,
+  (service, root) => [...image(service, "SKEIN_TAG"), ...forPodman(inFleet(service), root)]);

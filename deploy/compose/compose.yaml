@@ -45,15 +45,10 @@ x-tls: &tls
   SKEIN_TLS_CA: /certs/ca.crt
   SKEIN_TLS_SERVER_NAME: skein.internal
 
-# Compose cannot set a variable for one profile. With #optional, services record no traces until the
-# name of the collector exists, so the profile "observability" is all that tracing needs.
-x-traces: &traces
-  OTEL_EXPORTER_OTLP_ENDPOINT: "${OTEL_EXPORTER_OTLP_ENDPOINT:-http://collector:4317#optional}"
-  OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-none}   # Prometheus scrapes the metrics
-
 # Each service extends a file in tags/ with its image, and with the options that it takes from your
-# shell or from .env. env/ lists those. Name none of them under "environment" here, which would
-# override a user's env_file. docs/decisions/0048-options-in-compose.md explains the paths.
+# shell or from .env. env/ has those, and the defaults for the demo page and for traces. Name none of them
+# under "environment" here, which would override a user's env_file. Only Compose 1 ends up in v1/;
+# docs/decisions/0048-options-in-compose.md explains the paths.
 x-options: &options
   options_file: podman   # only podman-compose expands a service's own variables
 
@@ -62,7 +57,7 @@ x-options: &options
 # unencrypted. For TLS, the handler needs a certificate, and routers need
 # SKEIN_HANDLER_TLS_CA. The demo page chats in demo:*, and the edges trace each of its messages.
 x-fleet: &fleet
-  <<: [*tls, *traces, *options]
+  <<: [*tls, *options]
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "demo:*", history: {size: 1000}}
@@ -102,7 +97,9 @@ services:
   # The image is skein-router, with the tag SKEIN_ROUTER_TAG or else SKEIN_TAG. So it is for presence and edge.
   router:
     <<: *program
-    extends: {service: router, file: "tags/own/${SKEIN_ROUTER_TAG:-}/../${options_file:-images}.yaml"}
+    extends:
+      service: router
+      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_ROUTER_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-router}
@@ -124,7 +121,9 @@ services:
 
   presence:
     <<: *program
-    extends: {service: presence, file: "tags/own/${SKEIN_PRESENCE_TAG:-}/../${options_file:-images}.yaml"}
+    extends:
+      service: presence
+      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_PRESENCE_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-presence}
@@ -147,7 +146,9 @@ services:
 
   edge:
     <<: *program
-    extends: {service: edge, file: "tags/own/${SKEIN_EDGE_TAG:-}/../${options_file:-images}.yaml"}
+    extends:
+      service: edge
+      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_EDGE_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-edge}
@@ -160,7 +161,6 @@ services:
       SKEIN_TLS_CERT: /certs/edge.crt
       SKEIN_TLS_KEY: /certs/edge.key
       SKEIN_ROUTERS: router:5000
-      SKEIN_DEMO: ${SKEIN_DEMO:-true}
     volumes: ["certs:/certs:ro"]
     networks: [front, mesh]
     depends_on:
@@ -218,7 +218,6 @@ services:
   dashboard:
     <<: *program
     image: skein:${SKEIN_TAG:-local}
-    pull_policy: never   # the service "keys" builds or pulls this image
     command: [dashboard, --no-login, --no-browser, --insecure, --listen=dashboard-page:6002]
     healthcheck: {disable: true}
     environment:
@@ -255,14 +254,16 @@ services:
   # Publishes the rows of a table in your PostgreSQL database. See docs/outbox.md.
   outbox:
     <<: *program
-    extends: {service: outbox, file: "tags/${options_file:-images}.yaml"}
+    extends:
+      service: outbox
+      file: v1/${skein_v1:-${skein_v1:-}}/../tags/${options_file:-images}.yaml
     image: skein:${SKEIN_TAG:-local}
     profiles: [outbox]
     command: [outbox]
     healthcheck:
       test: [CMD, /skein, outbox, healthcheck]
     environment:
-      <<: [*operator, *traces, *options]
+      <<: [*operator, *options]
       SKEIN_ADMIN: ":7001"
     volumes: ["certs:/certs:ro"]
     networks: [mesh, database]

@@ -64,11 +64,20 @@ type project struct {
 	Networks map[string]struct{ Internal bool }
 }
 
-// withEachVersion runs a test with Compose 1 of Debian, with a late Compose 2, and with the current one.
-func withEachVersion(t *testing.T, test func(t *testing.T, shell func(dir, script string) (string, error))) {
-	for name, program := range map[string]string{
+// versions returns the commands for Compose 1 of Debian 12, for a late Compose 2, and for the current one.
+func versions() map[string]string {
+	return map[string]string{
 		"1": "/usr/bin/docker-compose", "2": process.Root() + "/.ci/tool docker-compose-2", "5": currentCompose(),
-	} {
+	}
+}
+
+// versionTest gets a shell in which "docker compose" is one version.
+type versionTest func(t *testing.T, shell func(dir, script string) (string, error))
+
+func withEachVersion(t *testing.T, test versionTest) { withVersions(t, versions(), test) }
+
+func withVersions(t *testing.T, programs map[string]string, test versionTest) {
+	for name, program := range programs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, func(dir, script string) (string, error) {

@@ -90,7 +90,8 @@ func TestReadme(t *testing.T) {
 // doctorIsQuiet waits until doctor exits with 0 in the fleet that a command has started.
 func (m *machine) doctorIsQuiet(t *testing.T, up string) {
 	t.Helper()
-	compose, _, _ := strings.Cut(up, " up ")
+	lastLine := up[strings.LastIndex(up, "\n")+1:]
+	compose, _, _ := strings.Cut(lastLine, " up ")
 	t.Log(m.until(t, compose+" run --rm -T skein doctor"))
 }
 

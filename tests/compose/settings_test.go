@@ -9,10 +9,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // releasesWithSettings passed settings in different ways, and each has users who rely on its way.
 var releasesWithSettings = map[string]string{"0.10.0": "77ca150c", "0.11.0": "75830970"}
+
+// versionsForSettings adds the Compose of Debian 13, whose env files do not see the environment of their service.
+func versionsForSettings() map[string]string {
+	programs := versions()
+	programs["2.26"] = process.Root() + "/.ci/tool docker-compose-2.26"
+	return programs
+}
 
 // setup is a way in which users give settings to the containers. Its scripts run in a folder with the checkout
 // "skein", and with the files of [writeSettings].
@@ -21,6 +30,7 @@ type setup struct {
 	prepare string // runs once, with the checkout of 0.10.0
 	config  string // prints the resolved configuration
 	winner  string // the source whose values the services must get
+	copied  bool   // Compose 2.26 passes only the copies of the values
 	modern  bool   // Compose 1 does not have the feature
 }
 
@@ -61,7 +71,7 @@ var setups = []setup{
 		name: "include of a folder of init",
 		prepare: `$D/init fleet; cat dotenv.env >>fleet/.env; echo >compose.yaml \
 			"include: [{path: [$D/compose.yaml, $D/application.yaml, fleet/app.yaml], env_file: fleet/.env}]"`,
-		config: "config", winner: "dotenv", modern: true,
+		config: "config", winner: "dotenv", modern: true, copied: true,
 	},
 	{
 		name: "extends",
@@ -74,7 +84,7 @@ var setups = []setup{
 }
 
 // userValue marks a value with its source, and has characters that Compose could expand or cut off.
-func userValue(source string) string { return "user-" + source + ` "a" #b $c` }
+func userValue(source string) string { return "user-" + source + ` "a" #b $c $$d` + "\n- {e: f}" }
 
 func sourceOf(value string) string {
 	source, found := strings.CutPrefix(strings.Split(value, " ")[0], "user-")
@@ -128,8 +138,9 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 			else git -C "$ROOT" archive "$1" deploy/compose | tar -x -C skein; fi
 		}
 	`
-	withEachVersion(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+	withVersions(t, versionsForSettings(), func(t *testing.T, shell func(dir, script string) (string, error)) {
 		isFirst := strings.HasSuffix(t.Name(), "/1")
+		isEarly := strings.HasSuffix(t.Name(), "/2.26")
 		for _, s := range setups {
 			if s.modern && isFirst {
 				continue
@@ -147,6 +158,9 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 				}
 
 				today := resolve("today")
+				if s.copied && isEarly {
+					adoptCopies(today)
+				}
 				for release, commit := range releasesWithSettings {
 					if lost := lostSettings(resolve(commit), today); len(lost) > 0 {
 						t.Errorf("lost %d values that %s passed, such as %s", len(lost), release, lost[0])
@@ -156,6 +170,52 @@ func TestSettingsOfUsersReachTheContainers(t *testing.T) {
 					wantSource(t, today, s.winner)
 				}
 			})
+		}
+	})
+}
+
+// adoptCopies replaces the placeholders as the programs do, which internal/assembly tests with the shipped files.
+func adoptCopies(p project) {
+	for _, s := range p.Services {
+		for variable, value := range s.Environment {
+			if value == "needs-skein-0.12" {
+				s.Environment[variable] = s.Environment["given_to_"+strings.ToLower(variable)]
+			}
+		}
+	}
+}
+
+func TestOptionsThatTheShellDoesNotSet(t *testing.T) {
+	t.Parallel()
+	withVersions(t, versionsForSettings(), func(t *testing.T, shell func(dir, script string) (string, error)) {
+		isFirst := strings.HasSuffix(t.Name(), "/1")
+		dir := t.TempDir()
+		writeSettings(t, dir)
+		edge := func(files string) map[string]string {
+			text, err := shell(dir, `docker compose -f "$ROOT/deploy/compose/compose.yaml" `+files+" config")
+			return parseProject(t, text, err).Services["edge"].Environment
+		}
+		plain := edge("")
+		withFile := edge("-f files.yaml")
+
+		for variable, want := range map[string]string{
+			"SKEIN_DEMO":                  "true",
+			"OTEL_METRICS_EXPORTER":       "none",
+			"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector:4317#optional",
+		} {
+			if got := plain[variable]; got != want {
+				t.Errorf("%s: got %q, want the default %q", variable, got, want)
+			}
+			underEnvironment := isFirst && variable == "OTEL_EXPORTER_OTLP_ENDPOINT"
+			if got := withFile[variable]; sourceOf(got) != "file" && !underEnvironment {
+				t.Errorf("%s: got %q, want the value of the env_file", variable, got)
+			}
+		}
+
+		for variable, value := range plain {
+			if value == "" && !isFirst && !strings.HasPrefix(variable, "given_to_") {
+				t.Errorf("%s is empty, and would hide the ENV of an image", variable)
+			}
 		}
 	})
 }

@@ -15,7 +15,11 @@ x-args: &args
   VERSION: develop
   BINARIES: ${SKEIN_BINARIES:-compiled}
 
+# This is ../options.yaml, or its form for Compose 1 or podman-compose. See docs/decisions/0048-options-in-compose.md.
+x-options: &options ../v1/${skein_v1:-${skein_v1:-}}/../${options_file:-options}.yaml
+
 x-settings: &settings
+  options_file: develop/podman
   SKEIN_CONFIG: /etc/skein/fleet.yaml
   SKEIN_WATCH_CONFIG: "true"
   SKEIN_INSECURE: "true"
@@ -38,7 +42,7 @@ x-operator: &operator
 
 services:
   router:
-    extends: {service: router, file: ../options.yaml}
+    extends: {service: router, file: *options}
     image: skein-router:develop
     build:
       <<: *build
@@ -57,7 +61,7 @@ services:
     depends_on: [jaeger]
 
   presence:
-    extends: {service: presence, file: ../options.yaml}
+    extends: {service: presence, file: *options}
     image: skein-presence:develop
     build:
       <<: *build
@@ -70,7 +74,7 @@ services:
     depends_on: [router]
 
   edge:
-    extends: {service: edge, file: ../options.yaml}
+    extends: {service: edge, file: *options}
     image: skein-edge:develop
     build:
       <<: *build
