@@ -85,6 +85,8 @@ func TestScriptsRespectGroups(t *testing.T) {
 		edges  string
 	}{
 		{"replace presence", false, "now up to date: presence\n$", blue},
+		{"SKEIN_GROUP=red replace edge", false, "from the group blue to red", "1 red local"},
+		{"replace edge", false, "from the group red to blue", blue},
 		{"scale --remove blue", true, "the only group", blue},
 		{"scale --remove green", true, "no edge is in the group green", blue},
 		{"scale --add blue", true, "running already", blue},
