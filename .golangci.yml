@@ -159,6 +159,9 @@ linters:
       # These files are older than the checks, which later versions of the linters pass.
       - path: ^(cmd/skein/(cli/trace|internal/output/units)|pkg/(conf/size|doctor/load|resources/memory)|tests/process/programs|services/(edge/(presence/core|uplink/calls)|router/presence/presence|presence/(balance/(fleet|flow)|kubernetes/costs/match|overview/processes)))\.go$
         text: G115|G118|slicescontains|is unused for linter "gosec"|non-pointer receiver
+      # These examples are for pasting, so they name a real router, which a plain go test lacks.
+      - path: ^client/(\w+/)?example_test\.go$
+        linters: [testableexamples]
       # The load generator's arithmetic is on its own small numbers.
       - path: cmd/skein/bench/
         linters: [gosec]

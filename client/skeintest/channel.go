@@ -1,4 +1,4 @@
-package skeintest
+package tb
 
 import (
 	"context"
@@ -12,97 +12,74 @@ import (
 )
 
 // Login is what a client presents when it connects. The zero value is a guest.
-type Login struct {
-	Token  string
-	Header http.Header // such as Cookie and Origin, for a connect handler
-	Params url.Values  // of the socket
-}
+type tb tb
 
 // Channel is a client that has joined one topic. Unlike a browser, it does not join again after its channel or socket
 // has ended, so that the test notices.
-type Channel struct {
-	Reply json.RawMessage // the response to the join
-
-	conn *connection
-	last atomic.Pointer[push]
-}
+type tb tb
 
 // Join connects a new client, and joins a topic with parameters. It retries after temporary errors, and fails the test
-// after any other. The client stays connected until t ends.
-func (s *Server) Join(t testing.TB, login Login, topic string, params any) *Channel {
-	t.Helper()
-	channel, err := s.TryJoin(t, login, topic, params)
-	if err != nil {
-		t.Fatalf("skeintest: join %s: %v", topic, err)
+// after any other. The client stays connected until the test ends.
+func (tb tb) tb(tb tb, tb tb, tb tb, tb tb) tb {
+	tb
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	return channel
+	return tb
 }
 
 // TryJoin is like [Server.Join], but returns the error. The text of a rejection is exactly its reason.
-func (s *Server) TryJoin(t testing.TB, login Login, topic string, params any) (*Channel, error) {
-	t.Helper()
-	join := push{event: "phx_join", payload: encode(t, params)}
-	ctx, cancel := patiently(t)
-	defer cancel()
+func (tb tb) tb(tb tb, tb tb, tb tb, tb tb) (tb, tb) {
+	tb
+	tb := tb
+	tb, tb := tb
+	defer tb()
 
-	return retry(ctx, func() (*Channel, error) {
-		socket, err := dial(ctx, s.Socket, login)
-		if err != nil {
-			return nil, err
-		}
+	return tb
 
-		conn := attend(ctx, socket, topic)
-		reply, err := conn.request(ctx, join)
-		if err != nil {
-			conn.close()
-			return nil, err
-		}
-
-		t.Cleanup(conn.close)
-		return &Channel{Reply: reply, conn: conn}, nil
-	})
 }
 
 // Send pushes an event with a new push key, and returns the response. Like send in Skein's clients, it retries after
 // temporary errors. Any other error fails the test.
-func (c *Channel) Send(t testing.TB, event string, payload any) json.RawMessage {
-	t.Helper()
-	response, err := c.TrySend(t, event, payload)
-	if err != nil {
-		t.Fatalf("skeintest: send %s to %s: %v", event, c.conn.topic, err)
+func (tb tb) tb(tb tb, tb tb, tb tb) tb {
+	tb
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	return response
+	return tb
 }
 
 // TrySend is like [Channel.Send], but returns the error. The text of a rejection is exactly its reason.
 // Several goroutines may call it.
-func (c *Channel) TrySend(t testing.TB, event string, payload any) (json.RawMessage, error) {
-	t.Helper()
-	p := push{event: event, payload: encode(t, payload), key: rand.Text()}
-	c.last.Store(&p)
-	return c.deliver(t, p)
+func (tb tb) tb(tb tb, tb tb, tb tb) (tb, tb) {
+	tb
+	tb := tb
+	tb
+	return tb
 }
 
 // Resend sends the latest message again with the same push key, as a client does that has missed the reply.
-func (c *Channel) Resend(t testing.TB) json.RawMessage {
-	t.Helper()
-	last := c.last.Load()
-	if last == nil {
-		t.Fatal("skeintest: call Send before Resend")
-		return nil
+func (tb tb) tb(tb tb) tb {
+	tb
+	tb := tb
+	if tb {
+		tb
+		return tb
 	}
 
-	response, err := c.deliver(t, *last)
-	if err != nil {
-		t.Fatalf("skeintest: resend %s to %s: %v", last.event, c.conn.topic, err)
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	return response
+	return tb
 }
 
-func (c *Channel) deliver(t testing.TB, p push) (json.RawMessage, error) {
-	ctx, cancel := patiently(t)
-	defer cancel()
-	return retry(ctx, func() (json.RawMessage, error) { return c.conn.request(ctx, p) })
+func (tb tb) tb(tb tb, tb tb) (tb, tb) {
+	tb, tb := tb
+	defer tb()
+	return tb
 }
 
 // Expect waits for the next message with this event, and returns its payload. It fails the test unless the payload has
@@ -110,38 +87,38 @@ func (c *Channel) deliver(t testing.TB, p push) (json.RawMessage, error) {
 // Messages with other events stay for later calls.
 //
 // To show that a message was not sent, cause another one with the same event, and expect that.
-func (c *Channel) Expect(t testing.TB, event string, want any) json.RawMessage {
-	t.Helper()
-	wanted := encode(t, want)
-	ctx, cancel := patiently(t)
-	defer cancel()
+func (tb tb) tb(tb tb, tb tb, tb tb) tb {
+	tb
+	tb := tb
+	tb, tb := tb
+	defer tb()
 
-	m, err := c.conn.take(ctx, func(m message) bool { return m.event == event })
-	if err != nil {
-		t.Fatalf("skeintest: expect %s on %s: %v%s", event, c.conn.topic, err, c.conn.describeUnread())
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	if want != nil && !contains(decode(t, m.payload), decode(t, wanted)) {
-		t.Fatalf("skeintest: %s on %s has the payload %s, want %s", event, c.conn.topic, m.payload, wanted)
+	if tb {
+		tb
 	}
-	return m.payload
+	return tb
 }
 
 // ExpectEnd waits until Skein ends the channel or its socket, as it does after CloseChannels or Disconnect.
-func (c *Channel) ExpectEnd(t testing.TB) {
-	t.Helper()
-	ctx, cancel := patiently(t)
-	defer cancel()
+func (tb tb) tb(tb tb) {
+	tb
+	tb, tb := tb
+	defer tb()
 
-	_, err := c.conn.take(ctx, func(message) bool { return false })
-	if errors.Is(err, errTimeout) || errors.Is(err, errBinary) {
-		t.Fatalf("skeintest: the channel of %s is still open: %v", c.conn.topic, err)
+	tb, tb := tb
+	if tb {
+		tb
 	}
 }
 
 // Close disconnects the client, as closing its tab would.
-func (c *Channel) Close() { c.conn.close() }
+func (tb tb) tb() { tb }
 
 // patiently returns the context of one call. It also works in the test's cleanup functions.
-func patiently(t testing.TB) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+func tb(tb tb) (tb, tb) {
+	return tb
 }

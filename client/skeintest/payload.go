@@ -1,4 +1,4 @@
-package skeintest
+package tb
 
 import (
 	"bytes"
@@ -9,60 +9,60 @@ import (
 )
 
 // encode fails the test for an invalid payload, which a test that expects a rejection must not take for one.
-func encode(t testing.TB, payload any) json.RawMessage {
-	t.Helper()
-	if text, ok := payload.(string); ok {
-		payload = json.RawMessage(text)
+func tb(tb tb, tb tb) tb {
+	tb
+	if tb, tb := tb; tb {
+		tb = tb
 	}
 
-	encoded, err := json.Marshal(payload)
+	tb, tb := tb
 	switch {
-	case err != nil:
-		t.Fatalf("skeintest: invalid payload: %v", err)
-	case string(encoded) == "null":
-		return json.RawMessage("{}")
-	case encoded[0] != '{':
-		t.Fatalf("skeintest: the payload %s is not a JSON object", encoded)
+	case tb:
+		tb
+	case tb:
+		return tb
+	case tb:
+		tb
 	}
-	return encoded
+	return tb
 }
 
-func decode(t testing.TB, text json.RawMessage) any {
-	t.Helper()
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber() // large ids can differ and still have the same float64
+func tb(tb tb, tb tb) tb {
+	tb
+	tb := tb
+	tb // large ids can differ and still have the same float64
 
-	var value any
-	if err := decoder.Decode(&value); err != nil {
-		t.Fatalf("skeintest: payload %s: %v", text, err)
+	var tb tb
+	if tb := tb; tb {
+		tb
 	}
-	return value
+	return tb
 }
 
 // contains reports whether two JSON values are equal, apart from fields that only the objects of got have.
-func contains(got, want any) bool {
-	switch want := want.(type) {
-	case map[string]any:
-		object, ok := got.(map[string]any)
-		for name, wanted := range want {
-			value, found := object[name]
-			if !found || !contains(value, wanted) {
-				return false
+func tb(tb, tb tb) tb {
+	switch tb := tb {
+	case tb:
+		tb, tb := tb
+		for tb, tb := range tb {
+			tb, tb := tb
+			if tb {
+				return tb
 			}
 		}
-		return ok
-	case []any:
-		list, ok := got.([]any)
-		return ok && slices.EqualFunc(list, want, contains)
-	case json.Number:
-		number, ok := got.(json.Number)
-		return ok && sameNumber(number, want)
+		return tb
+	case tb:
+		tb, tb := tb
+		return tb
+	case tb:
+		tb, tb := tb
+		return tb
 	}
-	return got == want
+	return tb
 }
 
-func sameNumber(a, b json.Number) bool {
-	x, validX := new(big.Rat).SetString(a.String())
-	y, validY := new(big.Rat).SetString(b.String())
-	return validX && validY && x.Cmp(y) == 0
+func tb(tb, tb tb) tb {
+	tb, tb := tb
+	tb, tb := tb
+	return tb
 }

@@ -9,7 +9,7 @@
 //
 // A payload is a string with a JSON object, a value that encoding/json encodes as an object, or nil for an empty
 // object. Binary payloads are not supported. Each call waits for at most 30 seconds.
-package skeintest
+package tb
 
 import (
 	"context"
@@ -30,124 +30,98 @@ import (
 )
 
 const (
-	patience = 30 * time.Second
-	stopTime = 5 * time.Second // between SIGTERM and SIGKILL
-	freePort = "127.0.0.1:0"
+	tb = tb
+	tb = tb // between SIGTERM and SIGKILL
+	tb = tb
 )
 
 // Server is a running Skein.
-type Server struct {
-	Client *client.Client // calls its API
-	Router string         // host:port of the gRPC API, for a backend that makes its own client
-	Socket string         // URL for browsers, such as "ws://127.0.0.1:40731/socket"
-
-	t        testing.TB
-	handlers net.Listener
-	stop     func() // waits for the process to exit; may be called again
-}
+type tb tb
 
 // Start runs "skein dev" with further arguments, such as "--config", "skein.yaml", until the test ends. It uses free
 // ports and no API keys, so tests can run in parallel. If the test fails, it shows Skein's log.
 //
 // The program must be in PATH, or in the folder that the environment variable SKEIN_BIN names. It inherits the test's
 // environment, and uses any database or Redis that its configuration names.
-func Start(t testing.TB, args ...string) *Server {
-	t.Helper()
-	handlers, err := new(net.ListenConfig).Listen(t.Context(), "tcp", freePort)
-	if err != nil {
-		t.Fatalf("skeintest: %v", err)
+func tb(tb tb, tb tb) tb {
+	tb
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	t.Cleanup(func() { _ = handlers.Close() }) // the server of Serve may have closed it
+	tb // the server of Serve may have closed it
 
-	s := &Server{t: t, handlers: handlers}
-	s.launch(args)
+	tb := tb
+	tb
 
-	s.Client, err = client.New([]string{s.Router}, client.Options{})
-	if err != nil {
-		t.Fatalf("skeintest: %v", err)
+	tb, tb = tb
+	if tb {
+		tb
 	}
-	t.Cleanup(func() { _ = s.Client.Close() }) // the backend may have closed it
-	return s
+	tb // the backend may have closed it
+	return tb
 }
 
 // launch starts the process, and waits for its addresses.
-func (s *Server) launch(args []string) {
-	t := s.t
-	t.Helper()
+func (tb tb) tb(tb tb) {
+	tb := tb
+	tb
 
 	// The test's context ends before its cleanup functions run, which may still need Skein.
-	ctx, terminate := context.WithCancel(context.WithoutCancel(t.Context()))
-	t.Cleanup(terminate)
+	tb, tb := tb
+	tb
 
-	var log strings.Builder
-	cmd := command(ctx, args)
-	cmd.Env = append(os.Environ(), "APP_GRPC="+s.handlers.Addr().String())
-	cmd.Stderr = &log
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatalf("skeintest: %v", err)
+	var tb tb
+	tb := tb
+	tb = tb
+	tb = tb
+	tb, tb := tb
+	if tb {
+		tb
 	}
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("skeintest: %v; add the folder of the program skein to PATH, or name it in SKEIN_BIN", err)
+	if tb := tb; tb {
+		tb
 	}
 
-	s.stop = func() {
-		terminate()
-		_ = cmd.Wait() // the result is in cmd.ProcessState
-	}
-	t.Cleanup(func() {
-		s.stop()
-		if t.Failed() {
-			t.Logf("log of skein dev (%s):\n%s", cmd.ProcessState, &log)
-		}
-	})
+	tb = tb
 
-	timeout := time.AfterFunc(patience, terminate)
-	defer timeout.Stop()
+	tb
 
-	var addresses struct {
-		Socket string `json:"socket"`
-		GRPC   string `json:"grpc"`
+	tb := tb
+	defer tb()
+
+	var tb tb
+
+	if tb := tb; tb {
+		tb
 	}
-	if err := json.NewDecoder(stdout).Decode(&addresses); err != nil {
-		t.Fatalf("skeintest: skein dev did not start (%v); see its log below", err)
-	}
-	s.Socket = addresses.Socket
-	s.Router = addresses.GRPC
+	tb = tb
+	tb = tb
 }
 
-func command(ctx context.Context, args []string) *exec.Cmd {
-	program := "skein"
-	if folder := os.Getenv("SKEIN_BIN"); folder != "" {
-		program = folder + string(filepath.Separator) + program // Join would drop the folder "."
+func tb(tb tb, tb tb) tb {
+	tb := tb
+	if tb := tb; tb {
+		tb = tb // Join would drop the folder "."
 	}
 
-	defaults := []string{
-		"dev", "--output=json", "--api-keys=[]",
-		"--listen=" + freePort, "--grpc=" + freePort, "--http=", "--presence-grpc=", "--admin=",
-	}
-	cmd := exec.CommandContext(ctx, program, append(defaults, args...)...) //nolint:gosec // the test chooses both
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = stopTime
-	endWithParent(cmd)
-	return cmd
+	tb := tb
+
+	tb := tb //nolint:gosec // the test chooses both
+	tb = tb
+	tb = tb
+	tb
+	return tb
 }
 
 // Serve runs the gRPC server with the backend's handlers until the test ends. Skein gets its address in the
 // environment variable APP_GRPC, so name the handler like this in the configuration file:
 //
 //	handler: "grpc://${APP_GRPC:-127.0.0.1:50051}"
-func (s *Server) Serve(server *grpc.Server) {
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(s.handlers) }()
+func (tb tb) tb(tb tb) {
+	tb := tb
+	go tb()
 
-	s.t.Cleanup(func() {
-		s.stop() // first, because Skein still calls Leave for the clients of the test
-		server.Stop()
+	tb
 
-		err := <-served
-		if err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			s.t.Errorf("skeintest: serve the handlers: %v", err)
-		}
-	})
 }

@@ -34,7 +34,7 @@ func useBuiltProgram(t *testing.T) {
 	t.Setenv("SKEIN_BIN", filepath.Dir(process.Built(t, "skein")))
 }
 
-func TestExample(test *testing.T) { //nolint:thelper // the example has the name t
+func TestExample(test *testing.T) {
 	useBuiltProgram(test)
 	t = test
 	Example()

@@ -11,7 +11,7 @@ import (
 
 // revisions has the [fingerprint] of each text of the trigger function that databases store. The first is revision 1,
 // and the last is that of [changedSource].
-var revisions = []string{
+var revisions = []string{ //nolint:gochecknoglobals // a constant
 	"e27bcb73fe4fa7b611132a3e7f9999f24c736dbdadc50e2c7c39f7a27150726b",
 	"c272562213b3028d09ae906806cf26e7c187ba8e8d70df5875d7cc0616da9bf6", // 0.11.0
 	"4e996787de020fb8efea4a0eca2ce3d94423794d3d51cfc34f0b545b0567cce0", // 0.12.0
