@@ -94,7 +94,8 @@ type common struct {
 
 func defaults() *common {
 	return &common{
-		Router: []string{"127.0.0.1:5000"}, Presence: []string{"127.0.0.1:6000"}, Timeout: 5 * time.Second, Output: "table",
+		Router: []string{"127.0.0.1:5000"}, Presence: []string{"127.0.0.1:6000"}, Output: "table",
+		Timeout: command.DefaultTimeout,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/apikey"
@@ -25,6 +27,9 @@ import (
 )
 
 // This file connects commands to the routers and presence instances of a fleet.
+
+// DefaultTimeout is the default of --timeout.
+const DefaultTimeout = 5 * time.Second
 
 // Options say where a fleet is, and how to call it.
 type Options struct {
@@ -123,7 +128,17 @@ func (c *Client) Connect(ctx context.Context, address string) (*grpc.ClientConn,
 		return conn, nil
 	}
 	_ = conn.Close() // it never worked
+	if handshakeTimedOut(err) {
+		return nil, fmt.Errorf("%w; raise --timeout if the process is slow or paused", Plain(err))
+	}
 	return nil, Plain(err)
+}
+
+// handshakeTimedOut reports whether gRPC gave up a port that had accepted the connection. It keeps only the text of
+// that error.
+func handshakeTimedOut(err error) bool {
+	return strings.Contains(err.Error(), "handshake failed: "+context.DeadlineExceeded.Error()) ||
+		strings.Contains(err.Error(), net.ErrClosed.Error())
 }
 
 // secure is the result of [Options.Protection].
@@ -137,7 +152,10 @@ type secure struct {
 func (c *Client) DialOptions() ([]grpc.DialOption, error) {
 	s := &c.secure
 	s.once.Do(func() { s.dial, s.problem = c.Protection(telemetry.Nop(), "") })
-	return slices.Concat(s.dial, c.Dial), s.problem
+
+	// A handshake gets less time than a call, so that the next address is tried soon. --timeout extends both.
+	patience := failure.New(failure.Default + max(c.Timeout-DefaultTimeout, 0))
+	return slices.Concat(grpccall.ConnectionTimes(patience), s.dial, c.Dial), s.problem
 }
 
 // Protection returns the dial options for TLS and the API key. tel reports renewals of the
