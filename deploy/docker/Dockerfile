@@ -42,5 +42,6 @@ COPY --from=binaries /image/ /
 COPY --from=folders --chown=65532:65532 /image/ /
 USER 65532:65532
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=5 CMD ["/skein", "healthcheck"]
+# The check limits its own request to 2 s. This timeout also covers its start, which takes long on a busy machine.
+HEALTHCHECK --interval=5s --timeout=25s --start-period=30s --retries=5 CMD ["/skein", "healthcheck"]
 ENTRYPOINT ["/skein"]
