@@ -1,6 +1,7 @@
 // The sessions of the Flask and Express guides, with settings that write them in every request. django-and-rails.mjs
 // runs the same checks.
 
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -21,6 +22,7 @@ const secret = `whsec_${"A".repeat(44)}`;
 const flaskAdditions = `
 call_skein = lambda path, **body: None
 app.add_url_rule("/page", "page", lambda: "A page")
+app.add_url_rule("/csrf", "csrf", lambda: {"csrf": session.setdefault("csrf", str(uuid.uuid4()))})
 if "logout" not in app.view_functions:
     app.add_url_rule("/logout", "logout", lambda: session.clear() or {}, methods=["POST"])
 
@@ -48,6 +50,15 @@ for (const step of ["What the app still lacks", "Next steps"]) {
     await eventually("Flask", () => fetch(`http://${address}`).catch(() => false));
 
     await checkSessions(t, `http://${address}`, ["/token", "/messages/room:1"], "/messages/room:2");
+
+    await t.test("a JSON route can change the session on purpose", async () => {
+      const first = await fetch(`http://${address}/csrf`);
+      const cookie = first.headers.get("set-cookie")?.split(";")[0] ?? "";
+      const second = await fetch(`http://${address}/csrf`, { headers: { cookie } });
+
+      assert.deepEqual(await second.json(), await first.json());
+      assert.equal(second.headers.get("vary"), "Cookie");
+    });
   });
 }
 
