@@ -89,6 +89,38 @@ func TestFunctionWithoutCommentsIsUpdated(t *testing.T) {
 	}
 }
 
+func TestFunctionThatKnexBrokeIsRepairedAfterARestore(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	s := d.emptyApp(t, "")
+	s.carry(t, d, "node migrate.mjs knex", storedRecipe(t, "changed2.sql")+tasks)
+	s.edit("^--.*")
+
+	s.migrate("&schema=skein")
+	s.follow(change{"INSERT INTO tasks VALUES (1, 1)", "project:1", ""})
+}
+
+// adopt changes the event of the trigger function, and removes the comment that says that edits are replaced.
+const adopt = `DO $$BEGIN
+	EXECUTE replace(regexp_replace(pg_get_functiondef('skein.changed'::regproc), '-- Installed by.*', '', 'n'),
+		'''changed''', '''updated''');
+END$$`
+
+func TestMigrationKeepsAnAdoptedFunction(t *testing.T) {
+	t.Parallel()
+	d := newAppServer(t)
+	for _, sql := range []string{storedRecipe(t, "changed2.sql"), recipe(t)} {
+		s := d.emptyApp(t, "")
+		s.exec(sql, adopt)
+		want := s.sources()
+
+		expectOutput(t, s.migrate("&schema=skein"), "another function is named")
+		if s.sources() != want {
+			t.Error("the migration has replaced the edited function")
+		}
+	}
+}
+
 func TestEarlierMigrationReplacesTheFunctionAfterARestore(t *testing.T) {
 	t.Parallel()
 	s := newAppServer(t).app(t)
@@ -137,6 +169,7 @@ func TestReaderAcceptsEachStoredFunction(t *testing.T) {
 		"the current":       recipe(t),
 		"none":              recipe(t) + "DROP FUNCTION skein.changed",
 		"the application's": recipe(t) + own,
+		"an adopted one":    storedRecipe(t, "changed2.sql") + adopt,
 	} {
 		s := d.emptyApp(t, "")
 		s.exec(sql)

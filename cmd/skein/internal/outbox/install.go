@@ -1,9 +1,5 @@
 package outbox
 
-// ownFunctionSQL tests whether Skein has installed a row of pg_proc. Some dumps drop the comment, so the prefix of the
-// function's settings counts too.
-const ownFunctionSQL = `(prosrc ~ 'Installed by skein outbox|''skein[.]changed_''')`
-
 // changedSQL installs the trigger function for the table skein_outbox in the search path. It locks no table, and
 // writes nothing if the function is current. Readers do not need the function, so a role that may not install it
 // gets only a warning.

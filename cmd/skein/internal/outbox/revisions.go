@@ -9,13 +9,25 @@ import (
 	"strings"
 )
 
-// revisions has the [fingerprint] of each text of the trigger function that databases store. The first is revision 1,
-// and the last is that of [changedSource].
-var revisions = []string{ //nolint:gochecknoglobals // a constant
-	"e27bcb73fe4fa7b611132a3e7f9999f24c736dbdadc50e2c7c39f7a27150726b",
-	"c272562213b3028d09ae906806cf26e7c187ba8e8d70df5875d7cc0616da9bf6", // 0.11.0
-	"4e996787de020fb8efea4a0eca2ce3d94423794d3d51cfc34f0b545b0567cce0", // 0.12.0
-}
+// releasedFingerprints has the [fingerprint] of each text of the trigger function that databases store. The first is
+// revision 1, and the last is that of [changedSource].
+const releasedFingerprints = "e27bcb73fe4fa7b611132a3e7f9999f24c736dbdadc50e2c7c39f7a27150726b" +
+	" c272562213b3028d09ae906806cf26e7c187ba8e8d70df5875d7cc0616da9bf6" + // 0.11.0
+	" 4e996787de020fb8efea4a0eca2ce3d94423794d3d51cfc34f0b545b0567cce0" // 0.12.0
+
+// knexFingerprint is that of revision 2 after Knex has replaced its question marks.
+const knexFingerprint = "943bf71afbabcb388b16984c2a8407c2c98d78f41a508886b2868a768531c9e6"
+
+// ownFunctionSQL tests whether a row of pg_proc is Skein's. Without the first comment, its [fingerprint] decides:
+// some dumps drop that comment, but so do people who want to keep their edits.
+const ownFunctionSQL = `(strpos(prosrc, 'Installed by skein outbox') > 0 OR EXISTS (
+    SELECT FROM substring(prosrc FROM 'INSERT INTO ([^(]+[.]skein_outbox) [(]topic') target,
+      replace(replace(prosrc, quote_literal(target), 'OUTBOX_NAME'), target, 'OUTBOX_TABLE') neutral,
+      regexp_replace(regexp_replace(neutral, '[-]-.*', '', 'gn'), '[^!-~]+', '', 'g') code
+    WHERE strpos('` + releasedFingerprints + " " + knexFingerprint + `',
+      encode(sha256(convert_to(code, getdatabaseencoding())), 'hex')) > 0))`
+
+var revisions = strings.Fields(releasedFingerprints) //nolint:gochecknoglobals // a constant
 
 var (
 	revisionLabel = regexp.MustCompile(`<<revision_(\d+)>>`)

@@ -9,7 +9,7 @@ import (
 func TestCurrentFunctionIsTheLastRevision(t *testing.T) {
 	got := fingerprint(changedSource)
 	if got != revisions[len(revisions)-1] || revisionOf(changedSource) != len(revisions) {
-		t.Errorf("the function has changed: append %q to revisions, and raise the number in its label", got)
+		t.Errorf("the function has changed: append %q to releasedFingerprints, and raise its label", got)
 	}
 }
 
