@@ -75,7 +75,7 @@ class TokenPace {
 
 const usualTimeLimit = 10_000; // milliseconds
 
-const isPromise = (value) => typeof Object(value).then === "function";
+const isPromise = (value) => typeof Object(value).then === "function" && !Object(value).isSkeinReload;
 
 const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
 
@@ -1200,6 +1200,7 @@ function returnableFromEffect(promise) {
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
 
   for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  cleanup.isSkeinReload = true; // for isPromise
   return cleanup;
 }
 

@@ -137,6 +137,7 @@ function returnableFromEffect(promise) {
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
 
   for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  cleanup.isSkeinReload = true; // for isPromise
   return cleanup;
 }
 

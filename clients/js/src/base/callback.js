@@ -2,8 +2,12 @@
 
 export const usualTimeLimit = 10_000; // milliseconds
 
-/** @type {(value: unknown) => value is PromiseLike<unknown>} */
-export const isPromise = (value) => typeof Object(value).then === "function";
+/**
+ * isPromise reports whether the application wants the client to wait. The result of reload does not count, or a
+ * listener such as () => query.reload() would hold all later messages of its channel.
+ * @type {(value: unknown) => value is PromiseLike<unknown>}
+ */
+export const isPromise = (value) => typeof Object(value).then === "function" && !Object(value).isSkeinReload;
 
 /** @type {(name: string, milliseconds: number) => Error} */
 export const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);

@@ -8,5 +8,6 @@ export function returnableFromEffect(promise) {
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
 
   for (const name of /** @type {const} */ (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
+  cleanup.isSkeinReload = true; // for isPromise
   return cleanup;
 }

@@ -175,3 +175,20 @@ test("a list that returns keeps its items, handle and listeners, and other handl
   }
   assert.deepEqual([typing, other.state, site.errors], [[2, 3], "closed", []]);
 });
+
+for (const kind of ["query", "list"]) {
+  test(`a listener that returns reload of a ${kind} holds no later message`, async (t) => {
+    const { site, live } = await opened(t, kind);
+    const seen = [];
+    const room = site.client.join("room:1", { onLoad: () => live.reload() });
+    room.on("moved", () => live.reload());
+    room.on("said", ({ text }) => seen.push(text));
+    site.latency = 5000;
+    await site.pass(100);
+
+    site.publish("room:1", "moved");
+    site.publish("room:1", "said", { text: "hi" });
+    await site.pass(100);
+    assert.deepEqual(seen, ["hi"]);
+  });
+}
