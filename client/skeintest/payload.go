@@ -1,4 +1,4 @@
-package tb
+package skeintest
 
 import (
 	"bytes"
@@ -9,60 +9,60 @@ import (
 )
 
 // encode fails the test for an invalid payload, which a test that expects a rejection must not take for one.
-func tb(tb tb, tb tb) tb {
-	tb
-	if tb, tb := tb; tb {
-		tb = tb
+func encode(tb testing.TB, payload any) json.RawMessage {
+	tb.Helper()
+	if text, ok := payload.(string); ok {
+		payload = json.RawMessage(text)
 	}
 
-	tb, tb := tb
+	encoded, err := json.Marshal(payload)
 	switch {
-	case tb:
-		tb
-	case tb:
-		return tb
-	case tb:
-		tb
+	case err != nil:
+		tb.Fatalf("skeintest: invalid payload: %v", err)
+	case string(encoded) == "null":
+		return json.RawMessage("{}")
+	case encoded[0] != '{':
+		tb.Fatalf("skeintest: the payload %s is not a JSON object", encoded)
 	}
-	return tb
+	return encoded
 }
 
-func tb(tb tb, tb tb) tb {
-	tb
-	tb := tb
-	tb // large ids can differ and still have the same float64
+func decode(tb testing.TB, text json.RawMessage) any {
+	tb.Helper()
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber() // large ids can differ and still have the same float64
 
-	var tb tb
-	if tb := tb; tb {
-		tb
+	var value any
+	if err := decoder.Decode(&value); err != nil {
+		tb.Fatalf("skeintest: payload %s: %v", text, err)
 	}
-	return tb
+	return value
 }
 
 // contains reports whether two JSON values are equal, apart from fields that only the objects of got have.
-func tb(tb, tb tb) tb {
-	switch tb := tb {
-	case tb:
-		tb, tb := tb
-		for tb, tb := range tb {
-			tb, tb := tb
-			if tb {
-				return tb
+func contains(got, want any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		object, ok := got.(map[string]any)
+		for name, wanted := range want {
+			value, found := object[name]
+			if !found || !contains(value, wanted) {
+				return false
 			}
 		}
-		return tb
-	case tb:
-		tb, tb := tb
-		return tb
-	case tb:
-		tb, tb := tb
-		return tb
+		return ok
+	case []any:
+		list, ok := got.([]any)
+		return ok && slices.EqualFunc(list, want, contains)
+	case json.Number:
+		number, ok := got.(json.Number)
+		return ok && sameNumber(number, want)
 	}
-	return tb
+	return got == want
 }
 
-func tb(tb, tb tb) tb {
-	tb, tb := tb
-	tb, tb := tb
-	return tb
+func sameNumber(a, b json.Number) bool {
+	x, validX := new(big.Rat).SetString(a.String())
+	y, validY := new(big.Rat).SetString(b.String())
+	return validX && validY && x.Cmp(y) == 0
 }
