@@ -15,13 +15,8 @@ export interface PresenceOptions {
   params?: object;
 }
 
-/** An unsent message, whose payload has the type that `Outgoing` names for its event. */
-type Restored<Outgoing> = string extends keyof Outgoing ? RestoredMessage : {
-  [Event in keyof Outgoing & string]: RestoredMessage & { readonly event: Event; readonly payload: Outgoing[Event] };
-}[keyof Outgoing & string];
-
 /** `Incoming` maps the names of events to their payloads. */
-export interface ChannelOptions<Incoming = Record<string, unknown>, Unsent = RestoredMessage> extends PresenceOptions {
+export interface ChannelOptions<Incoming = Record<string, unknown>> extends PresenceOptions {
   /** The handlers of events. They can change with each render. `cursor` is the position to pass as `since` later. */
   on?: { [Event in keyof Incoming]?: (payload: Incoming[Event], cursor: string | null) => void };
   /** The position of the state that the component already has. It is read when the client or the topic changes. */
@@ -37,7 +32,7 @@ export interface ChannelOptions<Incoming = Record<string, unknown>, Unsent = Res
   /** Keeps the unsent messages of the topic across a reload, such as `sessionStorage`. It is read when the channel is opened. */
   store?: Store;
   /** Called for each unsent message of an earlier page, and with a SkeinClient also of an earlier component. */
-  onRestore?: (message: Unsent) => void;
+  onRestore?: (message: RestoredMessage) => void;
   /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `onError` of the client, or `console.error`. */
   onError?: (error: unknown) => void;
 }
@@ -72,7 +67,7 @@ type Arguments<Events, Rest extends unknown[]> = {
 export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
-  options?: ChannelOptions<Incoming, Restored<Outgoing>>,
+  options?: ChannelOptions<Incoming>,
 ): ChannelHandle<Outgoing>;
 
 export type ListHandle<Item = Record<string, unknown>, Outgoing = Record<string, object>> =
@@ -94,7 +89,7 @@ export interface Reloadable {
 export function useList<Item = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
-  options: Omit<ListOptions<Item>, "onRestore"> & { onRestore?: (message: Restored<Outgoing>) => void },
+  options: ListOptions<Item>,
 ): ListHandle<Item, Outgoing>;
 
 export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "status" | "error"> & Reloadable;
@@ -116,4 +111,4 @@ export function usePresence<Meta = Record<string, unknown>>(
   options?: PresenceOptions,
 ): PresenceEntries<Meta>;
 
-export {}; // keeps Arguments and Restored private
+export {}; // keeps Arguments private

@@ -93,7 +93,6 @@ test("TypeScript finds the types from both kinds of modules", () => {
     query.reload({ topics: [] });
     export const onClick: (event: Event) => void = useQuery<number>(client, "a", { load: "/a", headers: async () => new Headers() }).reload;
     useList(client, "a", { event: "item", load: "/a", refresh: 60_000, credentials: "include" }).reload();
-    useList<object, Events>(client, "a", { event: "item", load: "/a", onRestore: (m) => m.event === "cursor" && m.payload.x });
     export const reloaded: Promise<void> = query.reload();
     export const effect: () => void | (() => void) = useQuery(client, "a", { load: "/a" }).reload;
     const list = client.list("a", { event: "item", load: "/a" });
