@@ -10,7 +10,8 @@ import (
 const s = time.Second
 
 func TestRange(t *testing.T) {
-	for value, want := range map[time.Duration]bool{-s: false, 0: false, 3*s - 1: false, 3 * s: true, 20 * s: true, 21 * s: false} {
+	valid := map[time.Duration]bool{-s: false, 0: false, 3*s - 1: false, 3 * s: true, 20 * s: true, 21 * s: false}
+	for value, want := range valid {
 		err := failure.Check(failure.Option{FailureTimeout: value, FailureTimeoutSet: true})
 		if (err == nil) != want {
 			t.Errorf("%s: got %v, want valid: %v", value, err, want)

@@ -54,7 +54,8 @@ func TestSlowProcesses(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 13))
 		p := slowPlan{
-			slow:     pick(random, nobody, edgeLags, edgeLags, edgePauses, edgePauses, routerPauses, routerPauses, presencePauses),
+			slow: pick(random, nobody, edgeLags, edgeLags, edgePauses, edgePauses,
+				routerPauses, routerPauses, presencePauses),
 			length:   max(drawPause(random), drawPause(random)),
 			change:   pick(random, stays, stops, restarts, replaced, replaced, crashes, crashes, visited),
 			timeouts: drawTimeouts(seed),

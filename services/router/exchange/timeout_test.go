@@ -17,7 +17,9 @@ func TestPausedRouterFollowsTheShortestTimeout(t *testing.T) {
 	}{{15 * s, 13 * s, true}, {20 * s, 14 * s, false}, {3 * s, 2 * s, false}} {
 		now, timeout := time.Unix(1e9, 0), failure.New(15*s)
 		timeout.Limit(c.others)
-		x := exchange.New(exchange.Options{ID: "self", Now: func() time.Time { return now }, History: all, FailureTimeout: timeout})
+		x := exchange.New(exchange.Options{
+			ID: "self", Now: func() time.Time { return now }, History: all, FailureTimeout: timeout,
+		})
 		x.SetMembers([]*meshv1.Member{member("self", ready)})
 		before, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
 

@@ -37,7 +37,9 @@ func TestRelationsBetweenTimes(t *testing.T) {
 		},
 		"a publish outlasts the wait for a history": {topiclog.WaitTime + tick, route.BufferTimeout},
 		"a retried publish finds its key":           {2 * route.BufferTimeout, history.KeyTime},
-		"it also does after the longest silence":    {failure.Max + pump.HeartbeatInterval + route.BufferTimeout, history.KeyTime},
+		"it also does after the longest silence": {
+			failure.Max + pump.HeartbeatInterval + route.BufferTimeout, history.KeyTime,
+		},
 		"a vanished edge is noticed before an absence counts as a crash": {
 			failure.Max + pump.HeartbeatInterval + tick, ownership.FirstDoubt,
 		},
