@@ -76,8 +76,13 @@ const indent = (lines) => lines.map((line) => `  ${line}`);
 /** @type {(variable: string) => string} */
 const withDefault = (variable) => `  - ${variable}=\${${variable}:-${defaults[variable]}}`;
 
+/** @type {(options: Options) => string[]} */
+const copies = (options) =>
+  [...options.defaulted, ...options.lists.flatMap((name) => lists[name])]
+    .map((variable) => `  - ${copyOf(variable)}=\${${variable}:-${defaults[variable] ?? ""}}`);
+
 /** @type {Form} */
-function forCompose(options, root) {
+function forCompose2(options, root) {
   const plain = options.lists.flatMap((name) => lists[name]);
 
   return [
@@ -85,12 +90,12 @@ function forCompose(options, root) {
     ...options.defaulted.map((variable) => `  - ${root}/env/\${${variable}:+given/}${variable}.env`),
     ...plain.map((variable) => `  - ${root}/env/given\${${variable}:+/${variable}}.env`),
     "environment:",
-    ...[...options.defaulted, ...plain].map((variable) => `  ${copyOf(variable)}: \${${variable}:-}`),
+    ...copies(options),
   ];
 }
 
 /** @type {Form} */
-function forCompose1(options, root) {
+function forAnyCompose(options, root) {
   // Here the value itself is a segment of the path, which a URL cannot be.
   const urls = options.defaulted.filter((variable) => defaults[variable].includes("/"));
   const words = options.defaulted.filter((variable) => !urls.includes(variable));
@@ -98,8 +103,10 @@ function forCompose1(options, root) {
   return [
     "env_file:",
     ...words.map((variable) => `  - ${root}/env/given/\${${variable}:-}/../${variable}.env`),
-    ...options.lists.map((name) => `  - ${root}/v1/env/${name}.env`),
-    ...(urls.length > 0 ? ["environment:", ...urls.map(withDefault)] : []),
+    ...options.lists.map((name) => `  - ${root}/env/${name}.env`),
+    "environment:",
+    ...urls.map(withDefault),
+    ...copies(options),
   ];
 }
 
@@ -157,11 +164,11 @@ for (const [variable, value] of Object.entries(defaults)) {
 }
 for (const [name, variables] of Object.entries(lists)) {
   const receiver = name === "common" ? "every service" : `the service ${name}`;
-  write(`v1/env/${name}.env`, `The variables that ${receiver} takes from your shell or from .env.`, variables);
+  write(`env/${name}.env`, `The variables that ${receiver} takes from your shell or from .env.`, variables);
 }
 
 const withOutbox = [...services, "outbox"];
-for (const [folder, form] of Object.entries({ ".": forCompose, v1: forCompose1 })) {
+for (const [folder, form] of Object.entries({ ".": forAnyCompose, v2: forCompose2 })) {
   writeServices(`${folder}/options.yaml`, "The options of services that name their own images.", services,
     (service, root) => form(inDevelopment(service), root));
   writeServices(`${folder}/tags/images.yaml`, "Images and options of services without their own tag.", withOutbox,
@@ -169,7 +176,7 @@ for (const [folder, form] of Object.entries({ ".": forCompose, v1: forCompose1 }
   writeServices(`${folder}/tags/own/images.yaml`, "Images and options of services with their own tag.", services,
     (service, root) => [...image(service, `SKEIN_${service.toUpperCase()}_TAG`), ...form(inFleet(service), root)]);
 }
-writeServices("develop/podman.yaml", "The form of options.yaml for podman-compose.", services,
+writeServices("v2/podman.yaml", "The form of options.yaml for podman-compose.", services,
   (service, root) => forPodman(inDevelopment(service), root));
-writeServices("tags/podman.yaml", "The form of images.yaml for podman-compose.", withOutbox,
+writeServices("v2/tags/podman.yaml", "The form of images.yaml for podman-compose.", withOutbox,
   (service, root) => [...image(service, "SKEIN_TAG"), ...forPodman(inFleet(service), root)]);

@@ -47,7 +47,7 @@ x-tls: &tls
 
 # Each service extends a file in tags/ with its image, and with the options that it takes from your
 # shell or from .env. env/ has those, and the defaults for the demo page and for traces. Name none of them
-# under "environment" here, which would override a user's env_file. Only Compose 1 ends up in v1/;
+# under "environment" here, which would override a user's env_file. All but Compose 1 use v2/tags/;
 # docs/decisions/0048-options-in-compose.md explains the paths.
 x-options: &options
   options_file: podman   # only podman-compose expands a service's own variables
@@ -99,7 +99,7 @@ services:
     <<: *program
     extends:
       service: router
-      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_ROUTER_TAG:-}/../${options_file:-images}.yaml
+      file: v2/tags/${skein_v1:-${skein_v1:+/../../../}}/../tags/own/${SKEIN_ROUTER_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-router}
@@ -123,7 +123,7 @@ services:
     <<: *program
     extends:
       service: presence
-      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_PRESENCE_TAG:-}/../${options_file:-images}.yaml
+      file: v2/tags/${skein_v1:-${skein_v1:+/../../../}}/../tags/own/${SKEIN_PRESENCE_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-presence}
@@ -148,7 +148,7 @@ services:
     <<: *program
     extends:
       service: edge
-      file: v1/${skein_v1:-${skein_v1:-}}/../tags/own/${SKEIN_EDGE_TAG:-}/../${options_file:-images}.yaml
+      file: v2/tags/${skein_v1:-${skein_v1:+/../../../}}/../tags/own/${SKEIN_EDGE_TAG:-}/../${options_file:-images}.yaml
     build:
       <<: *image
       args: {SERVICE: skein-edge}
@@ -256,7 +256,7 @@ services:
     <<: *program
     extends:
       service: outbox
-      file: v1/${skein_v1:-${skein_v1:-}}/../tags/${options_file:-images}.yaml
+      file: v2/tags/${skein_v1:-${skein_v1:+/../../../}}/../tags/${options_file:-images}.yaml
     image: skein:${SKEIN_TAG:-local}
     profiles: [outbox]
     command: [outbox]

@@ -79,6 +79,13 @@ var setups = []setup{
 			env_file: $PWD/file.env}}" | tr -d '\t' >canary.yaml`,
 		config: "config --env-file dotenv.env -f $D/compose.yaml -f canary.yaml", winner: "dotenv", modern: true,
 	},
+	{
+		name: "a copy of the compose.yaml of 0.11.0",
+		config: `cp $D/compose.yaml $D/mine.yaml
+			[ ! -d $D/tags ] || git -C "$ROOT" show 75830970:deploy/compose/compose.yaml >$D/mine.yaml
+			config --env-file dotenv.env -f $D/mine.yaml`,
+		winner: "dotenv",
+	},
 	{name: "development with .env", config: "config --env-file dotenv.env -f $D/develop/compose.yaml"},
 	{name: "development with env_file", config: "config -f $D/develop/compose.yaml -f files.yaml"},
 }

@@ -15,11 +15,12 @@ x-args: &args
   VERSION: develop
   BINARIES: ${SKEIN_BINARIES:-compiled}
 
-# This is ../options.yaml, or its form for Compose 1 or podman-compose. See docs/decisions/0048-options-in-compose.md.
-x-options: &options ../v1/${skein_v1:-${skein_v1:-}}/../${options_file:-options}.yaml
+# This is ../v2/options.yaml, or its form for Compose 1 or podman-compose.
+# See docs/decisions/0048-options-in-compose.md.
+x-options: &options ../v2/tags/${skein_v1:-${skein_v1:+/../../../}}/../${options_file:-options}.yaml
 
 x-settings: &settings
-  options_file: develop/podman
+  options_file: podman
   SKEIN_CONFIG: /etc/skein/fleet.yaml
   SKEIN_WATCH_CONFIG: "true"
   SKEIN_INSECURE: "true"
