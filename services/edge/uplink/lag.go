@@ -3,6 +3,7 @@ package uplink
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/pump"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -16,6 +17,8 @@ const (
 	echoInterval = 3 * SweepInterval
 	// behindTime is the lag, or the pause of this process, from which the edge is behind.
 	behindTime = 4 * SweepInterval
+	// longSilence is the silence by which every stream has timed out with the default of failure_timeout.
+	longSilence = failure.Stream + pump.HeartbeatInterval
 )
 
 // lag is the measurement of one stream. It is guarded by the core's mu.
@@ -29,6 +32,7 @@ type lag struct {
 
 	progress uint64    // changes with each delivery, heartbeat and acknowledged step
 	heard    time.Time // when it last did
+	late     time.Time // when the stream was last behind or silent
 }
 
 // measureLag follows the echo of a stream, and sends the next one.
@@ -51,6 +55,10 @@ func (c *core) measureLag(p *routerStream) {
 		l.behind = true
 	}
 
+	if l.behind || l.silent(c.now) {
+		l.late = c.now
+	}
+
 	unproven := l.behind || p.delivered != l.covered
 	if l.echo == 0 && unproven && waited >= echoInterval {
 		l.echo = p.step(&meshv1.Interest{View: c.adopted.hash})
@@ -63,6 +71,30 @@ func (c *core) measureLag(p *routerStream) {
 func (l *lag) silent(now time.Time) bool {
 	owesEcho := l.echo != 0 && now.Sub(l.sent) >= pump.HeartbeatInterval
 	return owesEcho || now.Sub(l.heard) >= pump.HeartbeatInterval+behindTime
+}
+
+// mayHaveStalled reports whether the silence before the end of a stream can hide deliveries. A short one is taken for
+// a router that froze before its crash, and so ordered nothing, unless the other streams were held up too.
+func (c *core) mayHaveStalled(p *routerStream) bool {
+	if p.timedOut || c.now.Sub(p.lag.heard) >= longSilence {
+		return true
+	}
+	if !p.lag.silent(c.now) {
+		return false
+	}
+
+	othersHeldUp := false
+	for _, other := range c.streams {
+		if other == p {
+			continue
+		}
+		keptUp := other.lag.late.Before(p.lag.heard) && c.now.Sub(other.lag.heard) <= pump.HeartbeatInterval
+		if keptUp {
+			return false
+		}
+		othersHeldUp = true
+	}
+	return othersHeldUp
 }
 
 // notePause records that this process has not run, so that each owner may have a backlog for it.

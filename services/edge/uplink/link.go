@@ -193,6 +193,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 // end handles the end of the stream, or the failure to open it.
 func (r *receiver) end(err error) {
 	u := r.link.uplink
+	r.stream.timedOut = errors.Is(err, pump.ErrUnresponsive)
 	if status.Code(err) == codes.DeadlineExceeded {
 		r.stream.dismissed = true
 		u.deps.Pauses.Blame("Routers closed the streams of the edge, and its clients may have appeared offline.")

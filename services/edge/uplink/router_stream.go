@@ -27,6 +27,7 @@ type routerStream struct {
 	// Owned by the stream's sender until the stream ended, then by the core.
 	sent      atomic.Uint64 // seq of the last publish that was passed to gRPC
 	dismissed bool          // the router has ended the stream because this edge was silent
+	timedOut  bool          // this edge has ended it because the router was silent
 
 	// Guarded by the core's mu.
 	id          string // of the router, "" before its hello

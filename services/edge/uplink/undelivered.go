@@ -144,7 +144,7 @@ func (c *core) remainderOf(p *routerStream) remainder {
 		return settled
 	case p.lag.behind || p.dismissed:
 		return backlog
-	case p.view.ring.Has(p.id) && (separated || p.lag.silent(c.now)):
+	case p.view.ring.Has(p.id) && (separated || c.mayHaveStalled(p)):
 		return unknown
 	}
 	return nothing

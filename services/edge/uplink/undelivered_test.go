@@ -40,6 +40,11 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 		"wait end":                         late,
 		"wait end refuse":                  soon,
 		"wait end wait wait wait continue": never,
+		"freeze end refuse":                never,
+		"freeze end restart":               never,
+		"freeze time-out end refuse":       soon,
+		"freeze freeze end refuse":         soon,
+		"wait hear-other end refuse":       soon,
 	} {
 		t.Run(events, func(t *testing.T) {
 			b, both := newBench(t), viewOf("a", "b")
@@ -51,17 +56,20 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 			leaving := viewOf("a", "b")
 			leaving.Hash, leaving.Members[1].State = viewOf("a").GetHash(), meshv1.State_STATE_LEAVING
 			steps := map[string]func(){
-				"end":      func() { s.end(); survivor.report(viewOf("a")) },
-				"refuse":   func() { b.core.portClosed("b") },
-				"pause":    func() { b.now = b.now.Add(time.Second); b.pass(SweepInterval) },
-				"lag":      func() { s.deliverFor(time.Second, false) },
-				"catch-up": func() { s.deliverFor(time.Second, true) },
-				"dismiss":  func() { s.stream.dismissed = true },
-				"leave":    func() { s.report(leaving) },
-				"wait":     func() { b.pass(3 * time.Second) },
-				"greet":    func() { b.greet("b", 1) },
-				"restart":  func() { b.greet("b", 2) },
-				"continue": func() { s = b.attach("b", both) },
+				"end":        func() { s.end(); survivor.report(viewOf("a")) },
+				"refuse":     func() { b.core.portClosed("b") },
+				"pause":      func() { b.now = b.now.Add(time.Second); b.pass(SweepInterval) },
+				"lag":        func() { s.deliverFor(time.Second, false) },
+				"catch-up":   func() { s.deliverFor(time.Second, true) },
+				"dismiss":    func() { s.stream.dismissed = true },
+				"leave":      func() { s.report(leaving) },
+				"wait":       func() { b.pass(3 * time.Second) },
+				"freeze":     func() { survivor.deliverFor(2500*time.Millisecond, true) },
+				"hear-other": func() { survivor.deliverFor(SweepInterval, true) },
+				"time-out":   func() { s.stream.timedOut = true },
+				"greet":      func() { b.greet("b", 1) },
+				"restart":    func() { b.greet("b", 2) },
+				"continue":   func() { s = b.attach("b", both) },
 			}
 			for event := range strings.FieldsSeq(events) {
 				steps[event]()
