@@ -47,11 +47,9 @@ func EdgesOf(m *meshv1.AttachedEdges) Edges {
 	return edges
 }
 
-// AwaitedOf returns the edges of a report for which a joining router waits. For earlier releases, these are all.
+// AwaitedOf returns the edges of a report for which a joining router waits. Earlier releases name none: their
+// list includes the edges that have just stopped, which would delay each upgrade.
 func AwaitedOf(m *meshv1.AttachedEdges) Edges {
-	if m.GetAwaited() == nil {
-		return EdgesOf(m)
-	}
 	return EdgesOf(&meshv1.AttachedEdges{Edges: m.GetAwaited().GetEdges()})
 }
 
