@@ -32,7 +32,7 @@ services:
     healthcheck:
       test: [CMD, /skein, serve, healthcheck]
       interval: 5s
-      timeout: 3s
+      timeout: 25s
       start_period: 10s
     stop_grace_period: 60s # for a drain
     restart: unless-stopped
