@@ -15,7 +15,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -23,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/client/handler"
+	"github.com/skein-mesh/skein/pkg/bubble"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
@@ -94,7 +94,7 @@ func TestDoubtfulErrorsOutlastAnOutageButBlockNoSenderForever(t *testing.T) {
 		&pgconn.PgError{Severity: "ERROR", Code: "08P01"}: codes.Internal,
 		&pgconn.PgError{Severity: "FATAL", Code: "08P01"}: codes.Unavailable,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			service := onAnyPush(func(context.Context, *push) error { return fmt.Errorf("store: %w", cause) })
 			for _, key := range []string{"first", "second"} {
 				for second := range 121 {

@@ -20,7 +20,7 @@ var elsewhere = []struct {
 	file, test string
 }{
 	{ref{readme, "make dev"}, "tests/e2e/cli_test.go", "TestDev"},
-	{ref{readme, readmeFleet + " up"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, readmeFleet + " build"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, readmeFleet + " --profile observability up"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, readmeFleet + " run"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, "export SKEIN_EDGE_COUNT"}, "tests/compose/readme_test.go", "TestReadme"},
@@ -129,7 +129,7 @@ var rehearsed = []struct {
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
 	{ref{"docs/one-server-operations.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own image"},
-	{ref{"docs/deploy.md", readmeFleet + " up"}, "it needs a registry; tests/compose starts the same file with its own images"},
+	{ref{"docs/deploy.md", readmeFleet + " build"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/deploy.md", readmeFleet + " --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},

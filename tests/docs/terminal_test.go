@@ -87,7 +87,7 @@ func (r *reader) process(name, program string, args ...string) *process.Process 
 // endless lists commands that run until ctrl-C, and what they write when they are ready.
 var endless = []struct{ command, sign string }{
 	{"skein tail ", "Listening"},
-	{"bin/skein top", "elected"},
+	{"bin/skein top\n", "elected"},
 	{"bin/skein verify ", "All clients have joined"},
 	{"skein dev ", "is up"},
 	{"flask run ", "Running on"},

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/bubble"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -25,7 +26,7 @@ func TestClearHistoryFailsWhileAnEdgeOfTheTopicIsBehind(t *testing.T) {
 		"crashed":                 {before: "join lost wait"},
 		"stopped":                 {before: "join stop lost"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			b := &bench{t: t, now: time.Unix(1e9, 0)}
 			b.Exchange = exchange.New(exchange.Options{ID: "self", Now: func() time.Time { return b.now }, History: all})
 			b.SetMembers([]*meshv1.Member{member("self", ready)})

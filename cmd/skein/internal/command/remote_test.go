@@ -5,12 +5,13 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
 func TestTimeoutExtendsTheHandshake(t *testing.T) {
@@ -19,7 +20,7 @@ func TestTimeoutExtendsTheHandshake(t *testing.T) {
 		DefaultTimeout:   2 * time.Second,
 		30 * time.Second: 27 * time.Second,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			silent := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
 				conn, _ := net.Pipe()
 				return conn, nil
