@@ -87,7 +87,7 @@ handler-down handler-queues handler-saturated phx_join phx_leave retry_after_ms 
 email_verified error_handler gossip_cluster gossip_key handle_errors handle_out http-api invalid_scope ip_local_port_range least_conn
 least_outstanding_requests maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
 peer_queue_full postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout replication_ready
-all-groups env_file env-file no-recreate no_retry plain_push schema_search_path target_info
+all-groups env_file env-file given_to_skein_connect no-recreate no_retry plain_push schema_search_path target_info
 pg_locks pool_discard schema_filter server_reset_query_always step-refuses verify-ca
 last_event_id sse_request sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay subscriber_queue_full
 log-incomplete loop-stuck mixed-rules needs-restart too-old mixed-versions not_logged other-cluster other_cluster queue_full skein-cluster write_failed
