@@ -36,7 +36,7 @@ func (m *machine) wantEdges(t *testing.T, want string) {
 	t.Helper()
 	got := m.run(t, `docker inspect --format '{{join .Config.Env " " | printf "%q"}} {{.Config.Image}}' \
 		$(docker ps -aq --filter name=edge) | grep SKEIN_MAX_JOINS=77 |
-		sed -E 's/.*SKEIN_GROUP=?([a-z]*).*skein-edge:/\1 /' | sort | uniq -c | xargs`)
+		sed -E 's/.*SKEIN_GROUP=?([a-z]*).*skein-edge:/\1 /; s/.*skein-edge://' | sort | uniq -c | xargs`)
 	if got = strings.TrimSpace(got); got != want {
 		t.Fatalf("got the edges %q, want %q", got, want)
 	}
