@@ -117,6 +117,17 @@ var elsewhere = []struct {
 	{ref{"examples/python-inbox/README.md", "./run"}, "tests/inbox/browser_test.go", "TestInboxInChromium"},
 	{ref{"examples/workspace/README.md", "./run"}, "tests/workspace/browser_test.go", "TestWorkspaceInChromium"},
 	{ref{"examples/node-chat/README.md", "npm start"}, "tests/e2e/examples/chat_test.go", "TestNodeChat"},
+	{ref{"docs/go.md", "mkdir"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "createdb chat\n"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "go mod tidy\n"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "curl -b user=ada http"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "curl -b user=bob"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "psql"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "curl -b user=ada -X DELETE"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "curl -b user=ada -X POST"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "OTEL_"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "go mod tidy &&"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
+	{ref{"docs/go.md", "createdb chat_test"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
 }
 
 // rehearsed lists blocks that no test can run, with the reason. The tests run them with
@@ -129,7 +140,7 @@ var rehearsed = []struct {
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
 	{ref{"docs/one-server-operations.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own image"},
-	{ref{"docs/deploy.md", readmeFleet + " build"}, "it needs a registry; tests/compose starts the same file with its own images"},
+	{ref{"docs/deploy.md", readmeFleet + " up"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/deploy.md", readmeFleet + " --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
