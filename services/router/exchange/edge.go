@@ -33,13 +33,13 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 	var continued EdgeStream
 	if old := x.audience.Edges.Get(hello.GetId()); old != nil {
 		replaced, _ = old.Stream.(EdgeStream)
-		switch has, is := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
-		case has > is && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
+		switch oldIncarnation, newIncarnation := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
+		case oldIncarnation > newIncarnation && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
 			return nil, nil, ErrEarlierIncarnation
-		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.YieldsToBootstrap(x.opts.Now()):
+		case oldIncarnation == newIncarnation && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.YieldsToBootstrap(x.opts.Now()):
 			return nil, nil, ErrAttached
-		case has == is && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
-		case has == is:
+		case oldIncarnation == newIncarnation && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
+		case oldIncarnation == newIncarnation:
 			continued = replaced
 		case !old.Stopping: // its host may have restarted before the stream timed out
 			x.absence.EdgeLost(x.opts.Now())
@@ -75,20 +75,20 @@ func (x *Exchange) SlowEdges() fanout.Slow {
 
 // Interest applies one change to the topics of an edge. It returns the hash of a view
 // that this router had after it had applied the complete change.
-func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {
+func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 	edges := x.audience.Edges
-	if i.GetStopping() {
+	if change.GetStopping() {
 		x.begin()
 		edges.Stop(e.edge)
 		x.commit()
 	}
-	if fanout.Begins(i) {
+	if fanout.Begins(change) {
 		x.begin()
-		edges.Begin(e.edge, i)
+		edges.Begin(e.edge, change)
 		x.commit()
 		x.wake()
 	}
-	for _, topic := range i.GetAdd() {
+	for _, topic := range change.GetAdd() {
 		group := ring.Group(topic)
 		x.inGroup(group, func() {
 			if !edges.Interests.Add(topic, e.edge) {
@@ -100,18 +100,18 @@ func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {
 			}
 		})
 	}
-	for _, topic := range i.GetRemove() {
+	for _, topic := range change.GetRemove() {
 		x.inGroup(ring.Group(topic), func() { edges.Interests.Remove(topic, e.edge) })
 	}
 	x.mu.RLock()
-	view, advances := x.owners.Ring.Hash(), e.edge.Advances(i)
+	view, advances := x.owners.Ring.Hash(), e.edge.Advances(change)
 	x.mu.RUnlock()
 	if !advances { // an ordinary join or leave stops no other group
 		return view
 	}
 	x.begin()
 	defer x.commit()
-	e.edge.Advance(i)
+	e.edge.Advance(change)
 	return x.owners.Ring.Hash()
 }
 

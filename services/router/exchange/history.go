@@ -30,7 +30,7 @@ func (x *Exchange) SetHistories(limits func(topic string) *namespace.History, ru
 	x.begin()
 	defer x.commit()
 	if x.logs.Reload(limits, rules) {
-		x.reloaded = true
+		x.rulesReloaded = true
 		x.peers.SendAll(rulesOf(rules))
 	}
 }

@@ -23,7 +23,7 @@ func (x *Exchange) LinkUp(id string, link Link) {
 	defer x.commit()
 	x.linkDown(id)
 	x.peers.SetLink(id, link, x.opts.Now())
-	if x.reloaded { // possibly after the hello of this link
+	if x.rulesReloaded { // possibly after the hello of this link
 		link.Control(rulesOf(x.logs.Rules()))
 	}
 	x.absence.LinkUp(id, x.opts.Now()) // both before the edges, with which a joining peer becomes ready

@@ -69,11 +69,11 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	if len(b.GetTrace()) > 0 && x.opts.Trace != nil {
 		b, traced = x.opts.Trace.Order(b)
 	}
-	c := x.audience.Deliver(r.Group, b, flood)
-	x.groups[r.Group].delivered.Add(c)
-	x.traffic.Add(b.GetTopic(), c.Interests+c.Floods)
+	count := x.audience.Deliver(r.Group, b, flood)
+	x.groups[r.Group].delivered.Add(count)
+	x.traffic.Add(b.GetTopic(), count.Interests+count.Floods)
 	if traced != nil {
-		traced(Fanout{Interests: c.Interests, Floods: c.Floods, Subscriptions: c.Subscriptions, Dropped: c.FullEdges + c.FullRouters + c.FullBackends})
+		traced(Fanout{Interests: count.Interests, Floods: count.Floods, Subscriptions: count.Subscriptions, Dropped: count.FullEdges + count.FullRouters + count.FullBackends})
 	}
 }
 
@@ -82,7 +82,7 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 // Other sites never stop, and expect no outcome.
 func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
 	if !r.Backend && r.GetSite() == "" && x.members.Self() == ownership.StateLeaving {
-		x.busy.Store(x.opts.Now().UnixNano())
+		x.lastActive.Store(x.opts.Now().UnixNano())
 	}
 	x.chains.Record(r, o, x.opts.Now)
 	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)
@@ -93,16 +93,16 @@ func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
 
 // flood sends publishes without an owner to all edges. They are acknowledged after all receivers
 // have processed them, because another router may order the next message of the same publisher.
-func (x *Exchange) flood(late []publish.Request) {
-	if len(late) == 0 {
+func (x *Exchange) flood(ownerless []publish.Request) {
+	if len(ownerless) == 0 {
 		return
 	}
-	for _, r := range late {
+	for _, r := range ownerless {
 		x.logs.Flooded(r)
 		x.fanOut(r, r.GetBroadcast(), true)
 	}
 	x.fences.Begin(x.opts.Now(), func() {
-		for _, r := range late {
+		for _, r := range ownerless {
 			x.acknowledge(r, publish.Outcome{Owner: x.opts.ID})
 		}
 	})
@@ -112,11 +112,11 @@ func (x *Exchange) flood(late []publish.Request) {
 func (x *Exchange) ForwardDone(id string, link Link, ack *meshv1.PublishAck) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if f := x.routes.Take(id, link, ack.GetSeq()); f != nil {
-		g := x.groups[f.Group]
+	if forward := x.routes.Take(id, link, ack.GetSeq()); forward != nil {
+		g := x.groups[forward.Group]
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		x.routes.Acknowledged(f, ack)
+		x.routes.Acknowledged(forward, ack)
 	}
 }
 

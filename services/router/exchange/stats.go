@@ -69,20 +69,20 @@ func (x *Exchange) Stats() Stats {
 		Views: x.owners.Views, Routers: len(x.owners.Ring.Members()), BufferedBytes: x.budget.Used(), Outstanding: x.routes.Topics(),
 		Epochs: logs.Epochs, LostHistories: logs.Lost, Evicted: logs.Evicted, Histories: logs.Logs, HistoryBytes: logs.Bytes,
 	}
-	var c fanout.Count
+	var delivered fanout.Count
 	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
-		c.Add(g.delivered)
+		delivered.Add(g.delivered)
 		s.Congested += g.rejected
 		s.Registrations += g.registered
 		for from, n := range g.publishes {
 			s.Publishes[from] += n
 		}
 	}
-	total := func(n int) uint64 { return uint64(n) } //nolint:gosec // a count
-	s.Interests, s.Floods, s.Subscriptions = total(c.Interests), total(c.Floods), total(c.Subscriptions)
+	unsigned := func(n int) uint64 { return uint64(n) } //nolint:gosec // a count
+	s.Interests, s.Floods, s.Subscriptions = unsigned(delivered.Interests), unsigned(delivered.Floods), unsigned(delivered.Subscriptions)
 	s.Drops = [Drops]uint64{
-		DropEdgeQueueFull: total(c.FullEdges), DropPeerQueueFull: total(c.FullRouters) + routed.LinkFull.Load(),
-		DropSubscriberQueueFull: total(c.FullBackends), DropBufferFull: x.budget.Refused(), DropNoOwner: routed.NoOwner.Load(),
+		DropEdgeQueueFull: unsigned(delivered.FullEdges), DropPeerQueueFull: unsigned(delivered.FullRouters) + routed.LinkFull.Load(),
+		DropSubscriberQueueFull: unsigned(delivered.FullBackends), DropBufferFull: x.budget.Refused(), DropNoOwner: routed.NoOwner.Load(),
 	}
 	for id := range x.audience.Edges.Attached() {
 		s.Edges++
