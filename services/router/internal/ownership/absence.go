@@ -13,9 +13,9 @@ import (
 // An absence ends the epochs three times: after 30 s, 2 minutes and 8 minutes. Each time covers what an absent
 // router has acknowledged until then. The times end, so that a host that never returns causes no endless refetches.
 const (
-	FirstDoubt  = 30 * time.Second
-	LastDoubt   = doubtFactor * doubtFactor * FirstDoubt
-	doubtFactor = 4
+	FirstDoubt   = 30 * time.Second
+	LastDoubt    = endAgeFactor * endAgeFactor * FirstDoubt
+	endAgeFactor = 4
 )
 
 // reportTime is the time in which a report usually reaches the peers. A later one costs a refetch, but no message.
@@ -37,18 +37,18 @@ type Absence struct {
 	members *Members
 	owners  *Owners
 
-	routers   []ring.Member // empty without an absence
-	fleet     int           // the number of routers with which the absent ones count as replaced
-	survivors int           // the most routers that the view has had since the latest loss
-	began     time.Time     // when the first one left the view; zero if a peer has reported them
-	since     time.Time     // when the latest one did
-	next      time.Duration // the age at which the epochs end next
-	serving   bool          // an edge was lost too, so the routers may still serve
+	absent     []ring.Member // empty without an absence
+	fleetSize  int           // the number of routers with which the absent ones count as replaced
+	survivors  int           // the most routers that the view has had since the latest loss
+	firstLoss  time.Time     // when the first one left the view; zero if a peer has reported them
+	latestLoss time.Time     // when the latest one did
+	nextEndAge time.Duration // the age at which the epochs end next
+	mayServe   bool          // an edge was lost too, so the routers may still serve
 
-	view     ring.Ring
-	entered  bool // this router has been in the view, so it can have histories
-	isolated bool
-	edgeLost time.Time
+	view       ring.Ring
+	entered    bool // this router has been in the view, so it can have histories
+	isolated   bool
+	edgeLostAt time.Time
 
 	reported      []string // the last report to the peers
 	reportedSince time.Time
@@ -61,31 +61,31 @@ type Absence struct {
 func NewAbsence(m *Members, o *Owners) *Absence { return &Absence{members: m, owners: o} }
 
 // EdgeLost reports that an edge may now be served by other routers alone.
-func (a *Absence) EdgeLost(now time.Time) { a.edgeLost = now }
+func (a *Absence) EdgeLost(now time.Time) { a.edgeLostAt = now }
 
 // Update follows the view and the time. It reports whether the epochs that exist now must end.
 func (a *Absence) Update(now time.Time) (end bool) {
-	change := a.follow(now)
-	if len(a.routers) == 0 {
+	change := a.followView(now)
+	if len(a.absent) == 0 {
 		return false
 	}
 	defer a.reportChange(now)
-	a.serving = a.serving || now.Sub(a.edgeLost) < Lately
+	a.mayServe = a.mayServe || now.Sub(a.edgeLostAt) < Lately
 
 	givenUp := a.givenUp()
-	timeUp := !a.isolated && a.advance(now) // nobody reads the histories of an isolated router
+	timeUp := !a.isolated && a.advanceSchedule(now) // nobody reads the histories of an isolated router
 	risky := change.any() && !a.returning(change, now) && !a.restarting(change, now)
-	if end = a.serving && (risky || timeUp); end {
+	if end = a.mayServe && (risky || timeUp); end {
 		a.ends++
 		a.cause = a.awaited()
 	}
 
-	a.routers = slices.DeleteFunc(a.routers, func(r ring.Member) bool { return a.view.Has(r.ID) })
+	a.absent = slices.DeleteFunc(a.absent, func(r ring.Member) bool { return a.view.Has(r.ID) })
 	a.survivors = max(a.survivors, len(a.view.Members()))
-	replaced := len(a.view.Members()) >= a.fleet
-	crashed := timeUp && !a.serving
-	if len(a.routers) == 0 || replaced || crashed || givenUp && risky {
-		a.routers, a.fleet, a.serving = nil, 0, false
+	replaced := len(a.view.Members()) >= a.fleetSize
+	crashed := timeUp && !a.mayServe
+	if len(a.absent) == 0 || replaced || crashed || givenUp && risky {
+		a.absent, a.fleetSize, a.mayServe = nil, 0, false
 	}
 	return end
 }
@@ -99,8 +99,8 @@ type viewChange struct {
 
 func (c viewChange) any() bool { return len(c.gained) > 0 || c.leaves || c.resumes }
 
-// follow adopts the current view, and adds the routers that it has lost.
-func (a *Absence) follow(now time.Time) (c viewChange) {
+// followView adopts the current view, and adds the routers that it has lost.
+func (a *Absence) followView(now time.Time) (c viewChange) {
 	isolated := a.owners.Isolated && !a.owners.Tolerated
 	c.resumes = a.isolated && !isolated
 	a.isolated = isolated
@@ -113,16 +113,16 @@ func (a *Absence) follow(now time.Time) (c viewChange) {
 		c.gained = a.others(a.view, before)
 		c.leaves = before.Has(a.owners.Self) && !a.view.Has(a.owners.Self)
 		a.entered = a.entered || a.view.Has(a.owners.Self)
-		a.add(before, now)
+		a.addLost(before, now)
 	}
 	return c
 }
 
 // returning reports whether only the absent processes come back: all of them, or some within [Lately].
 func (a *Absence) returning(c viewChange, now time.Time) bool {
-	same := !slices.ContainsFunc(c.gained, func(r ring.Member) bool { return !slices.Contains(a.routers, r) })
-	brief := now.Sub(a.began) < Lately && a.members.Self() != StateLeaving
-	return same && (len(c.gained) == len(a.routers) || brief)
+	same := !slices.ContainsFunc(c.gained, func(r ring.Member) bool { return !slices.Contains(a.absent, r) })
+	brief := now.Sub(a.firstLoss) < Lately && a.members.Self() != StateLeaving
+	return same && (len(c.gained) == len(a.absent) || brief)
 }
 
 // restarting reports whether a survivor leaves as planned, or a new router takes the place of such a survivor, and
@@ -131,8 +131,8 @@ func (a *Absence) returning(c viewChange, now time.Time) bool {
 // A router beyond the number of survivors, or with the id of an absent one, shows that an absent router may have
 // exited. No later end is certain to follow its last messages.
 func (a *Absence) restarting(c viewChange, now time.Time) bool {
-	succeeds := slices.ContainsFunc(a.routers, func(r ring.Member) bool { return a.view.Has(r.ID) })
-	if c.resumes || succeeds || len(a.view.Members()) > a.survivors {
+	idReturned := slices.ContainsFunc(a.absent, func(r ring.Member) bool { return a.view.Has(r.ID) })
+	if c.resumes || idReturned || len(a.view.Members()) > a.survivors {
 		return false
 	}
 	if !a.entered { // it only gets to know the survivors
@@ -147,42 +147,42 @@ func (a *Absence) restarting(c viewChange, now time.Time) bool {
 func (a *Absence) carriedBy(peer string, now time.Time) bool {
 	reports := a.owners.peers[peer].Reports
 	unknown := func(r ring.Member) bool { return !slices.Contains(reports.Absent, r.ID) }
-	return !slices.ContainsFunc(a.routers, unknown) && doubtAfter(now.Sub(reports.AbsentSince)) <= a.next
+	return !slices.ContainsFunc(a.absent, unknown) && endAgeAfter(now.Sub(reports.AbsentSince)) <= a.nextEndAge
 }
 
 // givenUp reports whether only a change of the view is left to end the epochs.
-func (a *Absence) givenUp() bool { return a.next > LastDoubt }
+func (a *Absence) givenUp() bool { return a.nextEndAge > LastDoubt }
 
-// doubtAfter returns the age at which an absence of this age ends the epochs next, or more than [LastDoubt].
-func doubtAfter(age time.Duration) time.Duration {
+// endAgeAfter returns the age at which an absence of this age ends the epochs next, or more than [LastDoubt].
+func endAgeAfter(age time.Duration) time.Duration {
 	next := FirstDoubt
 	for next <= min(age, LastDoubt) {
-		next *= doubtFactor
+		next *= endAgeFactor
 	}
 	return next
 }
 
-// advance reports whether a time to end the epochs has come, and chooses the next one.
-func (a *Absence) advance(now time.Time) (due bool) {
-	before := a.next
-	a.next = max(before, doubtAfter(now.Sub(a.since)))
-	return a.next > before
+// advanceSchedule reports whether a time to end the epochs has come, and chooses the next one.
+func (a *Absence) advanceSchedule(now time.Time) (due bool) {
+	before := a.nextEndAge
+	a.nextEndAge = max(before, endAgeAfter(now.Sub(a.latestLoss)))
+	return a.nextEndAge > before
 }
 
-// add adds the routers that the view has lost, unless they are leaving as planned.
-func (a *Absence) add(before ring.Ring, now time.Time) {
+// addLost adds the routers that the view has lost, unless they are leaving as planned.
+func (a *Absence) addLost(before ring.Ring, now time.Time) {
 	for _, r := range a.others(before, a.view) {
 		if a.members.Router(r.ID).GetState() == meshv1.State_STATE_LEAVING {
 			continue
 		}
-		if len(a.routers) == 0 {
-			a.began = now
+		if len(a.absent) == 0 {
+			a.firstLoss = now
 		}
 		if a.givenUp() { // the fleet has had this size for long, so it is complete when it has it again
-			a.fleet = 0
+			a.fleetSize = 0
 		}
-		a.routers, a.since, a.next = append(a.routers, r), now, FirstDoubt
-		a.fleet, a.survivors = max(a.fleet, len(before.Members())), len(a.view.Members())
+		a.absent, a.latestLoss, a.nextEndAge = append(a.absent, r), now, FirstDoubt
+		a.fleetSize, a.survivors = max(a.fleetSize, len(before.Members())), len(a.view.Members())
 	}
 }
 
@@ -198,10 +198,10 @@ func (a *Absence) others(in, notIn ring.Ring) (routers []ring.Member) {
 
 // awaited returns the ids of the absent routers, if they may still serve.
 func (a *Absence) awaited() (ids []string) {
-	if !a.serving {
+	if !a.mayServe {
 		return nil
 	}
-	for _, r := range a.routers {
+	for _, r := range a.absent {
 		ids = append(ids, r.ID)
 	}
 	return ids
@@ -209,15 +209,15 @@ func (a *Absence) awaited() (ids []string) {
 
 func (a *Absence) report(now time.Time) *meshv1.PeerRequest {
 	return &meshv1.PeerRequest{Absence: &meshv1.Absence{
-		Routers: a.awaited(), Fleet: int64(a.fleet), Age: durationpb.New(now.Sub(a.since)), Updated: true,
+		Routers: a.awaited(), Fleet: int64(a.fleetSize), Age: durationpb.New(now.Sub(a.latestLoss)), Updated: true,
 	}}
 }
 
 // reportChange keeps the peers informed, because they rely on this router to carry on what it has reported.
 func (a *Absence) reportChange(now time.Time) {
 	awaited := a.awaited()
-	if !slices.Equal(awaited, a.reported) || a.serving && !a.since.Equal(a.reportedSince) {
-		a.reported, a.reportedSince = awaited, a.since
+	if !slices.Equal(awaited, a.reported) || a.mayServe && !a.latestLoss.Equal(a.reportedSince) {
+		a.reported, a.reportedSince = awaited, a.latestLoss
 		a.reportedAt = now
 		a.owners.peers.SendAll(a.report(now))
 	}
@@ -225,7 +225,7 @@ func (a *Absence) reportChange(now time.Time) {
 
 // LinkUp reports the absence to a peer. A new router would otherwise never end the epochs that it takes over.
 func (a *Absence) LinkUp(id string, now time.Time) {
-	if a.serving {
+	if a.mayServe {
 		a.reportedAt = now
 		a.owners.peers.Send(id, a.report(now))
 	}
@@ -234,7 +234,7 @@ func (a *Absence) LinkUp(id string, now time.Time) {
 // Announced reports whether a joining router may become ready. If gossip overtook its report, the peers would not
 // know that it carries on the absence, and would end their epochs.
 func (a *Absence) Announced(now time.Time) bool {
-	return !a.serving || now.Sub(a.reportedAt) >= reportTime
+	return !a.mayServe || now.Sub(a.reportedAt) >= reportTime
 }
 
 // Reported records the absence that a peer has reported. This router adopts it if it has started too late to
@@ -246,18 +246,18 @@ func (a *Absence) Reported(peer string, report *meshv1.Absence, now time.Time) {
 		reports.Absent, reports.AbsentSince = report.GetRouters(), since
 		a.owners.peers.SetReports(peer, reports)
 	}
-	if a.members.Self() == StateReady || a.serving || len(report.GetRouters()) == 0 {
+	if a.members.Self() == StateReady || a.mayServe || len(report.GetRouters()) == 0 {
 		return
 	}
-	a.routers, a.began = nil, time.Time{}
+	a.absent, a.firstLoss = nil, time.Time{}
 	for _, id := range report.GetRouters() {
 		if id != a.owners.Self {
-			a.routers = append(a.routers, ring.Member{ID: id})
+			a.absent = append(a.absent, ring.Member{ID: id})
 		}
 	}
-	a.fleet, a.serving = int(report.GetFleet()), len(a.routers) > 0
-	a.survivors = a.fleet - len(report.GetRouters())
-	a.since, a.next = since, doubtAfter(now.Sub(since))
+	a.fleetSize, a.mayServe = int(report.GetFleet()), len(a.absent) > 0
+	a.survivors = a.fleetSize - len(report.GetRouters())
+	a.latestLoss, a.nextEndAge = since, endAgeAfter(now.Sub(since))
 }
 
 // Notice describes an absence to operators.
@@ -273,12 +273,12 @@ type Notice struct {
 // Notice returns the current absence. It omits one that may still end within [Lately] without any effect.
 func (a *Absence) Notice(now time.Time) Notice {
 	n := Notice{Ends: a.ends, Cause: a.cause}
-	if !a.serving || now.Sub(a.began) < Lately {
+	if !a.mayServe || now.Sub(a.firstLoss) < Lately {
 		return n
 	}
-	n.Routers, n.Since = a.reported, a.since
+	n.Routers, n.Since = a.reported, a.latestLoss
 	if !a.givenUp() {
-		n.Next = a.since.Add(a.next)
+		n.Next = a.latestLoss.Add(a.nextEndAge)
 	}
 	return n
 }

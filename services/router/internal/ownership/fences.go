@@ -25,15 +25,15 @@ type Fences struct {
 type fence struct {
 	pending  []func() bool
 	deadline time.Time
-	then     func()
+	done     func()
 }
 
 // NewFences returns fences for these receivers.
 func NewFences(receivers ...Receivers) *Fences { return &Fences{receivers: receivers} }
 
-// Begin sends a fence. A later call of Complete calls then.
-func (fs *Fences) Begin(now time.Time, then func()) {
-	f := fence{deadline: now.Add(FenceTime), then: then}
+// Begin sends a fence. A later call of Complete calls done.
+func (fs *Fences) Begin(now time.Time, done func()) {
+	f := fence{deadline: now.Add(FenceTime), done: done}
 	for _, r := range fs.receivers {
 		f.pending = append(f.pending, r.Fence())
 	}
@@ -48,7 +48,7 @@ func (fs *Fences) Complete(now time.Time) {
 		if len(f.pending) > 0 && now.Before(f.deadline) {
 			return
 		}
-		f.then()
+		f.done()
 		fs.open = slices.Delete(fs.open, 0, 1)
 	}
 }

@@ -53,14 +53,14 @@ type Groups struct {
 	Sites   Sites // nil without a bridge; set it before the first call
 	verdict atomic.Pointer[Verdict]
 
-	mu      sync.Mutex                // guards the fields below
-	own     []string                  // the routers that gossip lists now
-	met     map[ring.Member]time.Time // when it last listed each
-	edges   map[string]*witness       // by id
-	started time.Time
-	since   time.Time // when the standing began
-	foreign time.Time // until when the other group counts as another fleet
-	used    bool
+	mu             sync.Mutex                // guards the fields below
+	own            []string                  // the routers that gossip lists now
+	met            map[ring.Member]time.Time // when it last listed each
+	edges          map[string]*witness       // by id
+	startedAt      time.Time
+	standingSince  time.Time // when the standing began
+	neighbourUntil time.Time // until when the other group counts as another fleet
+	used           bool
 }
 
 // Sites is what a router learns through the bridge.
@@ -73,19 +73,19 @@ type Sites interface {
 
 // witness is what one edge has said.
 type witness struct {
-	attached bool
-	other    bool                 // it counted for another group in the last verdict
-	adopted  []string             // the routers that it serves, according to its stream
-	probe    *meshv1.ProbeRequest // nil if there is no recent one
-	heard    time.Time            // when it last probed, or was first deterred
-	deterred time.Time            // when its bootstrap stream was first rejected
+	attached    bool
+	servesOther bool                 // it counted for another group in the last verdict
+	adopted     []string             // the routers that it serves, according to its stream
+	probe       *meshv1.ProbeRequest // nil if there is no recent one
+	heardAt     time.Time            // when it last probed, or was first deterred
+	deterredAt  time.Time            // when its bootstrap stream was first rejected
 }
 
 // NewGroups returns the state of a router that starts.
 func NewGroups(self ring.Member, now time.Time) *Groups {
 	g := &Groups{
 		own: []string{self.ID}, met: map[ring.Member]time.Time{self: now}, edges: map[string]*witness{},
-		started: now, since: now,
+		startedAt: now, standingSince: now,
 	}
 	g.verdict.Store(&Verdict{})
 	return g
@@ -100,12 +100,12 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 	defer g.mu.Unlock()
 	g.own = nil
 	for _, r := range routers {
-		g.own, g.met[process(r)] = append(g.own, r.GetId()), now
+		g.own, g.met[ringMember(r)] = append(g.own, r.GetId()), now
 	}
 	slices.Sort(g.own)
 	maps.DeleteFunc(g.met, func(_ ring.Member, last time.Time) bool { return now.Sub(last) > metLifetime })
 	for id, w := range g.edges {
-		if now.Sub(w.heard) > probeLifetime {
+		if now.Sub(w.heardAt) > probeLifetime {
 			w.probe = nil
 			if !w.attached {
 				delete(g.edges, id)
@@ -119,7 +119,7 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w := g.witness(edge)
+	w := g.ensureWitness(edge)
 	w.attached, w.adopted = true, routers
 	w.probe = &meshv1.ProbeRequest{Reaches: w.probe.GetReaches()} // the rest was about an earlier view
 	g.judge(now)
@@ -129,17 +129,17 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 func (g *Groups) Detached(edge string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.witness(edge).attached = false
+	g.ensureWitness(edge).attached = false
 }
 
 // Probed records a probe, and reports whether its edge serves another group.
 func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	w := g.witness(probe.GetEdge())
-	w.probe, w.heard = probe, now
+	w := g.ensureWitness(probe.GetEdge())
+	w.probe, w.heardAt = probe, now
 	g.judge(now)
-	return w.other
+	return w.servesOther
 }
 
 // Deters reports whether to reject the bootstrap stream of an edge. An edge stays with the first router that responds,
@@ -155,11 +155,11 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	if v.Standing != Outside || v.Lasted < GatherTime || len(v.Own) > len(v.Other) || !probed {
 		return false
 	}
-	w := g.witness(edge)
-	if now.Sub(w.deterred) > probeLifetime {
-		w.deterred, w.heard = now, now
+	w := g.ensureWitness(edge)
+	if now.Sub(w.deterredAt) > probeLifetime {
+		w.deterredAt, w.heardAt = now, now
 	}
-	if now.Sub(w.deterred) < GatherTime {
+	if now.Sub(w.deterredAt) < GatherTime {
 		return true
 	}
 	w.probe = nil // the routers that it named have not responded either
@@ -167,7 +167,7 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	return false
 }
 
-func (g *Groups) witness(edge string) *witness {
+func (g *Groups) ensureWitness(edge string) *witness {
 	if g.edges[edge] == nil {
 		g.edges[edge] = &witness{}
 	}
@@ -183,7 +183,7 @@ func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 		}
 	} else {
 		for _, r := range w.probe.GetServes() {
-			routers = append(routers, process(r))
+			routers = append(routers, ringMember(r))
 		}
 	}
 	for r := range g.met {
@@ -198,15 +198,15 @@ func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 func (g *Groups) judge(now time.Time) {
 	v := &Verdict{Own: g.own}
 	var reaches []string // what the edges of this group list
-	served, local := false, false
+	hasOwnEdge, sameSite := false, false
 	for id, w := range g.edges {
 		routers, remote, connected := g.otherGroup(w), false, false
 		if len(routers) > 0 && g.Sites != nil {
 			remote, connected = g.Sites.Locate(routers)
 		}
-		w.other = len(routers) > 0 && !connected
-		if w.other {
-			local = local || !remote
+		w.servesOther = len(routers) > 0 && !connected
+		if w.servesOther {
+			sameSite = sameSite || !remote
 			if w.probe.GetStranded() {
 				v.Stranded = append(v.Stranded, id)
 			}
@@ -214,7 +214,7 @@ func (g *Groups) judge(now time.Time) {
 				v.Other = append(v.Other, r.ID)
 			}
 		} else if w.attached && len(routers) == 0 {
-			served, reaches = true, append(reaches, w.probe.GetReaches()...)
+			hasOwnEdge, reaches = true, append(reaches, w.probe.GetReaches()...)
 		}
 	}
 	v.Other = slices.Compact(slices.Sorted(slices.Values(v.Other)))
@@ -222,9 +222,9 @@ func (g *Groups) judge(now time.Time) {
 	mutual := slices.ContainsFunc(reaches, func(id string) bool { return slices.Contains(v.Other, id) })
 	switch {
 	case len(v.Other) == 0:
-	case !mutual && (served || now.Before(g.foreign)):
+	case !mutual && (hasOwnEdge || now.Before(g.neighbourUntil)):
 		v.Standing = Neighbour
-	case !local:
+	case !sameSite:
 		v.Standing = Unbridged
 	case mutual:
 		v.Standing = Divided
@@ -232,19 +232,19 @@ func (g *Groups) judge(now time.Time) {
 		v.Standing = Outside
 	}
 	if v.Standing != g.Verdict().Standing {
-		g.since = now
+		g.standingSince = now
 	}
-	v.Lasted = now.Sub(g.since)
+	v.Lasted = now.Sub(g.standingSince)
 	if mutual {
-		g.foreign = time.Time{}
-	} else if served && v.Standing == Neighbour && v.Lasted >= GatherTime { // a new edge can err for a moment
-		g.foreign = now.Add(neighbourTime)
+		g.neighbourUntil = time.Time{}
+	} else if hasOwnEdge && v.Standing == Neighbour && v.Lasted >= GatherTime { // a new edge can err for a moment
+		g.neighbourUntil = now.Add(neighbourTime)
 	}
-	g.used = g.used || served || len(g.own) > 1
-	v.Unused = !g.used && now.Sub(g.started) >= UnusedTime && (g.Sites == nil || !g.Sites.Relays())
+	g.used = g.used || hasOwnEdge || len(g.own) > 1
+	v.Unused = !g.used && now.Sub(g.startedAt) >= UnusedTime && (g.Sites == nil || !g.Sites.Relays())
 	g.verdict.Store(v)
 }
 
-func process(r *meshv1.Member) ring.Member {
+func ringMember(r *meshv1.Member) ring.Member {
 	return ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}
 }

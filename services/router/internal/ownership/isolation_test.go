@@ -47,6 +47,6 @@ func TestNewOwnerWaitsUntilACutOffRouterHasStopped(t *testing.T) {
 	a := newFleet("a b").get("a")
 	a.members.Set([]*meshv1.Member{a.Member})
 	if a.members.Yielded(start.Add(SilenceTime)) || !a.members.Yielded(start.Add(YieldTime)) {
-		t.Errorf("the wait ends after %v, want %v", a.members.yielded.Sub(start), YieldTime)
+		t.Errorf("the wait ends after %v, want %v", a.members.yieldedAt.Sub(start), YieldTime)
 	}
 }

@@ -35,12 +35,12 @@ type Owners struct {
 	// Tolerated is set with Isolated while the silence is too short for others to have taken over.
 	Tolerated bool
 
-	peers    publish.Peers
-	earlier  []ring.Ring        // views whose owners may not have released their topics
-	recent   []pastView         // views that may have ended less than Lately ago
-	releases map[string]release // the latest one of each peer
-	released bool               // this router has sent its release of Ring
-	broken   bool               // the stream of an owner has ended since the last call of Converge
+	peers        publish.Peers
+	earlierViews []ring.Ring        // views whose owners may not have released their topics
+	recentViews  []pastView         // views that may have ended less than Lately ago
+	releases     map[string]release // the latest one of each peer
+	releaseSent  bool               // this router has sent its release of Ring
+	streamEnded  bool               // the stream of an owner has ended since the last call of Converge
 }
 
 type pastView struct {
@@ -60,17 +60,17 @@ func NewOwners(self string, p publish.Peers) *Owners {
 
 // Adopt makes next the current view.
 func (o *Owners) Adopt(next ring.Ring, now time.Time) {
-	o.earlier = append(o.earlier[max(len(o.earlier)-maxEarlier+1, 0):], o.Ring)
-	o.recent = append(slices.DeleteFunc(o.recent, func(v pastView) bool { return now.Sub(v.ended) >= Lately }), pastView{o.Ring, now})
-	o.Before, o.Gone = o.Ring, removed(o.Ring, next)
-	o.Ring, o.Adopted, o.released = next, now, false
+	o.earlierViews = append(o.earlierViews[max(len(o.earlierViews)-maxEarlier+1, 0):], o.Ring)
+	o.recentViews = append(slices.DeleteFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) >= Lately }), pastView{o.Ring, now})
+	o.Before, o.Gone = o.Ring, onlyRemoved(o.Ring, next)
+	o.Ring, o.Adopted, o.releaseSent = next, now, false
 	o.Views++
 	for id, r := range o.releases {
 		o.releases[id] = release{r.view, r.outdated || r.view != next.Hash()}
 	}
 }
 
-func removed(before, after ring.Ring) string {
+func onlyRemoved(before, after ring.Ring) string {
 	gone := slices.DeleteFunc(slices.Clone(before.Members()), func(m ring.Member) bool { return slices.Contains(after.Members(), m) })
 	if len(gone) != 1 || len(after.Members())+1 != len(before.Members()) {
 		return ""
@@ -83,12 +83,12 @@ func (o *Owners) Owns(topic string) bool { return o.Ring.Owner(topic) == o.Self 
 
 // OwnedLately reports whether it owns the topic, or did so less than [Lately] ago.
 func (o *Owners) OwnedLately(topic string, now time.Time) bool {
-	return o.Owns(topic) || slices.ContainsFunc(o.recent, func(v pastView) bool { return now.Sub(v.ended) < Lately && v.ring.Owner(topic) == o.Self })
+	return o.Owns(topic) || slices.ContainsFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) < Lately && v.ring.Owner(topic) == o.Self })
 }
 
 // MayOrder reports whether this router owns a topic, and no previous owner still orders it.
 func (o *Owners) MayOrder(topic string) bool {
-	for _, r := range o.earlier {
+	for _, r := range o.earlierViews {
 		if o.blocks(r.Owner(topic)) {
 			return false
 		}
@@ -102,16 +102,16 @@ func (o *Owners) blocks(id string) bool {
 }
 
 func (o *Owners) ownedEarlier(id string) bool {
-	return slices.ContainsFunc(o.earlier, func(r ring.Ring) bool { return r.Has(id) })
+	return slices.ContainsFunc(o.earlierViews, func(r ring.Ring) bool { return r.Has(id) })
 }
 
 // Converge forgets the earlier views when all their owners have released their topics, or
 // after [ReleaseTimeout].
 func (o *Owners) Converge(now time.Time) {
-	if o.Ring.Has(o.Self) && (o.broken || slices.ContainsFunc(o.Ring.Members(), o.unheard)) {
+	if o.Ring.Has(o.Self) && (o.streamEnded || slices.ContainsFunc(o.Ring.Members(), o.unheard)) {
 		o.Unreleased = now
 	}
-	o.broken = false
+	o.streamEnded = false
 	for id := range o.peers {
 		if !o.ownedEarlier(id) || !o.blocks(id) {
 			continue
@@ -121,7 +121,7 @@ func (o *Owners) Converge(now time.Time) {
 		}
 		o.Unreleased = now
 	}
-	o.earlier = nil
+	o.earlierViews = nil
 }
 
 // unheard reports whether another router has no stream to this one. It then takes over the topics of this
@@ -129,7 +129,7 @@ func (o *Owners) Converge(now time.Time) {
 func (o *Owners) unheard(r ring.Member) bool { return r.ID != o.Self && o.peers[r.ID].Hello == nil }
 
 // Converged reports whether this router may order all topics that it owns.
-func (o *Owners) Converged() bool { return len(o.earlier) == 0 }
+func (o *Owners) Converged() bool { return len(o.earlierViews) == 0 }
 
 // Release sends a fence. When it has returned, it releases the topics that this router owned
 // before the current view.
@@ -139,7 +139,7 @@ func (o *Owners) Release(fences *Fences, now time.Time) {
 		if o.Views != views {
 			return
 		}
-		o.released = true
+		o.releaseSent = true
 		for id := range o.peers {
 			o.LinkUp(id)
 		}
@@ -148,7 +148,7 @@ func (o *Owners) Release(fences *Fences, now time.Time) {
 
 // LinkUp repeats the release for a new link.
 func (o *Owners) LinkUp(id string) {
-	if hash := o.Ring.Hash(); o.released && hash != 0 {
+	if hash := o.Ring.Hash(); o.releaseSent && hash != 0 {
 		o.peers.Send(id, &meshv1.PeerRequest{Released: hash})
 	}
 }
@@ -162,7 +162,7 @@ func (o *Owners) ViewOf(id string) uint64 { return o.releases[id].view }
 // InboundDown forgets the release of a peer whose stream has ended.
 func (o *Owners) InboundDown(id string) {
 	_, released := o.releases[id]
-	o.broken = o.broken || released && o.Ring.Has(id)
+	o.streamEnded = o.streamEnded || released && o.Ring.Has(id)
 	delete(o.releases, id)
 }
 

@@ -77,10 +77,10 @@ func TestHistoriesDoNotMoveToARouterThatWouldNotEndThem(t *testing.T) {
 	}{
 		"it awaits the same router": {func(*fleet, *router) {}, []int{30, 120}},
 		"it saw no edge vanish": {func(_ *fleet, r *router) {
-			r.absence.serving = false
+			r.absence.mayServe = false
 		}, []int{30, 120, 470}},
 		"its last time has passed": {func(_ *fleet, r *router) {
-			r.absence.since = r.absence.since.Add(-time.Minute)
+			r.absence.latestLoss = r.absence.latestLoss.Add(-time.Minute)
 		}, []int{30, 120, 470}},
 	} {
 		f := newFleet("a b x")

@@ -4,10 +4,10 @@ import "slices"
 
 // Rivals returns the ids of the absent routers that may still serve clients, until this router gives them up.
 func (a *Absence) Rivals() (ids []string) {
-	if !a.serving || a.givenUp() {
+	if !a.mayServe || a.givenUp() {
 		return nil
 	}
-	for _, r := range a.routers {
+	for _, r := range a.absent {
 		ids = append(ids, r.ID)
 	}
 	return ids

@@ -33,11 +33,11 @@ type Standby struct {
 	members *Members
 	owners  *Owners
 
-	reach    uint32 // as reported to the peers
-	active   bool
-	due      time.Time     // since when the reason for the other state exists; zero if it does not
-	pause    time.Duration // zero until this router has had to give up topics
-	returned time.Time     // when it last took them back
+	reach       uint32 // as reported to the peers
+	active      bool
+	reasonSince time.Time     // since when the reason for the other state exists; zero if it does not
+	pause       time.Duration // zero until this router has had to give up topics
+	returnedAt  time.Time     // when it last took them back
 }
 
 // NewStandby returns the state of a router that may own topics.
@@ -52,57 +52,57 @@ func (s *Standby) Update(own Reach, edges publish.Edges, now time.Time) {
 		s.reach = own.Percent
 		s.owners.peers.SendAll(s.report())
 	}
-	others, behind := s.compare(edges)
+	hasPeers, behind := s.compareReach(edges)
 	switch {
-	case !own.Needed || !others: // topics without a history need an owner too
-		s.set(false, now)
+	case !own.Needed || !hasPeers: // topics without a history need an owner too
+		s.setActive(false, now)
 	case s.active:
 		// While nobody reaches the store, topics that have moved stay where they are. But a router that has never
 		// given any up must become ready, as it would after a later start, or a deployment waits for the store.
 		if s.lasts(!behind && (s.reach > 0 || s.pause == 0), s.pause, now) {
-			s.set(false, now)
+			s.setActive(false, now)
 		}
 	case behind && s.members.Self() != StateReady: // it has no topics yet, so none moves
-		s.set(true, now)
+		s.setActive(true, now)
 	case s.lasts(behind, StandbyTime, now):
-		if now.Sub(s.returned) >= calmTime {
+		if now.Sub(s.returnedAt) >= calmTime {
 			s.pause = 0
 		}
 		s.pause = min(max(2*s.pause, firstPause), lastPause)
-		s.set(true, now)
+		s.setActive(true, now)
 	}
 }
 
-// compare reports whether the view has other routers, and whether one of them would serve the topics better.
+// compareReach reports whether the view has other routers, and whether one of them would serve the topics better.
 // A router that some edges cannot reach would not.
-func (s *Standby) compare(edges publish.Edges) (others, behind bool) {
+func (s *Standby) compareReach(edges publish.Edges) (hasPeers, behind bool) {
 	for _, r := range s.owners.Ring.Members() {
 		if r.ID != s.owners.Self {
 			peer := s.owners.peers[r.ID]
-			others = true
+			hasPeers = true
 			behind = behind || peer.Reports.StoreReach > s.reach && (s.active || peer.Edges.Cover(edges))
 		}
 	}
-	return others, behind
+	return hasPeers, behind
 }
 
 // lasts reports whether a reason has existed in each update for a time.
 func (s *Standby) lasts(reason bool, d time.Duration, now time.Time) bool {
 	if !reason {
-		s.due = time.Time{}
+		s.reasonSince = time.Time{}
 		return false
 	}
-	if s.due.IsZero() {
-		s.due = now
+	if s.reasonSince.IsZero() {
+		s.reasonSince = now
 	}
-	return now.Sub(s.due) >= d
+	return now.Sub(s.reasonSince) >= d
 }
 
-func (s *Standby) set(active bool, now time.Time) {
+func (s *Standby) setActive(active bool, now time.Time) {
 	if s.active && !active {
-		s.returned = now
+		s.returnedAt = now
 	}
-	s.active, s.due = active, time.Time{}
+	s.active, s.reasonSince = active, time.Time{}
 }
 
 func (s *Standby) report() *meshv1.PeerRequest {

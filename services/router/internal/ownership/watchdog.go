@@ -22,24 +22,24 @@ type Watchdog struct {
 	// Timeout extends [HangTime].
 	Timeout *failure.Timeout
 
-	checked time.Time
-	asleep  time.Duration // result of Suspended at that time
+	checkedAt    time.Time
+	suspendedFor time.Duration // result of Suspended at that time
 }
 
 // Overdue reports whether the last check is [HangTime] old. It is cheap enough for each
 // message.
 func (w *Watchdog) Overdue(now time.Time) bool {
-	idle := now.Sub(w.checked)
+	idle := now.Sub(w.checkedAt)
 	return idle >= HangTime && !w.Off && idle >= w.Timeout.Extend(HangTime)
 }
 
 // Check reports whether the process hung since the last check.
 func (w *Watchdog) Check(now time.Time) (hung bool) {
-	before := w.asleep
+	before := w.suspendedFor
 	if w.Suspended != nil {
-		w.asleep = w.Suspended()
+		w.suspendedFor = w.Suspended()
 	}
-	hung = w.Overdue(now.Add(w.asleep - before))
-	w.checked = now
+	hung = w.Overdue(now.Add(w.suspendedFor - before))
+	w.checkedAt = now
 	return hung
 }
