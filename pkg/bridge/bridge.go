@@ -96,7 +96,7 @@ type Bridge struct {
 	hosts    string
 	database uint32
 
-	outbox    outbox
+	sendQueue sendQueue
 	groups    [ring.Groups]group
 	statusDue atomic.Bool
 	yield     atomic.Bool
@@ -121,7 +121,7 @@ func New(c Config) (*Bridge, error) {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
 	b := &Bridge{config: c, server: server, hosts: strings.Join(options.InitAddress, ", "), wake: make(chan struct{}, 1)}
-	b.outbox.load.Limit = maxQueued
+	b.sendQueue.load.Limit = maxQueued
 	b.database = uint32(options.SelectDB) //nolint:gosec // never negative
 	return b, b.observe(c.Meter)
 }
@@ -141,7 +141,7 @@ func (b *Bridge) channel(group int) string {
 // Send queues an item about a group of topics. Items of a group keep their order. The item must
 // not change afterwards. Send does not block.
 func (b *Bridge) Send(group int, item *meshv1.SiteItem) {
-	if !b.outbox.add(group, item) {
+	if !b.sendQueue.add(group, item) {
 		b.counts.dropped.Add(1)
 		b.Warn(steps.LimitFinding(steps.SiteQueue, ""))
 	}
@@ -150,12 +150,12 @@ func (b *Bridge) Send(group int, item *meshv1.SiteItem) {
 
 // Admits returns false if Redis is too slow for the items of this process, and the topic of m is a cause.
 func (b *Bridge) Admits(m *meshv1.Broadcast) bool {
-	return b.outbox.load.Admits(m.GetTopic(), itemBytes+len(m.GetPayload()))
+	return b.sendQueue.load.Admits(m.GetTopic(), itemBytes+len(m.GetPayload()))
 }
 
 // SendLoss reports to the other sites that they may have missed an item of a group.
 func (b *Bridge) SendLoss(group int) {
-	b.outbox.lose(group)
+	b.sendQueue.noteLoss(group)
 	wait.Wake(b.wake)
 }
 

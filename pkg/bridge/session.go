@@ -33,13 +33,13 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 			break
 		}
 		b.setProblem(ctx, err)
-		b.outbox.failed(nil, time.Now())
+		b.sendQueue.noteFailure(nil, time.Now())
 		for i, interested := range to.Interests() {
 			b.groups[i].missed.Store(interested || b.groups[i].wanted.Load())
 		}
 		wait.Sleep(ctx, retryInterval)
 	}
-	if n := b.outbox.len(); n > 0 {
+	if n := b.sendQueue.len(); n > 0 {
 		b.config.Log.WarnContext(ctx, "stopping with messages that other sites have not received", "messages", n)
 	}
 	return nil
@@ -88,7 +88,7 @@ func (b *Bridge) connect(ctx context.Context, to Receiver) error {
 
 // open returns when the server has accepted a publish and all subscriptions.
 func (s *session) open(ctx context.Context) error {
-	if err := s.publish(ctx, s.outbox.status(nil)); err != nil {
+	if err := s.publish(ctx, s.sendQueue.status(nil)); err != nil {
 		return err
 	}
 	s.readInterests()
@@ -173,12 +173,12 @@ func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
-	batch := s.outbox.next(time.Now())
+	batch := s.sendQueue.takeBatch(time.Now())
 	if len(batch) == 0 {
 		return false, nil
 	}
 	if err = s.publish(ctx, batch...); err != nil {
-		s.outbox.failed(batch, time.Now())
+		s.sendQueue.noteFailure(batch, time.Now())
 	}
 	return true, err
 }
@@ -192,7 +192,7 @@ func (s *session) sendStatus(ctx context.Context, last bool) error {
 		}
 	}
 	if s.reporter != nil {
-		return s.publish(ctx, s.outbox.status(s.reporter.Status(last)))
+		return s.publish(ctx, s.sendQueue.status(s.reporter.Status(last)))
 	}
 	return nil
 }

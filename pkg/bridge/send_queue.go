@@ -1,0 +1,124 @@
+package bridge
+
+import (
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+const (
+	// maxQueued is the maximum size of the items that wait for Redis, in bytes.
+	maxQueued = 64 << 20
+	// maxBatch is the approximate maximum size of the items that are sent together, in bytes.
+	maxBatch = 1 << 20
+	// itemBytes is the size of an item in the queue, in addition to its encoding.
+	itemBytes = 128
+	// uncertainTime is the time before a failure in which a server may have accepted messages
+	// without delivering them.
+	uncertainTime = 10 * time.Second
+)
+
+// sendQueue turns items into numbered messages.
+type sendQueue struct {
+	load congestion.Control
+
+	mu     sync.Mutex // guards the fields below
+	groups [ring.Groups]struct {
+		waiting         []*meshv1.SiteItem
+		number          uint64    // of the last message with items
+		sentAt          time.Time // time of that message
+		lost, uncertain bool      // for the next message
+	}
+	bytes     int // of all items that wait
+	nextGroup int // the group with which the next batch begins
+}
+
+// message is one message of a group.
+type message struct {
+	group int
+	*meshv1.SiteMessage
+}
+
+// add returns false if the queue is full.
+func (q *sendQueue) add(group int, item *meshv1.SiteItem) bool {
+	size := itemBytes + proto.Size(item)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	g := &q.groups[group]
+	if q.bytes+size > maxQueued {
+		g.lost = true
+		return false
+	}
+	q.bytes += size
+	q.load.Add(size)
+	g.waiting = append(g.waiting, item)
+	return true
+}
+
+func (q *sendQueue) noteLoss(group int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.groups[group].lost = true
+}
+
+// takeBatch returns at most one message for each group.
+func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	size := 0
+	for i := 0; i < ring.Groups && size < maxBatch; i, q.nextGroup = i+1, (q.nextGroup+1)%ring.Groups {
+		g, n := &q.groups[q.nextGroup], 0
+		for ; n < len(g.waiting) && size < maxBatch; n++ {
+			size += itemBytes + proto.Size(g.waiting[n])
+		}
+		if n > 0 || g.lost { // a report of a loss can be lost as well, so it has a number
+			g.number, g.sentAt = g.number+1, now
+		} else if !g.uncertain {
+			continue
+		}
+		batch = append(batch, message{q.nextGroup, &meshv1.SiteMessage{Number: g.number, Items: g.waiting[:n:n], Lost: g.lost, Uncertain: g.uncertain}})
+		g.lost, g.uncertain = false, false
+		if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
+			g.waiting = nil
+		}
+	}
+	q.bytes -= size
+	q.load.Done(size) // now, so that the next batch can gather while this one is sent
+	return batch
+}
+
+// status returns a message without items. Receivers compare its number, too.
+func (q *sendQueue) status(status *meshv1.SiteStatus) message {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	g := &q.groups[statusGroup]
+	return message{statusGroup, &meshv1.SiteMessage{Number: g.number, Uncertain: g.uncertain, Status: status}}
+}
+
+// noteFailure records that the connection has failed, while it sent batch.
+func (q *sendQueue) noteFailure(batch []message, now time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, m := range batch {
+		q.groups[m.group].lost = true
+	}
+	for i := range q.groups {
+		g := &q.groups[i]
+		g.uncertain = g.uncertain || now.Sub(g.sentAt) < uncertainTime
+	}
+}
+
+// len returns the number of items that wait.
+func (q *sendQueue) len() (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := range q.groups {
+		n += len(q.groups[i].waiting)
+	}
+	return n
+}
