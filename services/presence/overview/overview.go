@@ -113,19 +113,19 @@ type process interface {
 
 // withVanished adds the vanished processes of the earlier entries to the current ones. leave
 // returns the entry of a process that has just vanished.
-func withVanished[P process](before, now map[string]P, vanished map[string]bool, at time.Time, leave func(P) P) map[string]P {
+func withVanished[P process](before, current map[string]P, vanished map[string]bool, at time.Time, asGone func(P) P) map[string]P {
 	for id, p := range before {
-		if _, runs := now[id]; runs {
+		if _, runs := current[id]; runs {
 			continue
 		}
 		switch gone := p.GetGone(); {
 		case gone == nil && vanished[id]:
-			now[id] = leave(p)
+			current[id] = asGone(p)
 		case gone != nil && at.Sub(gone.AsTime()) < goneTime:
-			now[id] = p
+			current[id] = p
 		}
 	}
-	return now
+	return current
 }
 
 func sorted[P process](all map[string]P) []P {

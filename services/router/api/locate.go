@@ -36,18 +36,18 @@ func (s *source) locate(ctx context.Context) error {
 	if len(feeds) == 0 {
 		return nil
 	}
-	reads, required := errgroup.WithContext(ctx)
-	optional, giveUp := context.WithCancel(required) // a deadline would also break the connection to Redis
-	defer giveUp()
-	defer time.AfterFunc(optionalTime, giveUp).Stop()
+	reads, requiredCtx := errgroup.WithContext(ctx)
+	optionalCtx, cancelOptional := context.WithCancel(requiredCtx) // a deadline would also break the connection to Redis
+	defer cancelOptional()
+	defer time.AfterFunc(optionalTime, cancelOptional).Stop()
 
 	// Subscriptions take all their turns at once, so that some are confirmed even if there is no time for all.
-	turns, readers := s.server.locating, int64(min(len(feeds), maxReaders))
+	permits, readers := s.server.locating, int64(min(len(feeds), maxReaders))
 	if slices.ContainsFunc(feeds, (*feed).needsHead) {
-		if turns.Acquire(required, readers) != nil {
+		if permits.Acquire(requiredCtx, readers) != nil {
 			return errCrowded
 		}
-	} else if turns.Acquire(optional, readers) != nil {
+	} else if permits.Acquire(optionalCtx, readers) != nil {
 		return nil // no head is required
 	}
 	unread := make(chan *feed, len(feeds))
@@ -57,21 +57,21 @@ func (s *source) locate(ctx context.Context) error {
 	close(unread)
 	for range readers {
 		reads.Go(func() error {
-			defer turns.Release(1)
-			return s.readHeads(required, optional, unread)
+			defer permits.Release(1)
+			return s.readHeads(requiredCtx, optionalCtx, unread)
 		})
 	}
 	return reads.Wait()
 }
 
-func (s *source) readHeads(required, optional context.Context, unread <-chan *feed) error {
+func (s *source) readHeads(requiredCtx, optionalCtx context.Context, unread <-chan *feed) error {
 	for f := range unread {
 		if f.needsHead() {
-			if err := s.readHead(required, f); err != nil {
+			if err := s.readHead(requiredCtx, f); err != nil {
 				return err
 			}
-		} else if optional.Err() == nil {
-			_ = s.readHead(optional, f) // the store logs its own failures, and reports them to doctor
+		} else if optionalCtx.Err() == nil {
+			_ = s.readHead(optionalCtx, f) // the store logs its own failures, and reports them to doctor
 		}
 	}
 	return nil
