@@ -19,11 +19,11 @@ import (
 
 // Limits of a socket.
 const (
-	maxMessage  = 1 << 20
-	messageCost = 8 << 10 // bytes for the goroutine of a message that waits
-	outboxBytes = 4 << 20 // the timeline of a large fleet
-	idleTime    = 100 * time.Second
-	closeTime   = 5 * time.Second
+	maxMessage     = 1 << 20
+	messageCost    = 8 << 10 // bytes for the goroutine of a message that waits
+	sendQueueBytes = 4 << 20 // the timeline of a large fleet
+	idleTime       = 100 * time.Second
+	closeTime      = 5 * time.Second
 )
 
 // socket is the connection of one page.
@@ -34,8 +34,8 @@ type socket struct {
 	version   phx.Version
 	user      *session
 	address   string // of the user, for the audit log
-	outbox    *queue.Queue[wsframe.Frame]
-	slow      chan struct{} // the outbox is full
+	sendQueue *queue.Queue[wsframe.Frame]
+	slow      chan struct{} // the send queue is full
 
 	tasks    sync.WaitGroup
 	channels int // guarded by the lock of the feeds
@@ -45,7 +45,7 @@ func newSocket(d *Dashboard, conn *websocket.Conn, version phx.Version, user *se
 	address, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // a connection in memory has none
 	return &socket{
 		dashboard: d, conn: conn, version: version, user: user, address: address,
-		outbox: queue.New(outboxBytes, wsframe.Frame.Len), slow: make(chan struct{}, 1),
+		sendQueue: queue.New(sendQueueBytes, wsframe.Frame.Len), slow: make(chan struct{}, 1),
 	}
 }
 
@@ -118,14 +118,14 @@ func (s *socket) read(ctx context.Context) int {
 
 // send never waits. A page that reads too slowly is closed, and loads its state again.
 func (s *socket) send(frame wsframe.Frame) {
-	if s.outbox.Push(frame) != nil {
+	if s.sendQueue.Push(frame) != nil {
 		wait.Wake(s.slow)
 	}
 }
 
 func (s *socket) write(ctx context.Context) {
-	for wait.For(ctx, s.outbox.Ready()) {
-		for _, frame := range s.outbox.Take(nil) {
+	for wait.For(ctx, s.sendQueue.Ready()) {
+		for _, frame := range s.sendQueue.Take(nil) {
 			if s.conn.WriteMessage(websocket.TextMessage, frame.Payload()) != nil {
 				return // the reader fails, too
 			}

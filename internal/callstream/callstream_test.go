@@ -346,12 +346,12 @@ func TestSilentRouterGetsNoFurtherCalls(t *testing.T) {
 		r := w.start(true, nil)
 		w.expect(w.push("1"), codes.OK, 0)
 		w.silent.Store(true)
-		inDoubt := w.push("2")
-		w.expect(inDoubt, codes.DeadlineExceeded, timeout)
+		uncertain := w.push("2")
+		w.expect(uncertain, codes.DeadlineExceeded, timeout)
 		time.Sleep(8 * time.Second) // virtual time, until the keepalive has closed the connection
 		next := w.push("3")
-		if status.Code(next.err) != codes.Unavailable || !inDoubt.sent || next.sent || r.calls.Load() != 2 {
-			t.Errorf("got %+v and %+v after %d calls", inDoubt, next, r.calls.Load())
+		if status.Code(next.err) != codes.Unavailable || !uncertain.sent || next.sent || r.calls.Load() != 2 {
+			t.Errorf("got %+v and %+v after %d calls", uncertain, next, r.calls.Load())
 		}
 		w.silent.Store(false)
 		time.Sleep(time.Minute) // virtual time

@@ -25,7 +25,7 @@ type clientStream struct {
 	protobuf
 
 	// Static after construction.
-	out      outbox[*pending]
+	out      sendQueue[*pending]
 	accepted chan struct{} // is closed at the first message of the router
 	ended    chan struct{} // is closed after err is set
 
@@ -39,7 +39,7 @@ type clientStream struct {
 	err   error // a status; nil until the stream has ended
 }
 
-// pending is a call without a result. It is in the outbox to be sent, and again to be cancelled.
+// pending is a call without a result. It is in the send queue to be sent, and again to be cancelled.
 type pending struct {
 	deadline time.Time
 	result   chan *meshv1.HandlerResult // capacity one
@@ -54,7 +54,7 @@ func (p *pending) sent() bool { return p.message == nil }
 
 func newClientStream() *clientStream {
 	ended := make(chan struct{})
-	return &clientStream{out: newOutbox[*pending](ended), accepted: make(chan struct{}), ended: ended, calls: map[uint64]*pending{}}
+	return &clientStream{out: newSendQueue[*pending](ended), accepted: make(chan struct{}), ended: ended, calls: map[uint64]*pending{}}
 }
 
 func isClosed(c <-chan struct{}) bool {

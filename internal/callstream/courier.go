@@ -69,7 +69,7 @@ func (protobuf) encode(m proto.Message) ([]byte, error) {
 
 func (protobuf) decode(content []byte, m proto.Message) error { return proto.Unmarshal(content, m) }
 
-// direct is the courier of one call whose router is in the same process. It needs neither outbox.
+// direct is the courier of one call whose router is in the same process. It needs neither send queue.
 type direct struct {
 	edge    *clientStream
 	router  *serverStream

@@ -54,7 +54,7 @@ func NewServer(handler Handler, tel *telemetry.Telemetry) *Server {
 func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServer) error {
 	ctx, cancel := context.WithCancel(metadata.NewIncomingContext(stream.Context(), nil)) // each call would copy the metadata
 	defer cancel()
-	e := &serverStream{Server: s, ctx: ctx, out: newOutbox[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
+	e := &serverStream{Server: s, ctx: ctx, out: newSendQueue[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
 	if p, ok := peer.FromContext(ctx); ok {
 		e.address = p.LocalAddr
 	}
@@ -85,11 +85,11 @@ type serverStream struct {
 	// Static after construction.
 	*Server
 	protobuf
-	ctx     context.Context               // of the stream
-	out     outbox[*meshv1.HandlerResult] // nil follows the last result
-	address net.Addr                      // of this router; may be nil
+	ctx     context.Context                  // of the stream
+	out     sendQueue[*meshv1.HandlerResult] // nil follows the last result
+	address net.Addr                         // of this router; may be nil
 
-	calls sync.WaitGroup // until their results are in the outbox
+	calls sync.WaitGroup // until their results are in the send queue
 
 	mu       sync.Mutex // guards the fields below, and orders Go before Wait of calls
 	running  map[uint64]context.CancelFunc

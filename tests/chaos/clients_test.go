@@ -16,8 +16,8 @@ import (
 
 // Limits of the edges. They are small, so that a few clients reach them.
 const (
-	descriptors = 128
-	outboxBytes = 64 << 10
+	descriptors    = 128
+	sendQueueBytes = 64 << 10
 )
 
 // fullEdge opens sockets until an edge rejects them. The edge keeps its clients,

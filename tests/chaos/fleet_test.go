@@ -49,7 +49,7 @@ type member struct {
 // routers and edges.
 func startFleet(t *testing.T, flags ...string) *fleet {
 	t.Helper()
-	limits := []string{"--outbox-bytes", fmt.Sprint(outboxBytes), "--send-buffer", "8192"}
+	limits := []string{"--outbox-bytes", fmt.Sprint(sendQueueBytes), "--send-buffer", "8192"}
 	return plan{descriptors: descriptors, routerFlags: flags, edgeFlags: append(limits, flags...)}.start(t)
 }
 

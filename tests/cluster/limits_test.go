@@ -113,7 +113,7 @@ type limitCase struct {
 }
 
 func limitsOfEdges() map[string]limitCase {
-	smallOutbox := func(cfg *edge.Config) { cfg.OutboxBytes = 16 << 10 }
+	smallSendQueue := func(cfg *edge.Config) { cfg.OutboxBytes = 16 << 10 }
 	flood := func(keyed bool) func(*fleet) {
 		return func(c *fleet) {
 			c.stall("plain", "{}")
@@ -129,8 +129,8 @@ func limitsOfEdges() map[string]limitCase {
 		"pushes_per_second":  {edge: func(cfg *edge.Config) { cfg.PushesPerSecond = 5 }, reach: burstOf(20)},
 		"max_pending_pushes": {edge: func(cfg *edge.Config) { cfg.MaxPendingPushes = 2 }, reach: burstOf(20)},
 		"idle_timeout":       {edge: func(cfg *edge.Config) { cfg.IdleTimeout = 5 * time.Second }, reach: burstOf(0)},
-		"outbox_bytes":       {edge: smallOutbox, reach: flood(false)},
-		"latest_events":      {edge: smallOutbox, reach: flood(true)},
+		"outbox_bytes":       {edge: smallSendQueue, reach: flood(false)},
+		"latest_events":      {edge: smallSendQueue, reach: flood(true)},
 		"history": {
 			size: size{history: 2}, reach: func(c *fleet) { c.connect(c.edges[0]).send("room:1", "phx_join", resume(c, 4)) },
 		},

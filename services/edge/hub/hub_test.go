@@ -330,36 +330,36 @@ func TestMembership(t *testing.T) {
 	})
 }
 
-// outbox is a subscriber that stores the frame, as a socket does.
-type outbox struct {
+// frameKeeper is a subscriber that stores the frame, as a socket does.
+type frameKeeper struct {
 	hub.Subscription
 	last wsframe.Frame
 }
 
-func (*outbox) Subscribed(error)          {}
-func (o *outbox) Deliver(m *hub.Message)  { o.last, _ = m.Frame(hub.Format{}) }
-func (*outbox) Failed()                   {}
-func (*outbox) Excluded(channel.Position) {}
+func (*frameKeeper) Subscribed(error)          {}
+func (k *frameKeeper) Deliver(m *hub.Message)  { k.last, _ = m.Frame(hub.Format{}) }
+func (*frameKeeper) Failed()                   {}
+func (*frameKeeper) Excluded(channel.Position) {}
 
 func TestEncodedOnce(t *testing.T) {
 	h, _ := newHub(t)
-	var boxes [100]outbox
-	for i := range boxes {
-		h.Join("t", &boxes[i])
+	var keepers [100]frameKeeper
+	for i := range keepers {
+		h.Join("t", &keepers[i])
 	}
 	h.Confirm("t", nil)
 	b := broadcast()
 	h.Deliver(b)
-	for i := range boxes {
-		if &boxes[i].last.Wire()[0] != &boxes[0].last.Wire()[0] {
+	for i := range keepers {
+		if &keepers[i].last.Wire()[0] != &keepers[0].last.Wire()[0] {
 			t.Fatal("encoded more than once")
 		}
 	}
-	if want, err := phx.V2.Broadcast(b); err != nil || string(boxes[0].last.Wire()) != string(want.Wire()) {
-		t.Errorf("got %q", boxes[0].last.Wire())
+	if want, err := phx.V2.Broadcast(b); err != nil || string(keepers[0].last.Wire()) != string(want.Wire()) {
+		t.Errorf("got %q", keepers[0].last.Wire())
 	}
 	if n := testing.AllocsPerRun(100, func() { h.Deliver(b) }); n > 2 {
-		t.Errorf("%v allocations for a broadcast to %d subscribers", n, len(boxes))
+		t.Errorf("%v allocations for a broadcast to %d subscribers", n, len(keepers))
 	}
 }
 
@@ -368,7 +368,7 @@ func BenchmarkDeliver(b *testing.B) {
 		b.Run(fmt.Sprintf("subscribers=%d", n), func(b *testing.B) {
 			h, _ := newHub(b)
 			for i := range n {
-				h.Join("room:lobby", &outbox{Subscription: hub.Subscription{Connection: uint64(i) + 1}})
+				h.Join("room:lobby", &frameKeeper{Subscription: hub.Subscription{Connection: uint64(i) + 1}})
 			}
 			h.Confirm("room:lobby", nil)
 			m := channel.Broadcast{Topic: "room:lobby", Event: "new_msg", Payload: fmt.Appendf(nil, `{"body":"%0200d"}`, 7)}

@@ -95,7 +95,7 @@ func (c *Channel) Deliver(m *hub.Message) {
 		c.session.conn.Send(f)
 		return
 	default:
-		(*outbox)(c).SendLatest(latest.Value{Key: key, Frame: f, Owner: (*outbox)(c)})
+		(*output)(c).SendLatest(latest.Value{Key: key, Frame: f, Owner: (*output)(c)})
 		return
 	}
 	d := gate.Delivery{Frame: f, At: m.Position(), Latest: key}
@@ -117,7 +117,7 @@ func (c *Channel) receive(d gate.Delivery) {
 		return
 	}
 	f.mu.Lock()
-	need := f.gate.Receive((*outbox)(c), d)
+	need := f.gate.Receive((*output)(c), d)
 	f.mu.Unlock()
 	switch need {
 	case gate.Announce:
@@ -173,7 +173,7 @@ func (c *Channel) identify(user string) {
 	c.between(func() {
 		if c.filter == nil {
 			c.filter = new(filter)
-			c.filter.gate.Open((*outbox)(c), gate.NoCursor, channel.Position{}, gate.Missed{})
+			c.filter.gate.Open((*output)(c), gate.NoCursor, channel.Position{}, gate.Missed{})
 		}
 		c.filter.user = optional(user)
 	})
@@ -192,7 +192,7 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 		for _, frame := range e.Frames {
 			c.session.conn.Send(frame)
 		}
-		result.Progress, result.Err = f.gate.Open((*outbox)(c), e.Form, e.Start, missed), nil
+		result.Progress, result.Err = f.gate.Open((*output)(c), e.Form, e.Start, missed), nil
 		result.Bytes = c.reserve(e.Shed)
 		if f.gate.Idle() && f.user == nil {
 			c.filter = nil
@@ -203,7 +203,7 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 
 func (c *Channel) catchUp(e protocol.CatchUp) {
 	result, missed := protocol.Progressed{Channel: c.core}, c.missed(e)
-	if c.between(func() { result.Progress, result.Bytes = c.filter.gate.CatchUp((*outbox)(c), missed), c.reserve(e.Shed) }) {
+	if c.between(func() { result.Progress, result.Bytes = c.filter.gate.CatchUp((*output)(c), missed), c.reserve(e.Shed) }) {
 		c.session.post(result)
 	}
 }
@@ -222,13 +222,13 @@ func (c *Channel) reserve(shed bool) int {
 	return f.reserved
 }
 
-func (c *Channel) announce() { c.between(func() { c.filter.gate.Announce((*outbox)(c)) }) }
+func (c *Channel) announce() { c.between(func() { c.filter.gate.Announce((*output)(c)) }) }
 
 // leave ends the deliveries, including those of values that wait.
 func (c *Channel) leave() {
 	c.session.shared.Hub.Leave(c.core.Topic(), c, nil)
 	if conn, ok := c.session.conn.(latest.Outbox); ok {
-		conn.ForgetLatest((*outbox)(c))
+		conn.ForgetLatest((*output)(c))
 	}
 }
 
@@ -283,14 +283,14 @@ func parseConnections(ids []string) []channel.Connection {
 	return list
 }
 
-// outbox is a channel as a [gate.Outbox].
-type outbox Channel
+// output is a channel as a [gate.Outbox].
+type output Channel
 
 // Send implements [gate.Outbox].
-func (o *outbox) Send(f wsframe.Frame) { o.session.conn.Send(f) }
+func (o *output) Send(f wsframe.Frame) { o.session.conn.Send(f) }
 
 // SendLatest implements [gate.Outbox].
-func (o *outbox) SendLatest(v latest.Value) {
+func (o *output) SendLatest(v latest.Value) {
 	if conn, ok := o.session.conn.(latest.Outbox); ok {
 		conn.SendLatest(v)
 	} else {
@@ -299,19 +299,19 @@ func (o *outbox) SendLatest(v latest.Value) {
 }
 
 // Replaced implements [latest.Owner].
-func (o *outbox) Replaced() { o.session.shared.counts.add(protocol.LatestReplaced) }
+func (o *output) Replaced() { o.session.shared.counts.add(protocol.LatestReplaced) }
 
 // Dropped implements [latest.Owner].
-func (o *outbox) Dropped() {
+func (o *output) Dropped() {
 	o.session.shared.counts.add(protocol.LatestDropped)
 	o.session.limited(steps.LatestValues, o.core.Topic())
 }
 
 // SendCursor implements [gate.Outbox].
-func (o *outbox) SendCursor(at channel.Position) { o.Send(o.core.Cursor(at, o.format.Cursor)) }
+func (o *output) SendCursor(at channel.Position) { o.Send(o.core.Cursor(at, o.format.Cursor)) }
 
 // HasRoom implements [gate.Outbox].
-func (o *outbox) HasRoom() bool {
+func (o *output) HasRoom() bool {
 	conn, paced := o.session.conn.(PacedConn)
 	return !paced || conn.HasRoom()
 }

@@ -13,13 +13,13 @@ const (
 	overhead = 128
 	// largeItem is the size above which an item waits for its turn.
 	largeItem = 32 << 10
-	// outboxBytes limits the items that need no turn.
-	outboxBytes = 1 << 20
+	// sendQueueBytes limits the items that need no turn.
+	sendQueueBytes = 1 << 20
 )
 
-// outbox has the items that wait for the sender of a stream. It holds one large item at a time, so
+// sendQueue has the items that wait for the sender of a stream. It holds one large item at a time, so
 // small ones pass the others.
-type outbox[T any] struct {
+type sendQueue[T any] struct {
 	queue *queue.Queue[parcel[T]]
 	turn  chan struct{}   // has an element while the queue has an item that has waited for its turn
 	ended <-chan struct{} // is closed when the stream has ended
@@ -33,42 +33,42 @@ type parcel[T any] struct {
 
 func (p parcel[T]) bytes() int { return p.size }
 
-func newOutbox[T any](ended <-chan struct{}) outbox[T] {
+func newSendQueue[T any](ended <-chan struct{}) sendQueue[T] {
 	cost := func(p parcel[T]) int {
 		if p.hasTurn {
 			return 0
 		}
 		return p.size
 	}
-	return outbox[T]{queue: queue.New(outboxBytes, cost), turn: make(chan struct{}, 1), ended: ended}
+	return sendQueue[T]{queue: queue.New(sendQueueBytes, cost), turn: make(chan struct{}, 1), ended: ended}
 }
 
 // put queues an item whose content has this size. If it is large or the queue is full, put waits,
 // and returns false if ctx, the stream or its patience ends first.
-func (o outbox[T]) put(ctx context.Context, item T, size int, patience time.Duration) bool {
+func (q sendQueue[T]) put(ctx context.Context, item T, size int, patience time.Duration) bool {
 	p := parcel[T]{item: item, size: overhead + size}
-	if size <= largeItem && o.queue.Push(p) == nil {
+	if size <= largeItem && q.queue.Push(p) == nil {
 		return true
 	}
 	select {
-	case o.turn <- struct{}{}:
+	case q.turn <- struct{}{}:
 		p.hasTurn = true
-		o.queue.Add(p)
+		q.queue.Add(p)
 		return true
 	case <-ctx.Done():
 	case <-time.After(patience):
-	case <-o.ended:
+	case <-q.ended:
 	}
 	return false
 }
 
 // note queues an item without content. Each call has only a few of them.
-func (o outbox[T]) note(item T) { o.queue.Add(parcel[T]{item: item, size: overhead}) }
+func (q sendQueue[T]) note(item T) { q.queue.Add(parcel[T]{item: item, size: overhead}) }
 
 // open returns the item of a parcel that has left the queue.
-func (o outbox[T]) open(p parcel[T]) T {
+func (q sendQueue[T]) open(p parcel[T]) T {
 	if p.hasTurn {
-		<-o.turn
+		<-q.turn
 	}
 	return p.item
 }
