@@ -68,42 +68,42 @@ func (s *service) codeOf(ctx context.Context, id messageID, err error) codes.Cod
 		return codes.ResourceExhausted
 	case ctx.Err() != nil, anyCause(err, isTemporary):
 		return codes.Unavailable
-	case anyCause(err, isDoubtful) && s.doubts.allowRetry(id):
+	case anyCause(err, isAmbiguous) && s.ambiguous.allowRetry(id):
 		return codes.Unavailable
 	}
 	return codes.Internal
 }
 
 const (
-	// doubtTime outlasts a restart or a failover of a database. A number of attempts would not, because each client
-	// chooses its own pauses.
-	doubtTime = 2 * time.Minute
-	maxDoubts = 10_000 // messages
+	// ambiguousRetryTime outlasts a restart or a failover of a database. A number of attempts would not, because
+	// each client chooses its own pauses.
+	ambiguousRetryTime   = 2 * time.Minute
+	maxAmbiguousFailures = 10_000 // messages
 )
 
-// doubts has the time at which each message first failed with an error that may or may not be temporary.
-type doubts struct {
+// ambiguousFailures records when each message first failed with an error that may or may not be temporary.
+type ambiguousFailures struct {
 	mu    sync.Mutex // guards since
 	since map[messageID]time.Time
 }
 
 // allowRetry records such a failure, and reports whether the client should try again.
-func (d *doubts) allowRetry(id messageID) bool {
+func (a *ambiguousFailures) allowRetry(id messageID) bool {
 	if id.key == "" { // a join or a plain push holds up no later message
 		return true
 	}
 
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 
-	first, known := d.since[id]
+	first, known := a.since[id]
 	if known {
-		return time.Since(first) < doubtTime
+		return time.Since(first) < ambiguousRetryTime
 	}
 
-	if d.since == nil || len(d.since) >= maxDoubts { // forgetting only allows more retries
-		d.since = map[messageID]time.Time{}
+	if a.since == nil || len(a.since) >= maxAmbiguousFailures { // forgetting only allows more retries
+		a.since = map[messageID]time.Time{}
 	}
-	d.since[id] = time.Now()
+	a.since[id] = time.Now()
 	return true
 }

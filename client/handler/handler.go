@@ -108,8 +108,8 @@ func New(routes ...Route) handlerv1.ChannelHandlerServer {
 type service struct {
 	handlerv1.UnimplementedChannelHandlerServer
 
-	routes []Route
-	doubts doubts
+	routes    []Route
+	ambiguous ambiguousFailures
 }
 
 // Join implements skein.handler.v1.

@@ -100,8 +100,8 @@ func isTemporaryState(state string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
 }
 
-// isDoubtful recognizes errors that a broken connection causes, but that can also recur with every attempt.
-func isDoubtful(err error) bool {
+// isAmbiguous recognizes errors that a broken connection causes, but that can also recur with every attempt.
+func isAmbiguous(err error) bool {
 	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
 	return unusableConnection || isProtocolViolation(err) || isAny(err, io.EOF, io.ErrUnexpectedEOF)
 }

@@ -164,8 +164,8 @@ func FileDoubt(path string, data []byte) string {
 	value, expected := Value(data), expectedIn(path)
 	for _, part := range append([]string{value}, strings.Split(value, "\n")...) {
 		part = Value([]byte(plain(part)))
-		if doubt := Doubt(part); doubt != "" {
-			return doubt
+		if warning := Doubt(part); warning != "" {
+			return warning
 		}
 		if other := otherText(part, expected); other != "" {
 			return Doubtful + other

@@ -16,8 +16,8 @@ func decide(name, text string) (result, message string) {
 	if err := keyfile.CheckFile(name, []byte(text)); err != nil {
 		return "rejected", err.Error()
 	}
-	if doubt := keyfile.FileDoubt(name, []byte(text)); doubt != "" {
-		return "warned", doubt
+	if warning := keyfile.FileDoubt(name, []byte(text)); warning != "" {
+		return "warned", warning
 	}
 	return "accepted", ""
 }

@@ -104,22 +104,22 @@ func unescaped(text string) string {
 }
 
 // weakness says why others may know a secret of the option, or returns "".
-func (o *option) weakness() (doubt string) {
+func (o *option) weakness() (warning string) {
 	secrets, files := o.secrets()
 	example := slices.ContainsFunc(o.values(), keyfile.HasExample) // also as a hash
 	for _, secret := range secrets {
-		doubt = cmp.Or(doubt, keyfile.Doubt(secret))
+		warning = cmp.Or(warning, keyfile.Doubt(secret))
 	}
 	for _, path := range files {
 		if data := peek(path); len(data) > 0 {
 			example = example || keyfile.FileHasExample(data)
-			doubt = cmp.Or(doubt, keyfile.FileDoubt(path, data))
+			warning = cmp.Or(warning, keyfile.FileDoubt(path, data))
 		}
 	}
 	if example {
 		return keyfile.ExampleProblem
 	}
-	return doubt
+	return warning
 }
 
 // peek returns the content of a file, and leaves errors to the code that uses it. It skips a pipe, because

@@ -9,8 +9,8 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func clock(offset, doubt time.Duration) Clock {
-	return Clock{Known: true, Offset: offset, Error: doubt}
+func clock(offset, margin time.Duration) Clock {
+	return Clock{Known: true, Offset: offset, Error: margin}
 }
 
 // healthy returns a fleet without problems.

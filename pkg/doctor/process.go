@@ -41,8 +41,8 @@ func clocks(f Fleet) []Finding {
 	middle := known[(len(known)-1)/2]
 	var all []Finding
 	for _, k := range known {
-		off, doubt := k.Offset-middle.Offset, k.Error+middle.Error
-		if off.Abs()-doubt <= maxSkew {
+		off, margin := k.Offset-middle.Offset, k.Error+middle.Error
+		if off.Abs()-margin <= maxSkew {
 			continue
 		}
 		relation := "ahead of"
@@ -51,7 +51,7 @@ func clocks(f Fleet) []Finding {
 		}
 		all = append(all, newFinding(
 			checks.ClockSkew, k.id, fmt.Sprintf("the clock of %s is %s %s the clock of %s (accuracy %s)",
-				k.id, off.Abs().Round(time.Millisecond), relation, middle.id, doubt.Round(time.Millisecond)),
+				k.id, off.Abs().Round(time.Millisecond), relation, middle.id, margin.Round(time.Millisecond)),
 			"Tokens expire too early or too late on this process, and its logs and traces have wrong times. The order of messages is not affected.",
 			"Run a time service, such as chrony or systemd-timesyncd, on this machine.",
 		))

@@ -52,7 +52,7 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 		v.files = files
 	}
 	for path, f := range v.files {
-		v.warnOfDoubt(ctx, path, f)
+		v.logFileWarning(ctx, path, f)
 	}
 	v.listProblems()
 	return nil
@@ -90,14 +90,14 @@ func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 		if f != before {
 			v.files[path], changed = f, true
 			v.log.InfoContext(ctx, "token key file reloaded", "file", path, "keys", f.count())
-			v.warnOfDoubt(ctx, path, f)
+			v.logFileWarning(ctx, path, f)
 		}
 	}
 	v.listProblems()
 	return changed
 }
 
-func (v *Verifier) warnOfDoubt(ctx context.Context, path string, f *file) {
+func (v *Verifier) logFileWarning(ctx context.Context, path string, f *file) {
 	if f.warning() != nil {
 		v.log.WarnContext(ctx, "a part of the token key file is no key", "file", path, "error", f.warning())
 	}
@@ -186,7 +186,7 @@ func readFile(path string, before *file) (*file, error) {
 	}
 	f := &file{data: data}
 	if before != nil && before.withdrawnBy(data) {
-		f.doubt = errors.New("has all its keys in comments; add a key, or remove the file from token_keys")
+		f.nonKey = errors.New("has all its keys in comments; add a key, or remove the file from token_keys")
 		f.public = before.public
 		return f, nil
 	}
@@ -244,8 +244,8 @@ func (f *file) checkChange(before *file) error {
 	switch {
 	case f.unclear != nil && before.unclear == nil:
 		return f.unclear
-	case edited && f.doubt != nil && before.doubt == nil:
-		return f.doubt
+	case edited && f.nonKey != nil && before.nonKey == nil:
+		return f.nonKey
 	case hidden:
 		return keyfile.ErrHidden
 	}
@@ -259,7 +259,7 @@ func (c *content) written() []*key {
 	}
 	var keys []*key
 	for i, k := range c.keys {
-		severalLines := i == 0 && len(c.secrets) == 1 && c.doubt == nil
+		severalLines := i == 0 && len(c.secrets) == 1 && c.nonKey == nil
 		if severalLines || slices.ContainsFunc(c.secrets, func(s []byte) bool { return bytes.Equal(s, k.secret()) }) {
 			keys = append(keys, k)
 		}
@@ -268,4 +268,4 @@ func (c *content) written() []*key {
 }
 
 // warning describes a part of the file that is no key, or is nil.
-func (c *content) warning() error { return cmp.Or(c.unclear, c.doubt) }
+func (c *content) warning() error { return cmp.Or(c.unclear, c.nonKey) }

@@ -25,7 +25,7 @@ const (
 type content struct {
 	keys    []*key
 	secrets [][]byte // as the operator wrote them; each gives several keys
-	doubt   error    // describes a part of the file that is no key, but may be meant as one
+	nonKey  error    // describes a part of the file that is no key, but may be meant as one
 	unclear error    // It describes a line that seems to contain a secret, but does not give it as a key.
 }
 
@@ -83,7 +83,7 @@ func readFormat(data []byte) (content, error) {
 // readMaterial reads public or private keys. A file can mix their formats, because a rotation appends
 // a new key to whatever the file has.
 func readMaterial(found keyfile.Material) (content, error) {
-	c := content{doubt: secretAmongKeys(found.Rest)}
+	c := content{nonKey: secretAmongKeys(found.Rest)}
 	if brokenJWK.MatchString(found.Rest) {
 		c.unclear = errors.New("contains a JWK that is not valid JSON")
 	}

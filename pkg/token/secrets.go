@@ -67,8 +67,8 @@ func readSecrets(data []byte) (content, error) {
 		switch {
 		case len(found) > 0:
 			c.add(readPart(l.text))
-		case len(lines) > 1 && c.doubt == nil && (i == 0 || !wrapped(lines[i-1])):
-			c.doubt = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
+		case len(lines) > 1 && c.nonKey == nil && (i == 0 || !wrapped(lines[i-1])):
+			c.nonKey = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
 		}
 	}
 	c.unclear = c.unusedSecret(lines)

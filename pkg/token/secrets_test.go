@@ -52,8 +52,8 @@ func TestEachSecretOfAFileIsAKey(t *testing.T) {
 	} {
 		for _, how := range []string{"plain", "CRLF", "BOM", "UTF-16LE", "UTF-16BE", "pasted"} {
 			c, err := readContent([]byte(savings[how](strings.NewReplacer("A", oldSecret, "B", newSecret).Replace(form))))
-			if !accepts(c.keys, oldSecret) || !accepts(c.keys, newSecret) || accepts(c.keys, hexSecret) || len(c.secrets) != 2 || c.doubt != nil {
-				t.Errorf("%s, %s: %d secrets, %v, %v", name, how, len(c.secrets), c.doubt, err)
+			if !accepts(c.keys, oldSecret) || !accepts(c.keys, newSecret) || accepts(c.keys, hexSecret) || len(c.secrets) != 2 || c.nonKey != nil {
+				t.Errorf("%s, %s: %d secrets, %v, %v", name, how, len(c.secrets), c.nonKey, err)
 			} else if string(c.keys[0].secret()) != oldSecret {
 				t.Errorf("%s, %s: the first secret does not sign", name, how)
 			}
@@ -94,13 +94,13 @@ func TestGuessableLinesAreNoKeys(t *testing.T) {
 		strings.Repeat("=", 40), "The secrets of the production system:", "issuer https://auth.example.com/realms/production", "short",
 	} {
 		c, err := readContent([]byte(text + "\n" + oldSecret + "\n"))
-		if accepts(c.keys, text) || !accepts(c.keys, oldSecret) || c.doubt == nil {
-			t.Errorf("%q: %v, %v", text, c.doubt, err)
+		if accepts(c.keys, text) || !accepts(c.keys, oldSecret) || c.nonKey == nil {
+			t.Errorf("%q: %v, %v", text, c.nonKey, err)
 		}
 	}
 	c, err := readContent(slices.Concat([]byte(hexSecret+"\n"), pairs()["ES256"].public))
-	if len(c.keys) != 1 || c.doubt == nil {
-		t.Errorf("a fingerprint before a public key: %d keys, %v, %v", len(c.keys), c.doubt, err)
+	if len(c.keys) != 1 || c.nonKey == nil {
+		t.Errorf("a fingerprint before a public key: %d keys, %v, %v", len(c.keys), c.nonKey, err)
 	}
 	if _, err := readKeys([]byte("# The secrets of the production system, one per line\n")); err == nil {
 		t.Error("a comment is a secret")

@@ -55,8 +55,8 @@ type contact struct {
 	next         time.Time // when the attempt in progress began; zero if there is none
 }
 
-// doubtful reports whether the seed may have members that this one cannot reach.
-func (c contact) doubtful() bool {
+// mayHideMembers reports whether the seed may have members that this one cannot reach.
+func (c contact) mayHideMembers() bool {
 	return !c.complete || c.unresponsive || !c.next.IsZero() && time.Since(c.next) > joinMissing
 }
 

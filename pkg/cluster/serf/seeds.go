@@ -130,7 +130,7 @@ func (s *Serf) Stranded() bool {
 	s.mu.Lock()
 	probed := time.Since(s.probed) < probeTime
 	s.mu.Unlock()
-	return probed || s.seeds != nil && (!s.anySeed(func(c contact) bool { return c.reached }) || s.anySeed(contact.doubtful))
+	return probed || s.seeds != nil && (!s.anySeed(func(c contact) bool { return c.reached }) || s.anySeed(contact.mayHideMembers))
 }
 
 func (s *Serf) noteProbe() {

@@ -30,8 +30,8 @@ type rolloutWatch struct {
 	listening time.Time // since when reports arrive without an interruption
 	heard     time.Time // the last report
 
-	groups  []*watchedGroup // the target and the source; nil without a rollout
-	doubted time.Time       // since when a group seems to have gone; zero if none does
+	groups    []*watchedGroup // the target and the source; nil without a rollout
+	goneSince time.Time       // since when a group seems to have gone; zero if none does
 }
 
 // watchedGroup is one of the two groups of a rollout.
@@ -46,7 +46,7 @@ type watchedGroup struct {
 // begin watches the rollout of new overrides, whose groups existed at the given time.
 func (w *rolloutWatch) begin(r *fleetv1.Rollout, at time.Time) {
 	w.groups = nil
-	w.doubted = time.Time{}
+	w.goneSince = time.Time{}
 	if r == nil {
 		return
 	}
@@ -72,7 +72,7 @@ func (w *rolloutWatch) changedAt(o *fleetv1.Overrides, now time.Time) time.Time 
 func (w *rolloutWatch) hear(e *fleetv1.Edge, now time.Time) {
 	if now.Sub(w.heard) > allHeard {
 		w.listening = now
-		w.doubted = time.Time{}
+		w.goneSince = time.Time{}
 	}
 	w.heard = now
 
@@ -92,16 +92,16 @@ func (w *rolloutWatch) hear(e *fleetv1.Edge, now time.Time) {
 func (w *rolloutWatch) judge(edges []*fleetv1.Edge, now time.Time) (group string, certain bool) {
 	gone := slices.IndexFunc(w.groups, func(g *watchedGroup) bool { return w.hasGone(g, edges, now) })
 	if gone < 0 || len(edges) == 0 {
-		w.doubted = time.Time{}
+		w.goneSince = time.Time{}
 		w.bridgeGaps(edges, now)
 		return "", false
 	}
 
-	if w.doubted.IsZero() {
-		w.doubted = now
+	if w.goneSince.IsZero() {
+		w.goneSince = now
 	}
 
-	return w.groups[gone].name, now.Sub(w.doubted) >= allHeard
+	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard
 }
 
 func (w *rolloutWatch) hasGone(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {

@@ -91,7 +91,7 @@ func (s *sites) Receive(m *meshv1.SiteMessage) {
 	s.store.do(func(l *store.Store, now time.Time) {
 		for _, item := range m.GetItems() {
 			if p := item.GetPresences(); p.GetReleased() {
-				l.Doubt(p.GetTopic(), writer, s.doubtful(now))
+				l.Doubt(p.GetTopic(), writer, s.provisionalWriter(now))
 			} else if p != nil {
 				l.FromSite(m.GetSite(), writer, p, now)
 			}
@@ -105,8 +105,8 @@ func (s *sites) extend(writer string) {
 	s.leases[writer] = time.Now().Add(siteLease)
 }
 
-// doubtful returns a writer for presences that must be written again soon.
-func (s *sites) doubtful(now time.Time) string {
+// provisionalWriter returns a writer for presences that must be written again soon.
+func (s *sites) provisionalWriter(now time.Time) string {
 	writer := "doubtful since " + strconv.FormatInt(now.Unix(), 10)
 	s.extend(writer)
 	return writer
@@ -124,7 +124,7 @@ func (s *sites) Interrupted(group int) {
 		if len(topics) == 0 {
 			return
 		}
-		writer := s.doubtful(now)
+		writer := s.provisionalWriter(now)
 		for topic := range topics { // changes only while the store is locked
 			l.Doubt(topic, "", writer)
 			s.request(topic)

@@ -32,12 +32,12 @@ type feed struct {
 	queued channel.Position // of the last delivery; guarded by the mutex of the subscriber
 
 	// Owned by the goroutine of the call.
-	follower *follow.Follower[*meshv1.Broadcast]
-	first    channel.Position    // of the message with which the follower of a feed that is not placed began
-	ready    []*meshv1.Broadcast // to be sent
-	lost     bool                // messages after them may be missing
-	doubted  bool                // the history of this named topic may have had messages that were not delivered
-	replaced bool                // another history has replaced it
+	follower     *follow.Follower[*meshv1.Broadcast]
+	first        channel.Position    // of the message with which the follower of a feed that is not placed began
+	ready        []*meshv1.Broadcast // to be sent
+	lost         bool                // messages after them may be missing
+	possibleLoss bool                // the history of this named topic may have had undelivered messages
+	replaced     bool                // another history has replaced it
 }
 
 func newFeed(topic string) *feed {
@@ -70,7 +70,7 @@ func (f *feed) Deliver(b *meshv1.Broadcast) {
 // Lost implements [follow.Sink].
 func (f *feed) Lost(missed bool) {
 	f.replaced = true
-	f.lost = f.lost || missed || f.resumes || f.doubted
+	f.lost = f.lost || missed || f.resumes || f.possibleLoss
 }
 
 // Stray implements [follow.Sink].
@@ -97,14 +97,14 @@ func (f *feed) add(e entry) {
 	}
 }
 
-// announced handles a head, or the doubt of [fanout.Follower]. The head that follows a doubt repairs a placed feed, but
-// no read finds a message before the first one, or one of a history that has been replaced. A prefix needs no such
-// check, because a gap between sites interrupts it anyway.
+// announced handles a head, or a possible loss (see [fanout.Follower]). The head that follows such a loss repairs a
+// placed feed, but no read finds a message before the first one, or one of a history that has been replaced. A prefix
+// needs no such check, because a gap between sites interrupts it anyway.
 func (f *feed) announced(e entry) {
 	switch {
 	case e.At.Epoch == 0:
-		f.doubted = f.named
-		f.lost = f.lost || f.doubted && (!f.placed || f.replaced)
+		f.possibleLoss = f.named
+		f.lost = f.lost || f.possibleLoss && (!f.placed || f.replaced)
 	case f.placed || f.first.Epoch != 0:
 		f.follower.Add(e)
 	}

@@ -133,28 +133,28 @@ func (t *Table) full(user string) []transport.Conn {
 // sockets, and closes the connections whose clients are gone. That takes up to three seconds, or until
 // ctx ends.
 func (t *Table) MakeRoom(ctx context.Context, user string) bool {
-	doubtful := t.full(user)
-	if len(doubtful) == 0 {
+	silent := t.full(user)
+	if len(silent) == 0 {
 		return true
 	}
 	asked := time.Now()
-	for _, c := range doubtful {
+	for _, c := range silent {
 		if traits.Of(c.Info().Transport).Pings {
 			c.Send(wsframe.New(wsframe.Ping, nil))
 		}
 	}
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
-	for len(doubtful) > 0 && time.Since(asked) < answerTime {
+	for len(silent) > 0 && time.Since(asked) < answerTime {
 		if !wait.For(ctx, check.C) {
 			return false
 		}
 		if len(t.full(user)) == 0 {
 			return true
 		}
-		doubtful = slices.DeleteFunc(doubtful, func(c transport.Conn) bool { return answered(c.Info(), time.Since(asked)) })
+		silent = slices.DeleteFunc(silent, func(c transport.Conn) bool { return answered(c.Info(), time.Since(asked)) })
 	}
-	for _, c := range doubtful {
+	for _, c := range silent {
 		c.Close(wsframe.CodePolicy, ReasonReplaced)
 	}
 	open := t.full(user)

@@ -208,11 +208,11 @@ func (bs *Backends) Interrupt() {
 // subscriptions, except for those that name a topic whose log has these messages.
 func (bs *Backends) Doubt(logged func(topic string) bool) {
 	for group := range bs.topics {
-		bs.doubtGroup(group, logged)
+		bs.reportPossibleLoss(group, logged)
 	}
 }
 
-func (bs *Backends) doubtGroup(group int, logged func(topic string) bool) {
+func (bs *Backends) reportPossibleLoss(group int, logged func(topic string) bool) {
 	bs.inGroup(group, func(f Filter, s *Subscription) {
 		if !f.Prefix && logged(f.Name) {
 			bs.announce(s, f.Name, channel.Position{})

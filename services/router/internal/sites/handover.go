@@ -23,7 +23,7 @@ func (s *Sites) Ready() bool {
 		}
 	}
 	if len(owners) == 0 { // nothing was received while the site had no router
-		s.stored.first.Do(s.stored.doubtAll)
+		s.stored.first.Do(s.stored.noteGapInAllGroups)
 	}
 	return s.c.Bridge.Problem() != "" || s.overlaps(owners)
 }

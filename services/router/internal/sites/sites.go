@@ -143,14 +143,14 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 // Refused records a gap. It does not call the router, which may hold its locks.
 func (s *Sites) Refused(group int) {
 	s.groups[group].interrupt(time.Now())
-	s.stored.doubt(group)
+	s.stored.noteGap(group)
 	s.groups[group].refused.Store(true)
 }
 
 // Interrupted handles a gap, after the publishes were lost.
 func (s *Sites) Interrupted(group int) {
 	s.groups[group].interrupt(time.Now())
-	s.stored.doubt(group)
+	s.stored.noteGap(group)
 	s.c.Router.SiteInterrupted(group)
 }
 

@@ -42,7 +42,7 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	before := s.senders.status(from)
 	gap := s.senders.receive(from, status, now)
 	if gap {
-		s.stored.doubtAll() // before compare can forget the store of the sender
+		s.stored.noteGapInAllGroups() // before compare can forget the store of the sender
 	}
 	known := now.Sub(s.senders[from].first)
 	if from == s.self {
@@ -75,7 +75,7 @@ func (s *Sites) expireSenders(now time.Time) {
 	s.mu.Lock()
 	sites := s.senders.expire(now)
 	if len(sites) > 0 {
-		s.stored.doubtAll() // before compare can forget their stores
+		s.stored.noteGapInAllGroups() // before compare can forget their stores
 	}
 	s.mu.Unlock()
 	s.lostSenders(sites...)

@@ -58,11 +58,11 @@ func (s *stored) lacks(group int) bool {
 	return s.separate.Load() && s.written[group].Load() != s.gaps[group].Load()
 }
 
-func (s *stored) doubt(group int) { s.gaps[group].Add(1) }
+func (s *stored) noteGap(group int) { s.gaps[group].Add(1) }
 
-func (s *stored) doubtAll() {
+func (s *stored) noteGapInAllGroups() {
 	for group := range ring.Groups {
-		s.doubt(group)
+		s.noteGap(group)
 	}
 }
 
