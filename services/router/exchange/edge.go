@@ -33,13 +33,16 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 	var continued EdgeStream
 	if old := x.audience.Edges.Get(hello.GetId()); old != nil {
 		replaced, _ = old.Stream.(EdgeStream)
-		switch oldIncarnation, newIncarnation := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
-		case oldIncarnation > newIncarnation && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
+		earlierProcess := hello.GetIncarnation() < old.Hello.GetIncarnation()
+		sameProcess := hello.GetIncarnation() == old.Hello.GetIncarnation()
+		bootstrapOverRegular := hello.GetBootstrap() && !old.Hello.GetBootstrap()
+		switch {
+		case earlierProcess && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
 			return nil, nil, ErrEarlierIncarnation
-		case oldIncarnation == newIncarnation && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.YieldsToBootstrap(x.opts.Now()):
+		case sameProcess && bootstrapOverRegular && !old.YieldsToBootstrap(x.opts.Now()):
 			return nil, nil, ErrAttached
-		case oldIncarnation == newIncarnation && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
-		case oldIncarnation == newIncarnation:
+		case sameProcess && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
+		case sameProcess:
 			continued = replaced
 		case !old.Stopping: // its host may have restarted before the stream timed out
 			x.absence.EdgeLost(x.opts.Now())
@@ -91,7 +94,8 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 	for _, topic := range change.GetAdd() {
 		group := ring.Group(topic)
 		x.inGroup(group, func() {
-			if !edges.Interests.Add(topic, e.edge) {
+			added := edges.Interests.Add(topic, e.edge)
+			if !added {
 				return
 			}
 			x.groups[group].registered++
@@ -104,7 +108,8 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 		x.inGroup(ring.Group(topic), func() { edges.Interests.Remove(topic, e.edge) })
 	}
 	x.mu.RLock()
-	view, advances := x.owners.Ring.Hash(), e.edge.Advances(change)
+	view = x.owners.Ring.Hash()
+	advances := e.edge.Advances(change)
 	x.mu.RUnlock()
 	if !advances { // an ordinary join or leave stops no other group
 		return view

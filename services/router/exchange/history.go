@@ -12,9 +12,14 @@ import (
 // ReadHistory returns messages of a topic. If another router owns the topic, it returns the id
 // of that router. If the owner or its history is not known yet, all results are empty, and the
 // caller tries again. An error is that of the store.
-func (x *Exchange) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryRequest) (page *meshv1.ReadHistoryResponse, owner string, err error) {
+func (x *Exchange) ReadHistory(
+	ctx context.Context, req *meshv1.ReadHistoryRequest,
+) (page *meshv1.ReadHistoryResponse, owner string, err error) {
 	var read topiclog.Reader
-	x.inGroup(ring.Group(req.GetTopic()), func() { owner, read = x.owners.Ring.Owner(req.GetTopic()), x.logs.Read(req) })
+	x.inGroup(ring.Group(req.GetTopic()), func() {
+		owner = x.owners.Ring.Owner(req.GetTopic())
+		read = x.logs.Read(req)
+	})
 	if owner != x.opts.ID {
 		return nil, owner, nil
 	}
@@ -29,7 +34,8 @@ func (x *Exchange) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryReque
 func (x *Exchange) SetHistories(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) {
 	x.begin()
 	defer x.commit()
-	if x.logs.Reload(limits, rules) {
+	changed := x.logs.Reload(limits, rules)
+	if changed {
 		x.rulesReloaded = true
 		x.peers.SendAll(rulesOf(rules))
 	}

@@ -68,7 +68,8 @@ func (x *Exchange) Accept(hello *meshv1.Hello, origin Origin) (in *Inbound, repl
 	x.begin()
 	defer x.commit()
 	id := hello.GetId()
-	if hello.GetIncarnation() < max(x.peers[id].Hello.GetIncarnation(), x.members.Router(id).GetIncarnation()) {
+	latest := max(x.peers[id].Hello.GetIncarnation(), x.members.Router(id).GetIncarnation())
+	if hello.GetIncarnation() < latest {
 		return nil, nil, ErrEarlierIncarnation
 	}
 	if old := x.inbound[id]; old != nil {
@@ -141,7 +142,9 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 		x.standby.Reported(in.id, reach)
 	}
 	x.logs.Handle(in.id, m)
-	if rules := m.GetHello().GetHistories(); rules != nil && !proto.Equal(rules, x.peers[in.id].Hello.GetHistories()) {
+	rules := m.GetHello().GetHistories()
+	rulesChanged := rules != nil && !proto.Equal(rules, x.peers[in.id].Hello.GetHistories())
+	if rulesChanged {
 		x.peers.SetHistories(in.id, rules) // last, because the notes of m can be older
 		x.logs.PeerReloaded(in.id)
 	}

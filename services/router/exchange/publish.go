@@ -43,22 +43,28 @@ func (x *Exchange) order(r publish.Request) {
 		return
 	}
 	b := r.GetBroadcast()
+	fromOtherSite := r.GetSite() != ""
 	admitted := x.audience.Edges.Admits(r.Group, b)
-	if x.capacity != nil && admitted && r.GetSite() == "" {
+	if x.capacity != nil && admitted && !fromOtherSite {
 		admitted = x.capacity.Admits(b)
 	}
-	if admitted || r.GetSite() != "" || r.Sent || channel.ServerOwns(b.GetEvent(), false) {
+	maybeAccepted := fromOtherSite || r.Sent
+	if admitted || maybeAccepted || channel.ServerOwns(b.GetEvent(), false) {
 		x.logs.Append(r)
 		return
 	}
 	x.groups[r.Group].rejected++
-	x.acknowledge(r, publish.Outcome{Error: publish.Overloaded, Reason: "the receivers of the topic cannot keep up; publish less, or try again later"})
+	x.acknowledge(r, publish.Outcome{
+		Error:  publish.Overloaded,
+		Reason: "the receivers of the topic cannot keep up; publish less, or try again later",
+	})
 }
 
 // deliver continues after route and append. b is the broadcast of r with its position.
 func (x *Exchange) deliver(r publish.Request, b *meshv1.Broadcast) {
 	x.fanOut(r, b, false)
-	x.acknowledge(r, publish.Outcome{Owner: x.opts.ID, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}})
+	position := channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}
+	x.acknowledge(r, publish.Outcome{Owner: x.opts.ID, Position: position})
 }
 
 func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
@@ -73,7 +79,12 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	x.groups[r.Group].delivered.Add(count)
 	x.traffic.Add(b.GetTopic(), count.Interests+count.Floods)
 	if traced != nil {
-		traced(Fanout{Interests: count.Interests, Floods: count.Floods, Subscriptions: count.Subscriptions, Dropped: count.FullEdges + count.FullRouters + count.FullBackends})
+		traced(Fanout{
+			Interests:     count.Interests,
+			Floods:        count.Floods,
+			Subscriptions: count.Subscriptions,
+			Dropped:       count.FullEdges + count.FullRouters + count.FullBackends,
+		})
 	}
 }
 
@@ -81,11 +92,13 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 // count: they publish until the router refuses them, and it waits for their outcomes after that.
 // Other sites never stop, and expect no outcome.
 func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
-	if !r.Backend && r.GetSite() == "" && x.members.Self() == ownership.StateLeaving {
+	delaysLeave := !r.Backend && r.GetSite() == ""
+	if delaysLeave && x.members.Self() == ownership.StateLeaving {
 		x.lastActive.Store(x.opts.Now().UnixNano())
 	}
 	x.chains.Record(r, o, x.opts.Now)
-	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)
+	maybeAccepted := o.Uncertain || r.Sent
+	o.Uncertain = o.Error != publish.Accepted && maybeAccepted
 	if origin, ok := r.Origin.(Origin); ok {
 		origin.Done(r.GetSeq(), o)
 	}
@@ -112,12 +125,14 @@ func (x *Exchange) flood(ownerless []publish.Request) {
 func (x *Exchange) ForwardDone(id string, link Link, ack *meshv1.PublishAck) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if forward := x.routes.Take(id, link, ack.GetSeq()); forward != nil {
-		g := x.groups[forward.Group]
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		x.routes.Acknowledged(forward, ack)
+	forward := x.routes.Take(id, link, ack.GetSeq())
+	if forward == nil {
+		return
 	}
+	g := x.groups[forward.Group]
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	x.routes.Acknowledged(forward, ack)
 }
 
 func (o *Options) traceForward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, func(publish.Outcome)) {

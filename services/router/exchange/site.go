@@ -24,10 +24,11 @@ type Bridge interface {
 // a publish of another site is a gap, even if a peer forwarded it and will try again: its key
 // now counts as a repetition.
 func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
-	if x.refusals != nil && r.GetSite() != "" && o.Error != publish.Accepted {
+	fromOtherSite := r.GetSite() != ""
+	if x.refusals != nil && fromOtherSite && o.Error != publish.Accepted {
 		x.refusals.Refused(r.Group)
 	}
-	if x.repetitions != nil && o.Repeated && r.GetSite() == "" { // sites repeat their publishes by design
+	if x.repetitions != nil && o.Repeated && !fromOtherSite { // sites repeat their publishes by design
 		x.repetitions.Repeated(r.GetBroadcast(), o.Position)
 	}
 	x.acknowledge(r, o)

@@ -63,11 +63,21 @@ type Stats struct {
 func (x *Exchange) Stats() Stats {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	routed, logs := &x.routes.Counts, x.logs.Stats()
+	routed := &x.routes.Counts
+	logs := x.logs.Stats()
 	s := Stats{
-		Forwards: routed.Forwards.Load(), Buffered: routed.Buffered.Load(), Parked: routed.Parked.Load(),
-		Views: x.owners.Views, Routers: len(x.owners.Ring.Members()), BufferedBytes: x.budget.Used(), Outstanding: x.routes.Topics(),
-		Epochs: logs.Epochs, LostHistories: logs.Lost, Evicted: logs.Evicted, Histories: logs.Logs, HistoryBytes: logs.Bytes,
+		Forwards:      routed.Forwards.Load(),
+		Buffered:      routed.Buffered.Load(),
+		Parked:        routed.Parked.Load(),
+		Views:         x.owners.Views,
+		Routers:       len(x.owners.Ring.Members()),
+		BufferedBytes: x.budget.Used(),
+		Outstanding:   x.routes.Topics(),
+		Epochs:        logs.Epochs,
+		LostHistories: logs.Lost,
+		Evicted:       logs.Evicted,
+		Histories:     logs.Logs,
+		HistoryBytes:  logs.Bytes,
 	}
 	var delivered fanout.Count
 	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
@@ -79,10 +89,15 @@ func (x *Exchange) Stats() Stats {
 		}
 	}
 	unsigned := func(n int) uint64 { return uint64(n) } //nolint:gosec // a count
-	s.Interests, s.Floods, s.Subscriptions = unsigned(delivered.Interests), unsigned(delivered.Floods), unsigned(delivered.Subscriptions)
+	s.Interests = unsigned(delivered.Interests)
+	s.Floods = unsigned(delivered.Floods)
+	s.Subscriptions = unsigned(delivered.Subscriptions)
 	s.Drops = [Drops]uint64{
-		DropEdgeQueueFull: unsigned(delivered.FullEdges), DropPeerQueueFull: unsigned(delivered.FullRouters) + routed.LinkFull.Load(),
-		DropSubscriberQueueFull: unsigned(delivered.FullBackends), DropBufferFull: x.budget.Refused(), DropNoOwner: routed.NoOwner.Load(),
+		DropEdgeQueueFull:       unsigned(delivered.FullEdges),
+		DropPeerQueueFull:       unsigned(delivered.FullRouters) + routed.LinkFull.Load(),
+		DropSubscriberQueueFull: unsigned(delivered.FullBackends),
+		DropBufferFull:          x.budget.Refused(),
+		DropNoOwner:             routed.NoOwner.Load(),
 	}
 	for id := range x.audience.Edges.Attached() {
 		s.Edges++
@@ -168,7 +183,8 @@ func (x *Exchange) Topics(prefix, after string, limit int) (first []string, more
 	for group := range ring.Groups {
 		var topics []string
 		x.inGroup(group, func() { topics = x.audience.Edges.Interests.Topics(group, false) })
-		first = append(first, slices.DeleteFunc(topics, func(t string) bool { return t <= after || !strings.HasPrefix(t, prefix) })...)
+		topics = slices.DeleteFunc(topics, func(t string) bool { return t <= after || !strings.HasPrefix(t, prefix) })
+		first = append(first, topics...)
 		if len(first) > 2*limit || group == ring.Groups-1 {
 			slices.Sort(first)
 			more = more || len(first) > limit
