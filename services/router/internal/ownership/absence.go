@@ -73,9 +73,14 @@ func (a *Absence) Update(now time.Time) (end bool) {
 	a.mayServe = a.mayServe || now.Sub(a.edgeLostAt) < Lately
 
 	givenUp := a.givenUp()
-	timeUp := !a.isolated && a.advanceSchedule(now) // nobody reads the histories of an isolated router
+	timeUp := false
+	if !a.isolated { // nobody reads the histories of an isolated router
+		timeUp = a.advanceSchedule(now)
+	}
 	risky := change.any() && !a.returning(change, now) && !a.restarting(change, now)
-	if end = a.mayServe && (risky || timeUp); end {
+	due := risky || timeUp
+	end = a.mayServe && due
+	if end {
 		a.ends++
 		a.cause = a.awaited()
 	}
@@ -84,8 +89,11 @@ func (a *Absence) Update(now time.Time) (end bool) {
 	a.survivors = max(a.survivors, len(a.view.Members()))
 	replaced := len(a.view.Members()) >= a.fleetSize
 	crashed := timeUp && !a.mayServe
-	if len(a.absent) == 0 || replaced || crashed || givenUp && risky {
-		a.absent, a.fleetSize, a.mayServe = nil, 0, false
+	finalEnd := givenUp && risky
+	if len(a.absent) == 0 || replaced || crashed || finalEnd {
+		a.absent = nil
+		a.fleetSize = 0
+		a.mayServe = false
 	}
 	return end
 }
@@ -120,9 +128,13 @@ func (a *Absence) followView(now time.Time) (c viewChange) {
 
 // returning reports whether only the absent processes come back: all of them, or some within [Lately].
 func (a *Absence) returning(c viewChange, now time.Time) bool {
-	same := !slices.ContainsFunc(c.gained, func(r ring.Member) bool { return !slices.Contains(a.absent, r) })
+	newcomer := func(r ring.Member) bool { return !slices.Contains(a.absent, r) }
+	if slices.ContainsFunc(c.gained, newcomer) {
+		return false
+	}
+	allBack := len(c.gained) == len(a.absent)
 	brief := now.Sub(a.firstLoss) < Lately && a.members.Self() != StateLeaving
-	return same && (len(c.gained) == len(a.absent) || brief)
+	return allBack || brief
 }
 
 // restarting reports whether a survivor leaves as planned, or a new router takes the place of such a survivor, and
@@ -132,15 +144,15 @@ func (a *Absence) returning(c viewChange, now time.Time) bool {
 // exited. No later end is certain to follow its last messages.
 func (a *Absence) restarting(c viewChange, now time.Time) bool {
 	idReturned := slices.ContainsFunc(a.absent, func(r ring.Member) bool { return a.view.Has(r.ID) })
-	if c.resumes || idReturned || len(a.view.Members()) > a.survivors {
+	mayHaveExited := idReturned || len(a.view.Members()) > a.survivors
+	if c.resumes || mayHaveExited {
 		return false
 	}
 	if !a.entered { // it only gets to know the survivors
 		return true
 	}
-	return a.members.Planned() && !slices.ContainsFunc(a.view.Members(), func(r ring.Member) bool {
-		return r.ID != a.owners.Self && !a.carriedBy(r.ID, now)
-	})
+	wouldForget := func(r ring.Member) bool { return r.ID != a.owners.Self && !a.carriedBy(r.ID, now) }
+	return a.members.Planned() && !slices.ContainsFunc(a.view.Members(), wouldForget)
 }
 
 // carriedBy reports whether a peer awaits the same routers, and has not yet passed an end that is still to come here.
@@ -181,8 +193,11 @@ func (a *Absence) addLost(before ring.Ring, now time.Time) {
 		if a.givenUp() { // the fleet has had this size for long, so it is complete when it has it again
 			a.fleetSize = 0
 		}
-		a.absent, a.latestLoss, a.nextEndAge = append(a.absent, r), now, FirstDoubt
-		a.fleetSize, a.survivors = max(a.fleetSize, len(before.Members())), len(a.view.Members())
+		a.absent = append(a.absent, r)
+		a.latestLoss = now
+		a.nextEndAge = FirstDoubt
+		a.fleetSize = max(a.fleetSize, len(before.Members()))
+		a.survivors = len(a.view.Members())
 	}
 }
 
@@ -216,8 +231,10 @@ func (a *Absence) report(now time.Time) *meshv1.PeerRequest {
 // reportChange keeps the peers informed, because they rely on this router to carry on what it has reported.
 func (a *Absence) reportChange(now time.Time) {
 	awaited := a.awaited()
-	if !slices.Equal(awaited, a.reported) || a.mayServe && !a.latestLoss.Equal(a.reportedSince) {
-		a.reported, a.reportedSince = awaited, a.latestLoss
+	rescheduled := a.mayServe && !a.latestLoss.Equal(a.reportedSince)
+	if !slices.Equal(awaited, a.reported) || rescheduled {
+		a.reported = awaited
+		a.reportedSince = a.latestLoss
 		a.reportedAt = now
 		a.owners.peers.SendAll(a.report(now))
 	}
@@ -243,21 +260,25 @@ func (a *Absence) Reported(peer string, report *meshv1.Absence, now time.Time) {
 	since := now.Add(-report.GetAge().AsDuration())
 	if report.GetUpdated() { // otherwise the peer may forget it unnoticed
 		reports := a.owners.peers[peer].Reports
-		reports.Absent, reports.AbsentSince = report.GetRouters(), since
+		reports.Absent = report.GetRouters()
+		reports.AbsentSince = since
 		a.owners.peers.SetReports(peer, reports)
 	}
 	if a.members.Self() == StateReady || a.mayServe || len(report.GetRouters()) == 0 {
 		return
 	}
-	a.absent, a.firstLoss = nil, time.Time{}
+	a.absent = nil
+	a.firstLoss = time.Time{}
 	for _, id := range report.GetRouters() {
 		if id != a.owners.Self {
 			a.absent = append(a.absent, ring.Member{ID: id})
 		}
 	}
-	a.fleetSize, a.mayServe = int(report.GetFleet()), len(a.absent) > 0
+	a.mayServe = len(a.absent) > 0
+	a.fleetSize = int(report.GetFleet())
 	a.survivors = a.fleetSize - len(report.GetRouters())
-	a.latestLoss, a.nextEndAge = since, endAgeAfter(now.Sub(since))
+	a.latestLoss = since
+	a.nextEndAge = endAgeAfter(now.Sub(since))
 }
 
 // Notice describes an absence to operators.
@@ -276,7 +297,8 @@ func (a *Absence) Notice(now time.Time) Notice {
 	if !a.mayServe || now.Sub(a.firstLoss) < Lately {
 		return n
 	}
-	n.Routers, n.Since = a.reported, a.latestLoss
+	n.Routers = a.reported
+	n.Since = a.latestLoss
 	if !a.givenUp() {
 		n.Next = a.latestLoss.Add(a.nextEndAge)
 	}

@@ -100,7 +100,8 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 	defer g.mu.Unlock()
 	g.own = nil
 	for _, r := range routers {
-		g.own, g.met[ringMember(r)] = append(g.own, r.GetId()), now
+		g.own = append(g.own, r.GetId())
+		g.met[ringMember(r)] = now
 	}
 	slices.Sort(g.own)
 	maps.DeleteFunc(g.met, func(_ ring.Member, last time.Time) bool { return now.Sub(last) > metLifetime })
@@ -120,7 +121,8 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.ensureWitness(edge)
-	w.attached, w.adopted = true, routers
+	w.attached = true
+	w.adopted = routers
 	w.probe = &meshv1.ProbeRequest{Reaches: w.probe.GetReaches()} // the rest was about an earlier view
 	g.judge(now)
 }
@@ -137,7 +139,8 @@ func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.ensureWitness(probe.GetEdge())
-	w.probe, w.heardAt = probe, now
+	w.probe = probe
+	w.heardAt = now
 	g.judge(now)
 	return w.servesOther
 }
@@ -152,12 +155,15 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	probed := slices.ContainsFunc(slices.Collect(maps.Values(g.edges)), func(w *witness) bool {
 		return len(w.probe.GetServes()) > 0
 	})
-	if v.Standing != Outside || v.Lasted < GatherTime || len(v.Own) > len(v.Other) || !probed {
+	outside := v.Standing == Outside && v.Lasted >= GatherTime
+	larger := len(v.Own) > len(v.Other)
+	if !outside || larger || !probed {
 		return false
 	}
 	w := g.ensureWitness(edge)
 	if now.Sub(w.deterredAt) > probeLifetime {
-		w.deterredAt, w.heardAt = now, now
+		w.deterredAt = now
+		w.heardAt = now
 	}
 	if now.Sub(w.deterredAt) < GatherTime {
 		return true
@@ -200,7 +206,8 @@ func (g *Groups) judge(now time.Time) {
 	var reaches []string // what the edges of this group list
 	hasOwnEdge, sameSite := false, false
 	for id, w := range g.edges {
-		routers, remote, connected := g.otherGroup(w), false, false
+		routers := g.otherGroup(w)
+		var remote, connected bool
 		if len(routers) > 0 && g.Sites != nil {
 			remote, connected = g.Sites.Locate(routers)
 		}
@@ -214,15 +221,17 @@ func (g *Groups) judge(now time.Time) {
 				v.Other = append(v.Other, r.ID)
 			}
 		} else if w.attached && len(routers) == 0 {
-			hasOwnEdge, reaches = true, append(reaches, w.probe.GetReaches()...)
+			hasOwnEdge = true
+			reaches = append(reaches, w.probe.GetReaches()...)
 		}
 	}
 	v.Other = slices.Compact(slices.Sorted(slices.Values(v.Other)))
 	slices.Sort(v.Stranded)
 	mutual := slices.ContainsFunc(reaches, func(id string) bool { return slices.Contains(v.Other, id) })
+	ownFleet := hasOwnEdge || now.Before(g.neighbourUntil)
 	switch {
 	case len(v.Other) == 0:
-	case !mutual && (hasOwnEdge || now.Before(g.neighbourUntil)):
+	case !mutual && ownFleet:
 		v.Standing = Neighbour
 	case !sameSite:
 		v.Standing = Unbridged
@@ -241,7 +250,9 @@ func (g *Groups) judge(now time.Time) {
 		g.neighbourUntil = now.Add(neighbourTime)
 	}
 	g.used = g.used || hasOwnEdge || len(g.own) > 1
-	v.Unused = !g.used && now.Sub(g.startedAt) >= UnusedTime && (g.Sites == nil || !g.Sites.Relays())
+	if !g.used && now.Sub(g.startedAt) >= UnusedTime {
+		v.Unused = g.Sites == nil || !g.Sites.Relays()
+	}
 	g.verdict.Store(v)
 }
 

@@ -60,18 +60,25 @@ func NewOwners(self string, p publish.Peers) *Owners {
 
 // Adopt makes next the current view.
 func (o *Owners) Adopt(next ring.Ring, now time.Time) {
-	o.earlierViews = append(o.earlierViews[max(len(o.earlierViews)-maxEarlier+1, 0):], o.Ring)
-	o.recentViews = append(slices.DeleteFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) >= Lately }), pastView{o.Ring, now})
-	o.Before, o.Gone = o.Ring, onlyRemoved(o.Ring, next)
-	o.Ring, o.Adopted, o.releaseSent = next, now, false
+	excess := max(len(o.earlierViews)-maxEarlier+1, 0)
+	o.earlierViews = append(o.earlierViews[excess:], o.Ring)
+	o.recentViews = slices.DeleteFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) >= Lately })
+	o.recentViews = append(o.recentViews, pastView{o.Ring, now})
+	o.Before = o.Ring
+	o.Gone = onlyRemoved(o.Ring, next)
+	o.Ring = next
+	o.Adopted = now
+	o.releaseSent = false
 	o.Views++
 	for id, r := range o.releases {
-		o.releases[id] = release{r.view, r.outdated || r.view != next.Hash()}
+		r.outdated = r.outdated || r.view != next.Hash()
+		o.releases[id] = r
 	}
 }
 
 func onlyRemoved(before, after ring.Ring) string {
-	gone := slices.DeleteFunc(slices.Clone(before.Members()), func(m ring.Member) bool { return slices.Contains(after.Members(), m) })
+	stays := func(m ring.Member) bool { return slices.Contains(after.Members(), m) }
+	gone := slices.DeleteFunc(slices.Clone(before.Members()), stays)
 	if len(gone) != 1 || len(after.Members())+1 != len(before.Members()) {
 		return ""
 	}
@@ -83,7 +90,9 @@ func (o *Owners) Owns(topic string) bool { return o.Ring.Owner(topic) == o.Self 
 
 // OwnedLately reports whether it owns the topic, or did so less than [Lately] ago.
 func (o *Owners) OwnedLately(topic string, now time.Time) bool {
-	return o.Owns(topic) || slices.ContainsFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) < Lately && v.ring.Owner(topic) == o.Self })
+	return o.Owns(topic) || slices.ContainsFunc(o.recentViews, func(v pastView) bool {
+		return now.Sub(v.ended) < Lately && v.ring.Owner(topic) == o.Self
+	})
 }
 
 // MayOrder reports whether this router owns a topic, and no previous owner still orders it.
@@ -98,7 +107,12 @@ func (o *Owners) MayOrder(topic string) bool {
 
 // blocks reports whether a router may still order messages under an earlier view.
 func (o *Owners) blocks(id string) bool {
-	return o.peers[id].Link != nil && o.releases[id] != release{view: o.Ring.Hash()}
+	return o.peers[id].Link != nil && !o.hasReleased(id)
+}
+
+// hasReleased reports whether a peer has released its topics for this adoption of the current view.
+func (o *Owners) hasReleased(id string) bool {
+	return o.releases[id] == release{view: o.Ring.Hash()}
 }
 
 func (o *Owners) ownedEarlier(id string) bool {
@@ -108,7 +122,7 @@ func (o *Owners) ownedEarlier(id string) bool {
 // Converge forgets the earlier views when all their owners have released their topics, or
 // after [ReleaseTimeout].
 func (o *Owners) Converge(now time.Time) {
-	if o.Ring.Has(o.Self) && (o.streamEnded || slices.ContainsFunc(o.Ring.Members(), o.unheard)) {
+	if o.Ring.Has(o.Self) && o.mayBeSuspected() {
 		o.Unreleased = now
 	}
 	o.streamEnded = false
@@ -122,6 +136,11 @@ func (o *Owners) Converge(now time.Time) {
 		o.Unreleased = now
 	}
 	o.earlierViews = nil
+}
+
+// mayBeSuspected reports whether another owner may have removed this router from its view since the last Converge.
+func (o *Owners) mayBeSuspected() bool {
+	return o.streamEnded || slices.ContainsFunc(o.Ring.Members(), o.unheard)
 }
 
 // unheard reports whether another router has no stream to this one. It then takes over the topics of this
@@ -162,14 +181,19 @@ func (o *Owners) ViewOf(id string) uint64 { return o.releases[id].view }
 // InboundDown forgets the release of a peer whose stream has ended.
 func (o *Owners) InboundDown(id string) {
 	_, released := o.releases[id]
-	o.streamEnded = o.streamEnded || released && o.Ring.Has(id)
+	if released && o.Ring.Has(id) {
+		o.streamEnded = true
+	}
 	delete(o.releases, id)
 }
 
 // Active reports whether a peer may order messages. A router that is joining or has left as
 // planned does not.
 func (o *Owners) Active(id string) bool {
-	return o.Ring.Has(id) || o.releases[id] != release{view: o.Ring.Hash()} && o.ownedEarlier(id)
+	if o.Ring.Has(id) {
+		return true
+	}
+	return !o.hasReleased(id) && o.ownedEarlier(id)
 }
 
 // Agreed reports whether all connected owners have adopted the current view.

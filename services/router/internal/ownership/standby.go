@@ -59,50 +59,62 @@ func (s *Standby) Update(own Reach, edges publish.Edges, now time.Time) {
 	case s.active:
 		// While nobody reaches the store, topics that have moved stay where they are. But a router that has never
 		// given any up must become ready, as it would after a later start, or a deployment waits for the store.
-		if s.lasts(!behind && (s.reach > 0 || s.pause == 0), s.pause, now) {
+		mayReturn := s.reach > 0 || s.pause == 0
+		recovered := !behind && mayReturn
+		s.trackReason(recovered, now)
+		if recovered && now.Sub(s.reasonSince) >= s.pause {
 			s.setActive(false, now)
 		}
 	case behind && s.members.Self() != StateReady: // it has no topics yet, so none moves
 		s.setActive(true, now)
-	case s.lasts(behind, StandbyTime, now):
-		if now.Sub(s.returnedAt) >= calmTime {
-			s.pause = 0
+	default:
+		s.trackReason(behind, now)
+		if behind && now.Sub(s.reasonSince) >= StandbyTime {
+			s.choosePause(now)
+			s.setActive(true, now)
 		}
-		s.pause = min(max(2*s.pause, firstPause), lastPause)
-		s.setActive(true, now)
 	}
+}
+
+// choosePause sets the pause for the standby that begins now.
+func (s *Standby) choosePause(now time.Time) {
+	if now.Sub(s.returnedAt) >= calmTime {
+		s.pause = 0
+	}
+	s.pause = min(max(2*s.pause, firstPause), lastPause)
 }
 
 // compareReach reports whether the view has other routers, and whether one of them would serve the topics better.
 // A router that some edges cannot reach would not.
 func (s *Standby) compareReach(edges publish.Edges) (hasPeers, behind bool) {
 	for _, r := range s.owners.Ring.Members() {
-		if r.ID != s.owners.Self {
-			peer := s.owners.peers[r.ID]
-			hasPeers = true
-			behind = behind || peer.Reports.StoreReach > s.reach && (s.active || peer.Edges.Cover(edges))
+		if r.ID == s.owners.Self {
+			continue
+		}
+		hasPeers = true
+		peer := s.owners.peers[r.ID]
+		if !behind && peer.Reports.StoreReach > s.reach {
+			behind = s.active || peer.Edges.Cover(edges)
 		}
 	}
 	return hasPeers, behind
 }
 
-// lasts reports whether a reason has existed in each update for a time.
-func (s *Standby) lasts(reason bool, d time.Duration, now time.Time) bool {
-	if !reason {
+// trackReason records whether the reason to change the state holds. One update without it restarts the wait.
+func (s *Standby) trackReason(holds bool, now time.Time) {
+	if !holds {
 		s.reasonSince = time.Time{}
-		return false
-	}
-	if s.reasonSince.IsZero() {
+	} else if s.reasonSince.IsZero() {
 		s.reasonSince = now
 	}
-	return now.Sub(s.reasonSince) >= d
 }
 
 func (s *Standby) setActive(active bool, now time.Time) {
 	if s.active && !active {
 		s.returnedAt = now
 	}
-	s.active, s.reasonSince = active, time.Time{}
+	s.active = active
+	s.reasonSince = time.Time{}
 }
 
 func (s *Standby) report() *meshv1.PeerRequest {

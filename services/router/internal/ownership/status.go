@@ -34,7 +34,8 @@ type Status struct {
 func (s *Status) Set(absence Notice, standby bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.absence, s.standby = absence, standby
+	s.absence = absence
+	s.standby = standby
 }
 
 // SetSuspect records whether this router was disconnected, and still lacks some of its connections.
@@ -76,5 +77,6 @@ func (s *Status) State() State {
 func (s *Status) Settled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return (s.state == StateReady || s.state == StateStandby) && !s.suspect
+	serves := s.state == StateReady || s.state == StateStandby
+	return serves && !s.suspect
 }
