@@ -29,10 +29,11 @@ type sendQueue struct {
 
 	mu     sync.Mutex // guards the fields below
 	groups [ring.Groups]struct {
-		waiting         []*meshv1.SiteItem
-		number          uint64    // of the last message with items
-		sentAt          time.Time // time of that message
-		lost, uncertain bool      // for the next message
+		waiting   []*meshv1.SiteItem
+		number    uint64    // of the last message with items
+		sentAt    time.Time // time of that message
+		lost      bool      // for the next message
+		uncertain bool      // for the next message
 	}
 	bytes     int // of all items that wait
 	nextGroup int // the group with which the next batch begins
@@ -71,19 +72,29 @@ func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	size := 0
-	for i := 0; i < ring.Groups && size < maxBatch; i, q.nextGroup = i+1, (q.nextGroup+1)%ring.Groups {
-		g, n := &q.groups[q.nextGroup], 0
-		for ; n < len(g.waiting) && size < maxBatch; n++ {
+	for visited := 0; visited < ring.Groups && size < maxBatch; visited++ {
+		group := q.nextGroup
+		q.nextGroup = (group + 1) % ring.Groups
+		g := &q.groups[group]
+		n := 0
+		for n < len(g.waiting) && size < maxBatch {
 			size += itemBytes + proto.Size(g.waiting[n])
+			n++
 		}
-		if n > 0 || g.lost { // a report of a loss can be lost as well, so it has a number
-			g.number, g.sentAt = g.number+1, now
-		} else if !g.uncertain {
+		numbered := n > 0 || g.lost // a report of a loss can be lost as well, so it has a number
+		if !numbered && !g.uncertain {
 			continue
 		}
-		batch = append(batch, message{q.nextGroup, &meshv1.SiteMessage{Number: g.number, Items: g.waiting[:n:n], Lost: g.lost, Uncertain: g.uncertain}})
-		g.lost, g.uncertain = false, false
-		if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
+		if numbered {
+			g.number++
+			g.sentAt = now
+		}
+		m := &meshv1.SiteMessage{Number: g.number, Items: g.waiting[:n:n], Lost: g.lost, Uncertain: g.uncertain}
+		batch = append(batch, message{group, m})
+		g.lost = false
+		g.uncertain = false
+		g.waiting = g.waiting[n:]
+		if len(g.waiting) == 0 {
 			g.waiting = nil
 		}
 	}
