@@ -30,9 +30,7 @@ var errCrowded = status.Error(codes.Unavailable, "too many new subscriptions wai
 // An empty cursor has no meaning without its head, so the subscription fails if that read does. The other topics can
 // begin without one: a real cursor is a position itself, and a topic without a cursor reports each doubt as a loss.
 func (s *source) locate(ctx context.Context) error {
-	feeds := slices.DeleteFunc(slices.Clone(s.named), func(f *feed) bool {
-		return !f.resumes && (s.server.histories == nil || !s.server.histories.Has(f.topic))
-	})
+	feeds := slices.DeleteFunc(slices.Clone(s.named), func(f *feed) bool { return !s.wantsHead(f) })
 	if len(feeds) == 0 {
 		return nil
 	}
@@ -42,8 +40,10 @@ func (s *source) locate(ctx context.Context) error {
 	defer time.AfterFunc(optionalTime, cancelOptional).Stop()
 
 	// Subscriptions take all their turns at once, so that some are confirmed even if there is no time for all.
-	permits, readers := s.server.locating, int64(min(len(feeds), maxReaders))
-	if slices.ContainsFunc(feeds, (*feed).needsHead) {
+	permits := s.server.locating
+	readers := int64(min(len(feeds), maxReaders))
+	anyRequired := slices.ContainsFunc(feeds, (*feed).needsHead)
+	if anyRequired {
 		if permits.Acquire(requiredCtx, readers) != nil {
 			return errCrowded
 		}
@@ -62,6 +62,14 @@ func (s *source) locate(ctx context.Context) error {
 		})
 	}
 	return reads.Wait()
+}
+
+// wantsHead reports whether f has a cursor, or its topic has a history.
+func (s *source) wantsHead(f *feed) bool {
+	if f.resumes {
+		return true
+	}
+	return s.server.histories != nil && s.server.histories.Has(f.topic)
 }
 
 func (s *source) readHeads(requiredCtx, optionalCtx context.Context, unread <-chan *feed) error {
