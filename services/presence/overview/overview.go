@@ -57,13 +57,16 @@ func New(self, version string) *Recorder {
 // Step processes a sample, and returns the overview at this time.
 func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	reported := doctor.Reported(s.Fleet)
-	r.problems.step(s.At, slices.Concat(reported, doctor.Examine(s.Fleet), r.rates.rejections.findings(s.At, s.Fleet.Edges)))
-	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil { // it may be older than all instances
-		r.problems.restore([]*fleetv1.Problem{{Check: checks.PausedRebalancing.Name(), Subject: "fleet", Since: since}})
-	}
+	r.updateProblems(s, reported)
 	o := &fleetv1.Overview{
-		Time: timestamppb.New(s.At), Instance: r.self, Planner: s.Planner, Version: r.version, Problems: r.problems.list(),
-		Rebalancing: rebalancing(s.Fleet.Status), BusiestTopics: busiest(s.Fleet.Routers), SlowClients: slowest(s.Fleet.Edges),
+		Time:          timestamppb.New(s.At),
+		Instance:      r.self,
+		Planner:       s.Planner,
+		Version:       r.version,
+		Problems:      r.problems.list(),
+		Rebalancing:   rebalancing(s.Fleet.Status),
+		BusiestTopics: busiest(s.Fleet.Routers),
+		SlowClients:   slowest(s.Fleet.Edges),
 		HandlerStates: handlerStates(s.Fleet.Routers),
 	}
 	for _, m := range s.Members {
@@ -75,21 +78,47 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	for _, v := range s.Vanished {
 		vanished[v.ID] = true
 	}
-	r.edges = withVanished(r.edges, edges(s, o.GetProblems()), vanished, s.At, func(e *fleetv1.EdgeOverview) *fleetv1.EdgeOverview {
-		return &fleetv1.EdgeOverview{Id: e.GetId(), Host: e.GetHost(), Group: e.GetGroup(), Version: e.GetVersion(), State: e.GetState(), Gone: o.GetTime()}
-	})
-	r.routers = withVanished(r.routers, routers(s), vanished, s.At, func(e *fleetv1.RouterOverview) *fleetv1.RouterOverview {
-		return &fleetv1.RouterOverview{Id: e.GetId(), Host: e.GetHost(), Version: e.GetVersion(), State: e.GetState(), Gone: o.GetTime()}
-	})
-	o.Edges, o.Routers = sorted(r.edges), sorted(r.routers)
+	r.updateProcesses(s, o, vanished)
+	o.Edges = sorted(r.edges)
+	o.Routers = sorted(r.routers)
 	r.events.step(s, o.GetProblems(), vanished)
 	r.history.advance(s.At)
 	r.history.edges(s.Fleet.Edges)
 	r.history.routers(s.Fleet.Routers)
 	o.Handlers = r.rates.step(s.At, s.Fleet.Edges, &r.history)
-	o.Latest, o.LatestEvents = r.history.latest(), r.events.since(s.At.Add(-latestTime))
+	o.Latest = r.history.latest()
+	o.LatestEvents = r.events.since(s.At.Add(-latestTime))
 	o.Headline = headline(o, r.events.list)
 	return o
+}
+
+// updateProblems combines the findings that the processes have reported with those that only the whole fleet shows.
+func (r *Recorder) updateProblems(s Sample, reported []doctor.Finding) {
+	examined := doctor.Examine(s.Fleet)
+	rejections := r.rates.rejections.findings(s.At, s.Fleet.Edges)
+	r.problems.step(s.At, slices.Concat(reported, examined, rejections))
+	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil { // it may be older than all instances
+		r.problems.restore([]*fleetv1.Problem{{Check: checks.PausedRebalancing.Name(), Subject: "fleet", Since: since}})
+	}
+}
+
+// updateProcesses replaces the entries of the edges and routers, using the time and the problems of o. A vanished
+// process keeps its identity and its last state, but not its figures, which would look current.
+func (r *Recorder) updateProcesses(s Sample, o *fleetv1.Overview, vanished map[string]bool) {
+	goneEdge := func(e *fleetv1.EdgeOverview) *fleetv1.EdgeOverview {
+		return &fleetv1.EdgeOverview{
+			Id: e.GetId(), Host: e.GetHost(), Group: e.GetGroup(), Version: e.GetVersion(), State: e.GetState(),
+			Gone: o.GetTime(),
+		}
+	}
+	r.edges = withVanished(r.edges, edges(s, o.GetProblems()), vanished, s.At, goneEdge)
+	goneRouter := func(e *fleetv1.RouterOverview) *fleetv1.RouterOverview {
+		return &fleetv1.RouterOverview{
+			Id: e.GetId(), Host: e.GetHost(), Version: e.GetVersion(), State: e.GetState(),
+			Gone: o.GetTime(),
+		}
+	}
+	r.routers = withVanished(r.routers, routers(s), vanished, s.At, goneRouter)
 }
 
 // Timeline returns the last 60 minutes.
@@ -113,7 +142,9 @@ type process interface {
 
 // withVanished adds the vanished processes of the earlier entries to the current ones. leave
 // returns the entry of a process that has just vanished.
-func withVanished[P process](before, current map[string]P, vanished map[string]bool, at time.Time, asGone func(P) P) map[string]P {
+func withVanished[P process](
+	before, current map[string]P, vanished map[string]bool, at time.Time, asGone func(P) P,
+) map[string]P {
 	for id, p := range before {
 		if _, runs := current[id]; runs {
 			continue
