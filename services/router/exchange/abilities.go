@@ -6,8 +6,8 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
-// abilities are the further methods of [Options.Bridge] and [Options.Trace], whose interfaces cannot grow because
-// programs implement them. A field is nil if its methods are missing.
+// abilities are the optional methods of [Options.Bridge] and [Options.Trace]. These interfaces cannot grow, because
+// other programs implement them. A field is nil if its methods are missing.
 type abilities struct {
 	// Of the bridge.
 	sites    topiclog.Sites

@@ -30,24 +30,31 @@ func (e *Edge) ID() string { return e.edge.Hello.GetId() }
 func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, replaced EdgeStream, err error) {
 	x.begin()
 	defer x.commit()
+
 	var continued EdgeStream
 	if old := x.audience.Edges.Get(hello.GetId()); old != nil {
 		replaced, _ = old.Stream.(EdgeStream)
 		earlierProcess := hello.GetIncarnation() < old.Hello.GetIncarnation()
 		sameProcess := hello.GetIncarnation() == old.Hello.GetIncarnation()
 		bootstrapOverRegular := hello.GetBootstrap() && !old.Hello.GetBootstrap()
+
 		switch {
-		case earlierProcess && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
+		case earlierProcess && old.Lost.IsZero():
+			// Only a connected process keeps its id. Any other may have restarted after its clock was set back.
 			return nil, nil, ErrEarlierIncarnation
 		case sameProcess && bootstrapOverRegular && !old.YieldsToBootstrap(x.opts.Now()):
+			// The first such attempt after the regular stream broke has started the wait of [BootstrapTime].
 			return nil, nil, ErrAttached
-		case sameProcess && x.audience.Edges.MissedAnOwner(old): // a new session makes the edge tell its clients
+		case sameProcess && x.audience.Edges.MissedAnOwner(old):
+		// The stream does not continue the old one, so that the edge notifies its clients of the possible loss.
 		case sameProcess:
 			continued = replaced
-		case !old.Stopping: // its host may have restarted before the stream timed out
+		case !old.Stopping:
+			// The old process has vanished. Its host may have restarted before the stream timed out.
 			x.absence.EdgeLost(x.opts.Now())
 		}
 	}
+
 	stream.Continue(continued)
 	stream.View(x.members.View())
 	return &Edge{x.audience.Edges.Attach(hello, stream)}, replaced, nil
@@ -71,6 +78,7 @@ func (x *Exchange) StreamSilent(e *Edge) {
 func (x *Exchange) SlowEdges() fanout.Slow {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+
 	slow := x.audience.Edges.Slow()
 	slow.Missing, slow.Unreported = x.members.Lacking(x.audience.Edges.Acquainted())
 	return slow
@@ -85,12 +93,14 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 		edges.Stop(e.edge)
 		x.commit()
 	}
+
 	if fanout.Begins(change) {
 		x.begin()
 		edges.Begin(e.edge, change)
 		x.commit()
 		x.wake()
 	}
+
 	for _, topic := range change.GetAdd() {
 		group := ring.Group(topic)
 		x.inGroup(group, func() {
@@ -98,6 +108,7 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 			if !added {
 				return
 			}
+
 			x.groups[group].registered++
 			if head, known := x.logs.Head(topic); known {
 				e.edge.Announce(topic, head)
@@ -107,13 +118,17 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 	for _, topic := range change.GetRemove() {
 		x.inGroup(ring.Group(topic), func() { edges.Interests.Remove(topic, e.edge) })
 	}
+
+	// Only a change that affects whether the edge is synced needs the exclusive lock. An ordinary join or leave must
+	// not stop the other groups.
 	x.mu.RLock()
 	view = x.owners.Ring.Hash()
 	advances := e.edge.Advances(change)
 	x.mu.RUnlock()
-	if !advances { // an ordinary join or leave stops no other group
+	if !advances {
 		return view
 	}
+
 	x.begin()
 	defer x.commit()
 	e.edge.Advance(change)

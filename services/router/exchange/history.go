@@ -23,6 +23,8 @@ func (x *Exchange) ReadHistory(
 	if owner != x.opts.ID {
 		return nil, owner, nil
 	}
+
+	// The read may wait for the store, so it runs without a lock.
 	if read != nil {
 		page, err = read(ctx)
 	}
@@ -34,6 +36,7 @@ func (x *Exchange) ReadHistory(
 func (x *Exchange) SetHistories(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) {
 	x.begin()
 	defer x.commit()
+
 	changed := x.logs.Reload(limits, rules)
 	if changed {
 		x.rulesReloaded = true

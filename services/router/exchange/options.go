@@ -16,24 +16,47 @@ import (
 
 // Timeouts and limits.
 const (
-	TickInterval       = 20 * time.Millisecond
-	IdleInterval       = 500 * time.Millisecond
-	ReleaseTimeout     = ownership.ReleaseTimeout // maximum time for which a new owner waits for previous owners
-	FenceTime          = ownership.FenceTime      // maximum time for which a fence waits
-	RejoinTime         = ownership.RejoinTime     // maximum time for which a disconnected router waits for missing edges before it owns topics again
-	GatherTime         = ownership.GatherTime     // time in which running edges and routers connect to a router that has become reachable
-	HangTime           = ownership.HangTime       // maximum time for which this process may be stopped and keep its topics
-	ParkTime           = route.ParkTime           // time for which a forwarded publish waits until this router owns its topic
-	RouteTime          = route.RouteTime          // a publish without a reachable owner is rejected after this time
-	BufferTimeout      = route.BufferTimeout      // maximum time for which any publish is buffered
-	KeepTime           = fanout.KeepTime          // an edge still counts as attached for this time after its stream broke
-	AwayTime           = fanout.AwayTime          // an edge can continue its broken stream within this time
-	BootstrapTime      = fanout.BootstrapTime     // a broken stream is given up if its edge opens only bootstrap streams for this time
-	HandOverTime       = fanout.HandOverTime      // interest from a leaving router is valid for this time, until the edge registers it itself
-	HistoryWait        = topiclog.WaitTime        // a new owner begins new histories when none has arrived for this time
-	HistoryKeep        = topiclog.KeepTime        // a previous owner deletes its histories when none was accepted for this time
-	LeaveDelay         = 200 * time.Millisecond   // a leaving router stops when it has received no publish for this time
-	DefaultBufferBytes = 64 << 20                 // bytes of buffered publishes
+	// TickInterval is the time between two calls of [Exchange.Tick] while something waits for a timeout.
+	TickInterval = 20 * time.Millisecond
+	// IdleInterval is the time between these calls otherwise.
+	IdleInterval = 500 * time.Millisecond
+
+	// ReleaseTimeout is the maximum time for which a new owner waits for previous owners.
+	ReleaseTimeout = ownership.ReleaseTimeout
+	// FenceTime is the maximum time for which a fence waits.
+	FenceTime = ownership.FenceTime
+	// RejoinTime is the maximum time for which a disconnected router waits for missing edges before it owns topics again.
+	RejoinTime = ownership.RejoinTime
+	// GatherTime is the time in which running edges and routers connect to a router that has become reachable.
+	GatherTime = ownership.GatherTime
+	// HangTime is the maximum time for which this process may be stopped and keep its topics.
+	HangTime = ownership.HangTime
+
+	// ParkTime is the time for which a forwarded publish waits until this router owns its topic.
+	ParkTime = route.ParkTime
+	// RouteTime is the time after which a publish without a reachable owner is rejected.
+	RouteTime = route.RouteTime
+	// BufferTimeout is the maximum time for which any publish is buffered.
+	BufferTimeout = route.BufferTimeout
+
+	// KeepTime is the time for which an edge still counts as attached after its stream broke.
+	KeepTime = fanout.KeepTime
+	// AwayTime is the time within which an edge can continue its broken stream.
+	AwayTime = fanout.AwayTime
+	// BootstrapTime is the time after which a broken stream is given up if its edge opens only bootstrap streams.
+	BootstrapTime = fanout.BootstrapTime
+	// HandOverTime is the time for which interest from a leaving router is valid, until the edge registers it itself.
+	HandOverTime = fanout.HandOverTime
+
+	// HistoryWait is the time after which a new owner begins new histories if none has arrived.
+	HistoryWait = topiclog.WaitTime
+	// HistoryKeep is the time after which a previous owner deletes its histories if none was accepted.
+	HistoryKeep = topiclog.KeepTime
+
+	// LeaveDelay is the time without a publish after which a leaving router stops.
+	LeaveDelay = 200 * time.Millisecond
+	// DefaultBufferBytes limits the buffered publishes unless [Options.BufferBytes] is set.
+	DefaultBufferBytes = 64 << 20
 )
 
 // EdgeStream is the stream to one edge. Its methods are called with a lock of the

@@ -10,7 +10,8 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// Inbound is a stream that a peer opened to this router.
+// Inbound is a stream that a peer opened to this router. Each router sends on the [Link] that it opened, so two streams
+// connect a pair. A peer has one current Inbound: the state and the releases of a replaced one are ignored.
 type Inbound struct {
 	id     string
 	origin Origin
@@ -21,13 +22,17 @@ type Inbound struct {
 func (x *Exchange) LinkUp(id string, link Link) {
 	x.begin()
 	defer x.commit()
+
 	x.linkDown(id)
 	x.peers.SetLink(id, link, x.opts.Now())
-	if x.rulesReloaded { // possibly after the hello of this link
+	if x.rulesReloaded { // the hello of this link may still have had the old rules
 		link.Control(rulesOf(x.logs.Rules()))
 	}
-	x.absence.LinkUp(id, x.opts.Now()) // both before the edges, with which a joining peer becomes ready
+
+	// A joining peer can become ready as soon as it has the list of edges, so these two reports precede that list.
+	x.absence.LinkUp(id, x.opts.Now())
 	x.standby.LinkUp(id)
+
 	x.audience.Backends.LinkUp(id)
 	x.audience.Routers.LinkUp(id)
 	x.audience.Edges.LinkUp(id)
@@ -41,6 +46,7 @@ func (x *Exchange) LinkUp(id string, link Link) {
 func (x *Exchange) LinkDown(id string, link Link) {
 	x.begin()
 	defer x.commit()
+
 	if p, ok := x.peers[id]; ok && p.Link != link {
 		return // a later link has replaced it
 	}
@@ -48,13 +54,17 @@ func (x *Exchange) LinkDown(id string, link Link) {
 	x.members.Suspect(id)
 }
 
+// linkDown removes the link to a peer, if there is one, without suspecting the peer.
 func (x *Exchange) linkDown(id string) {
 	if x.peers[id].Link == nil {
 		return
 	}
-	if x.owners.Active(id) { // it forgets the subscriptions of this router's backends
+
+	// The peer forgets the subscriptions of this router's backends, which then miss the messages that it orders.
+	if x.owners.Active(id) {
 		x.audience.Backends.Interrupt()
 	}
+
 	x.peers.SetLink(id, nil, time.Time{})
 	x.audience.Backends.LinkDown(id)
 	x.logs.Transfer.LinkDown(id)
@@ -67,15 +77,18 @@ func (x *Exchange) linkDown(id string) {
 func (x *Exchange) Accept(hello *meshv1.Hello, origin Origin) (in *Inbound, replaced Origin, err error) {
 	x.begin()
 	defer x.commit()
+
 	id := hello.GetId()
 	latest := max(x.peers[id].Hello.GetIncarnation(), x.members.Router(id).GetIncarnation())
 	if hello.GetIncarnation() < latest {
 		return nil, nil, ErrEarlierIncarnation
 	}
+
 	if old := x.inbound[id]; old != nil {
 		replaced = old.origin
 	}
 	x.inboundDown(id)
+
 	x.inbound[id] = &Inbound{id, origin}
 	if source, ok := origin.(fanout.Source); ok {
 		source.DeliverWith(func(b *meshv1.Broadcast) { x.deliverFrom(id, b) })
@@ -94,10 +107,13 @@ func (x *Exchange) Dismiss(in *Inbound) {
 	}
 }
 
+// inboundDown forgets the stream of a peer, and the state that the peer has sent on it.
 func (x *Exchange) inboundDown(id string) {
-	if x.inbound[id] != nil && x.owners.Active(id) { // it may have sent deliveries that were lost
+	// Deliveries for this router's backends may have been lost with the stream.
+	if x.inbound[id] != nil && x.owners.Active(id) {
 		x.audience.Backends.Interrupt()
 	}
+
 	delete(x.inbound, id)
 	x.peers.SetInbound(id, nil)
 	x.owners.InboundDown(id)
@@ -116,6 +132,7 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	if x.inbound[in.id] != in {
 		return
 	}
+
 	if s := m.GetSubscriptions(); s != nil {
 		x.audience.Routers.Change(in.id, s)
 	}
@@ -125,6 +142,7 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	for _, cut := range m.GetCuts() { // after Missed, which is about the messages before them
 		x.audience.Backends.Cuts.Mark(in.id, cut)
 	}
+
 	if m.GetEdges() != nil {
 		x.peers.SetEdges(in.id, publish.EdgesOf(m.GetEdges()))
 		reports := x.peers[in.id].Reports
@@ -135,17 +153,20 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 		x.audience.Edges.TakeOver(in.id, interests, x.opts.Now())
 		x.wake()
 	}
+
 	if absence := m.GetAbsence(); absence != nil {
 		x.absence.Reported(in.id, absence, x.opts.Now())
 	}
 	if reach := m.GetStoreReach(); reach != nil {
 		x.standby.Reported(in.id, reach)
 	}
+
+	// New rules apply last, because the peer may have written the history notes in m under its old ones.
 	x.logs.Handle(in.id, m)
 	rules := m.GetHello().GetHistories()
 	rulesChanged := rules != nil && !proto.Equal(rules, x.peers[in.id].Hello.GetHistories())
 	if rulesChanged {
-		x.peers.SetHistories(in.id, rules) // last, because the notes of m can be older
+		x.peers.SetHistories(in.id, rules)
 		x.logs.PeerReloaded(in.id)
 	}
 }

@@ -14,6 +14,7 @@ func (x *Exchange) Publish(from Source, origin Origin, m *meshv1.Publish) {
 	x.route(from, publish.Request{Publish: m, Origin: origin, Backend: from == FromBackend})
 }
 
+// route is the first stage of every publish. The routing table calls order, now or later, if this router may order r.
 func (x *Exchange) route(from Source, r publish.Request) {
 	r.Group = ring.Group(r.Topic())
 	x.inGroup(r.Group, func() {
@@ -35,24 +36,27 @@ func (x *Exchange) Forward(in *Inbound, m *meshv1.Publish) {
 	x.route(FromPeer, publish.Request{Publish: m, Origin: in.origin, Peer: in.id})
 }
 
-// order continues after route. It rejects r if the receivers are congested, unless another site or an
-// earlier owner may have accepted it.
+// order is the second stage: it passes r to the logs, which call deliver or notDelivered. It rejects r if the receivers
+// are congested, unless another site or an earlier owner may have accepted it, or it is one of Skein's own events.
 func (x *Exchange) order(r publish.Request) {
 	if x.chains.Stops(r) {
 		x.acknowledge(r, publish.Stopped())
 		return
 	}
+
 	b := r.GetBroadcast()
 	fromOtherSite := r.GetSite() != ""
 	admitted := x.audience.Edges.Admits(r.Group, b)
 	if x.capacity != nil && admitted && !fromOtherSite {
 		admitted = x.capacity.Admits(b)
 	}
+
 	maybeAccepted := fromOtherSite || r.Sent
 	if admitted || maybeAccepted || channel.ServerOwns(b.GetEvent(), false) {
 		x.logs.Append(r)
 		return
 	}
+
 	x.groups[r.Group].rejected++
 	x.acknowledge(r, publish.Outcome{
 		Error:  publish.Overloaded,
@@ -60,24 +64,30 @@ func (x *Exchange) order(r publish.Request) {
 	})
 }
 
-// deliver continues after route and append. b is the broadcast of r with its position.
+// deliver is the last stage. b is the broadcast of r with its position. The acknowledgement follows the deliveries,
+// so that a publisher receives its own message first.
 func (x *Exchange) deliver(r publish.Request, b *meshv1.Broadcast) {
 	x.fanOut(r, b, false)
 	position := channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}
 	x.acknowledge(r, publish.Outcome{Owner: x.opts.ID, Position: position})
 }
 
+// fanOut queues b for the other sites, unless it came from one, and for the receivers in this site. With flood, edges
+// receive it whether or not they have registered its topic.
 func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	if x.opts.Bridge != nil && r.GetSite() == "" {
 		x.opts.Bridge.Send(r.Group, &meshv1.Publish{Broadcast: b, Key: r.GetKey(), Content: r.GetContent()})
 	}
+
 	var traced func(Fanout)
 	if len(b.GetTrace()) > 0 && x.opts.Trace != nil {
 		b, traced = x.opts.Trace.Order(b)
 	}
+
 	count := x.audience.Deliver(r.Group, b, flood)
 	x.groups[r.Group].delivered.Add(count)
 	x.traffic.Add(b.GetTopic(), count.Interests+count.Floods)
+
 	if traced != nil {
 		traced(Fanout{
 			Interests:     count.Interests,
@@ -88,15 +98,18 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	}
 }
 
-// acknowledge reports the outcome of r. A leaving router stays until it is sent. Backends do not
-// count: they publish until the router refuses them, and it waits for their outcomes after that.
-// Other sites never stop, and expect no outcome.
+// acknowledge reports the outcome of r to its origin.
 func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
+	// A leaving router stays for [LeaveDelay], so that the outcome is sent. Backends do not count: they publish until
+	// the router rejects them, and it waits for their outcomes after that. Other sites never stop, and expect no outcome.
 	delaysLeave := !r.Backend && r.GetSite() == ""
 	if delaysLeave && x.members.Self() == ownership.StateLeaving {
 		x.lastActive.Store(x.opts.Now().UnixNano())
 	}
+
 	x.chains.Record(r, o, x.opts.Now)
+
+	// A failure here does not prove that an earlier owner has not delivered the message.
 	maybeAccepted := o.Uncertain || r.Sent
 	o.Uncertain = o.Error != publish.Accepted && maybeAccepted
 	if origin, ok := r.Origin.(Origin); ok {
@@ -110,10 +123,12 @@ func (x *Exchange) flood(ownerless []publish.Request) {
 	if len(ownerless) == 0 {
 		return
 	}
+
 	for _, r := range ownerless {
 		x.logs.Flooded(r)
 		x.fanOut(r, r.GetBroadcast(), true)
 	}
+
 	x.fences.Begin(x.opts.Now(), func() {
 		for _, r := range ownerless {
 			x.acknowledge(r, publish.Outcome{Owner: x.opts.ID})
@@ -125,10 +140,13 @@ func (x *Exchange) flood(ownerless []publish.Request) {
 func (x *Exchange) ForwardDone(id string, link Link, ack *meshv1.PublishAck) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+
+	// Only the forward knows its group, so it is taken before the lock of that group.
 	forward := x.routes.Take(id, link, ack.GetSeq())
 	if forward == nil {
 		return
 	}
+
 	g := x.groups[forward.Group]
 	g.mu.Lock()
 	defer g.mu.Unlock()

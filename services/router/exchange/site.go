@@ -31,6 +31,7 @@ func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
 	if x.repetitions != nil && o.Repeated && !fromOtherSite { // sites repeat their publishes by design
 		x.repetitions.Repeated(r.GetBroadcast(), o.Position)
 	}
+
 	x.acknowledge(r, o)
 }
 
@@ -41,8 +42,8 @@ func (x *Exchange) OwnedLately(topic string) bool {
 	return x.owners.OwnedLately(topic, x.opts.Now())
 }
 
-// SiteInterrupted reports that publishes of other sites may be lost. Subscribers that resume
-// reload, clients of topics without a history join again, and backends subscribe again.
+// SiteInterrupted reports that publishes of other sites may be lost. Subscribers with a cursor refetch
+// their state, clients of topics without a history join again, and backends subscribe again.
 func (x *Exchange) SiteInterrupted(group int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

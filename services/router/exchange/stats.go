@@ -63,6 +63,7 @@ type Stats struct {
 func (x *Exchange) Stats() Stats {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	routed := &x.routes.Counts
 	logs := x.logs.Stats()
 	s := Stats{
@@ -79,6 +80,7 @@ func (x *Exchange) Stats() Stats {
 		Histories:     logs.Logs,
 		HistoryBytes:  logs.Bytes,
 	}
+
 	var delivered fanout.Count
 	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
 		delivered.Add(g.delivered)
@@ -88,6 +90,7 @@ func (x *Exchange) Stats() Stats {
 			s.Publishes[from] += n
 		}
 	}
+
 	unsigned := func(n int) uint64 { return uint64(n) } //nolint:gosec // a count
 	s.Interests = unsigned(delivered.Interests)
 	s.Floods = unsigned(delivered.Floods)
@@ -99,6 +102,7 @@ func (x *Exchange) Stats() Stats {
 		DropBufferFull:          x.budget.Refused(),
 		DropNoOwner:             routed.NoOwner.Load(),
 	}
+
 	for id := range x.audience.Edges.Attached() {
 		s.Edges++
 		s.EdgeInterests += x.audience.Edges.Get(id).Topics()
@@ -118,6 +122,7 @@ type EdgeInfo struct {
 func (x *Exchange) Edges() []EdgeInfo {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+
 	list := []EdgeInfo{}
 	for _, e := range x.audience.Edges.All() {
 		if !e.Away {
@@ -154,8 +159,10 @@ type TopicInfo struct {
 func (x *Exchange) Topic(topic string) TopicInfo {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+
 	info := TopicInfo{Owner: x.owners.Ring.Owner(topic), View: x.owners.Ring.Hash()}
 	add := func(id string, r Reason) { info.Receivers = append(info.Receivers, Receiver{id, r}) }
+
 	interested := slices.Collect(x.audience.Edges.Interests.Of(topic))
 	for _, e := range x.audience.Edges.All() {
 		switch {
@@ -166,12 +173,14 @@ func (x *Exchange) Topic(topic string) TopicInfo {
 			add(e.Hello.GetId(), ReasonInterest)
 		}
 	}
+
 	for _, id := range x.audience.Routers.Matching(nil, topic) {
 		add(id, ReasonSubscription)
 	}
 	if x.audience.Backends.Matches(topic) {
 		add(x.opts.ID, ReasonSubscription)
 	}
+
 	slices.SortStableFunc(info.Receivers, func(a, b Receiver) int { return cmp.Compare(a.ID, b.ID) })
 	return info
 }
@@ -185,6 +194,8 @@ func (x *Exchange) Topics(prefix, after string, limit int) (first []string, more
 		x.inGroup(group, func() { topics = x.audience.Edges.Interests.Topics(group, false) })
 		topics = slices.DeleteFunc(topics, func(t string) bool { return t <= after || !strings.HasPrefix(t, prefix) })
 		first = append(first, topics...)
+
+		// Trimming along the way bounds the memory, without a sort for each group.
 		if len(first) > 2*limit || group == ring.Groups-1 {
 			slices.Sort(first)
 			more = more || len(first) > limit

@@ -35,12 +35,14 @@ type Subscription struct{ subscription *fanout.Subscription }
 const MaxSubscriptions = 100_000
 
 // ErrSubscriptions rejects a subscription above [MaxSubscriptions].
-var ErrSubscriptions = fmt.Errorf("this router has %d subscriptions, the maximum; use another router or subscribe to a prefix", MaxSubscriptions)
+var ErrSubscriptions = fmt.Errorf(
+	"this router has %d subscriptions, the maximum; use another router or subscribe to a prefix", MaxSubscriptions)
 
 // Subscribe adds a backend's subscription.
 func (x *Exchange) Subscribe(f Filter, sink Sink) (*Subscription, error) {
 	x.begin()
 	defer x.commit()
+
 	if x.audience.Backends.Len() >= MaxSubscriptions {
 		return nil, ErrSubscriptions
 	}
@@ -67,10 +69,11 @@ func (x *Exchange) SubscriptionsDone(id string, link Link, seq uint64) {
 func (x *Exchange) deliverFrom(peer string, b *meshv1.Broadcast) {
 	group := ring.Group(b.GetTopic())
 	x.inGroup(group, func() {
-		if b.GetEvent() == "" {
+		if b.GetEvent() == "" { // it is no message, but an announcement about the topic's history
 			x.audience.Backends.Announce(b.GetTopic(), channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()})
 			return
 		}
+
 		_, dropped := x.audience.Backends.Deliver(peer, b)
 		x.groups[group].delivered.FullBackends += dropped
 	})
