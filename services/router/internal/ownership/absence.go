@@ -32,6 +32,13 @@ const reportTime = 500 * time.Millisecond
 //   - They return one by one within [Lately]. Should one stay away, the next end covers that time too.
 //   - A survivor restarts, and the routers that receive its histories await the same routers.
 //
+// An absence begins when the view loses such a router, or when a peer reports one. It has three stages:
+//  1. No edge has been lost (mayServe is false). If that lasts until [FirstDoubt], the routers count as crashed.
+//  2. The routers may serve. The epochs end whenever the time since latestLoss reaches nextEndAge.
+//  3. After [LastDoubt], the routers are given up. Only a change of the view ends the epochs, for a last time.
+//
+// Another loss restarts the schedule. In each stage, the absence is over once the routers are back or replaced.
+//
 // docs/decisions/recovery-guarantee.md has the whole argument.
 type Absence struct {
 	members *Members
@@ -40,21 +47,22 @@ type Absence struct {
 	absent     []ring.Member // empty without an absence
 	fleetSize  int           // the number of routers with which the absent ones count as replaced
 	survivors  int           // the most routers that the view has had since the latest loss
-	firstLoss  time.Time     // when the first one left the view; zero if a peer has reported them
+	firstLoss  time.Time     // when the first absent router left the view; zero if a peer has reported them
 	latestLoss time.Time     // when the latest one did
 	nextEndAge time.Duration // the age at which the epochs end next
 	mayServe   bool          // an edge was lost too, so the routers may still serve
 
-	view       ring.Ring
-	entered    bool // this router has been in the view, so it can have histories
-	isolated   bool
+	view       ring.Ring // as of the last update
+	entered    bool      // this router has been in the view, so it can have histories
+	isolated   bool      // at the last update, this router was cut off for longer than its peers tolerate
 	edgeLostAt time.Time
 
-	reported      []string // the last report to the peers
-	reportedSince time.Time
+	reported      []string  // the absent routers in the last report to the peers
+	reportedSince time.Time // latestLoss in that report
 	reportedAt    time.Time // when it was last sent to any of them
-	ends          uint64    // how often the epochs have ended
-	cause         []string  // the routers that were absent at the last time
+
+	ends  uint64   // how often the epochs have ended
+	cause []string // the routers that were absent when they last did
 }
 
 // NewAbsence returns the state of a router that misses no other.
@@ -72,11 +80,13 @@ func (a *Absence) Update(now time.Time) (end bool) {
 	defer a.reportChange(now)
 	a.mayServe = a.mayServe || now.Sub(a.edgeLostAt) < Lately
 
-	givenUp := a.givenUp()
+	givenUp := a.givenUp() // the stage before this update advances the schedule
 	timeUp := false
 	if !a.isolated { // nobody reads the histories of an isolated router
 		timeUp = a.advanceSchedule(now)
 	}
+
+	// After a risky change, no later end is certain to cover the messages of the absent routers.
 	risky := change.any() && !a.returning(change, now) && !a.restarting(change, now)
 	due := risky || timeUp
 	end = a.mayServe && due
@@ -87,6 +97,7 @@ func (a *Absence) Update(now time.Time) (end bool) {
 
 	a.absent = slices.DeleteFunc(a.absent, func(r ring.Member) bool { return a.view.Has(r.ID) })
 	a.survivors = max(a.survivors, len(a.view.Members()))
+
 	replaced := len(a.view.Members()) >= a.fleetSize
 	crashed := timeUp && !a.mayServe
 	finalEnd := givenUp && risky
@@ -115,6 +126,7 @@ func (a *Absence) followView(now time.Time) (c viewChange) {
 	if a.isolated {
 		a.EdgeLost(now)
 	}
+
 	before := a.view
 	a.view = a.owners.Ring
 	if a.view.Hash() != before.Hash() {
@@ -132,6 +144,7 @@ func (a *Absence) returning(c viewChange, now time.Time) bool {
 	if slices.ContainsFunc(c.gained, newcomer) {
 		return false
 	}
+
 	allBack := len(c.gained) == len(a.absent)
 	brief := now.Sub(a.firstLoss) < Lately && a.members.Self() != StateLeaving
 	return allBack || brief
@@ -151,6 +164,7 @@ func (a *Absence) restarting(c viewChange, now time.Time) bool {
 	if !a.entered { // it only gets to know the survivors
 		return true
 	}
+
 	wouldForget := func(r ring.Member) bool { return r.ID != a.owners.Self && !a.carriedBy(r.ID, now) }
 	return a.members.Planned() && !slices.ContainsFunc(a.view.Members(), wouldForget)
 }
@@ -187,12 +201,14 @@ func (a *Absence) addLost(before ring.Ring, now time.Time) {
 		if a.members.Router(r.ID).GetState() == meshv1.State_STATE_LEAVING {
 			continue
 		}
+
 		if len(a.absent) == 0 {
 			a.firstLoss = now
 		}
 		if a.givenUp() { // the fleet has had this size for long, so it is complete when it has it again
 			a.fleetSize = 0
 		}
+
 		a.absent = append(a.absent, r)
 		a.latestLoss = now
 		a.nextEndAge = FirstDoubt
@@ -258,15 +274,17 @@ func (a *Absence) Announced(now time.Time) bool {
 // notice it.
 func (a *Absence) Reported(peer string, report *meshv1.Absence, now time.Time) {
 	since := now.Add(-report.GetAge().AsDuration())
-	if report.GetUpdated() { // otherwise the peer may forget it unnoticed
+	if report.GetUpdated() { // a peer that sends no updates could forget the absence silently
 		reports := a.owners.peers[peer].Reports
 		reports.Absent = report.GetRouters()
 		reports.AbsentSince = since
 		a.owners.peers.SetReports(peer, reports)
 	}
+
 	if a.members.Self() == StateReady || a.mayServe || len(report.GetRouters()) == 0 {
 		return
 	}
+
 	a.absent = nil
 	a.firstLoss = time.Time{}
 	for _, id := range report.GetRouters() {
@@ -297,6 +315,7 @@ func (a *Absence) Notice(now time.Time) Notice {
 	if !a.mayServe || now.Sub(a.firstLoss) < Lately {
 		return n
 	}
+
 	n.Routers = a.reported
 	n.Since = a.latestLoss
 	if !a.givenUp() {

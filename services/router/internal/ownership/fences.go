@@ -15,15 +15,18 @@ type Receivers interface {
 	Fence() (returned func() bool)
 }
 
-// Fences delays actions until all receivers have processed the messages that were sent
-// before.
+// Fences delays actions until all receivers have processed the messages that were sent before.
+//
+// A fence is a marker that follows these messages on each stream, and that the receiver sends back. It is open until
+// all receivers have done so, but at most for [FenceTime], so that one frozen receiver cannot stop the others.
+// Fences end in the order in which they began, and only in [Fences.Complete].
 type Fences struct {
 	receivers []Receivers
 	open      []fence // oldest first
 }
 
 type fence struct {
-	pending  []func() bool
+	pending  []func() bool // the results of [Receivers.Fence] that have not yet reported true
 	deadline time.Time
 	done     func()
 }
@@ -48,6 +51,7 @@ func (fs *Fences) Complete(now time.Time) {
 		if len(f.pending) > 0 && now.Before(f.deadline) {
 			return
 		}
+
 		f.done()
 		fs.open = slices.Delete(fs.open, 0, 1)
 	}

@@ -29,7 +29,7 @@ type Standing int
 // Standings.
 const (
 	Whole     Standing = iota // no edge serves another group, except for connected sites
-	Neighbour                 // some do, but its own edges do not list that group, so these are two fleets
+	Neighbour                 // some do, but this group's edges do not list that group: there are two fleets
 	Unbridged                 // it would be Divided or Outside, but that group may be a site that the bridge has lost
 	Divided                   // both groups have edges that list the other one
 	Outside                   // all edges serve another group
@@ -47,8 +47,14 @@ type Verdict struct {
 // Split reports whether operators have to repair something.
 func (v *Verdict) Split() bool { return v.Standing >= Unbridged && v.Lasted >= SplitTime }
 
-// Groups finds out from edges whether this router is separate from its fleet. A group consists of the routers that
-// have met in gossip, so a network partition does not make two. All methods may be called concurrently.
+// Groups finds out from edges whether this router is separate from its fleet. Here, a group is not one of topics: it
+// consists of the routers that have met in gossip, so a network partition does not make two.
+//
+// Routers of different groups do not know of each other, but an edge can list both in its option routers. It serves one
+// group, and sends probes to the other addresses. Groups keeps what each edge has reported on its stream or in a probe,
+// and derives a [Verdict] from all reports. docs/decisions/0028-routers-that-are-alone.md has the reasons.
+//
+// All methods may be called concurrently. The verdict is replaced under mu, and read without it.
 type Groups struct {
 	Sites   Sites // nil without a bridge; set it before the first call
 	verdict atomic.Pointer[Verdict]
@@ -60,7 +66,7 @@ type Groups struct {
 	startedAt      time.Time
 	standingSince  time.Time // when the standing began
 	neighbourUntil time.Time // until when the other group counts as another fleet
-	used           bool
+	used           bool      // this router has had an edge of its own or a peer
 }
 
 // Sites is what a router learns through the bridge.
@@ -71,9 +77,9 @@ type Sites interface {
 	Relays() bool
 }
 
-// witness is what one edge has said.
+// witness is what one edge has reported. It is kept while the edge is attached, or for probeLifetime after heardAt.
 type witness struct {
-	attached    bool
+	attached    bool                 // it has a stream to this router
 	servesOther bool                 // it counted for another group in the last verdict
 	adopted     []string             // the routers that it serves, according to its stream
 	probe       *meshv1.ProbeRequest // nil if there is no recent one
@@ -98,6 +104,7 @@ func (g *Groups) Verdict() *Verdict { return g.verdict.Load() }
 func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.own = nil
 	for _, r := range routers {
 		g.own = append(g.own, r.GetId())
@@ -105,6 +112,7 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 	}
 	slices.Sort(g.own)
 	maps.DeleteFunc(g.met, func(_ ring.Member, last time.Time) bool { return now.Sub(last) > metLifetime })
+
 	for id, w := range g.edges {
 		if now.Sub(w.heardAt) > probeLifetime {
 			w.probe = nil
@@ -113,6 +121,7 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 			}
 		}
 	}
+
 	g.judge(now)
 }
 
@@ -120,6 +129,7 @@ func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	w := g.ensureWitness(edge)
 	w.attached = true
 	w.adopted = routers
@@ -138,6 +148,7 @@ func (g *Groups) Detached(edge string) {
 func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	w := g.ensureWitness(probe.GetEdge())
 	w.probe = probe
 	w.heardAt = now
@@ -145,11 +156,13 @@ func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	return w.servesOther
 }
 
-// Deters reports whether to reject the bootstrap stream of an edge. An edge stays with the first router that responds,
-// so one that is outside gives the fleet a head start. An edge that finds nothing else gets in after that.
+// Deters records that an edge opens a bootstrap stream, and reports whether to reject it. An edge stays with the first
+// router that responds, so a router that is outside gives the fleet a head start of [GatherTime]. An edge that finds
+// nothing else gets in after that.
 func (g *Groups) Deters(edge string, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	v := g.Verdict()
 	// Edges before 0.9.0 send no probes, so only their streams keep this router informed.
 	probed := slices.ContainsFunc(slices.Collect(maps.Values(g.edges)), func(w *witness) bool {
@@ -160,6 +173,7 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	if !outside || larger || !probed {
 		return false
 	}
+
 	w := g.ensureWitness(edge)
 	if now.Sub(w.deterredAt) > probeLifetime {
 		w.deterredAt = now
@@ -168,6 +182,7 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	if now.Sub(w.deterredAt) < GatherTime {
 		return true
 	}
+
 	w.probe = nil // the routers that it named have not responded either
 	g.judge(now)
 	return false
@@ -192,6 +207,7 @@ func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 			routers = append(routers, ringMember(r))
 		}
 	}
+
 	for r := range g.met {
 		if slices.Contains(routers, r) || slices.Contains(routers, ring.Member{ID: r.ID}) {
 			return nil
@@ -200,9 +216,12 @@ func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 	return routers
 }
 
-// judge replaces the verdict.
+// judge derives a new verdict from the witnesses. The caller holds mu.
 func (g *Groups) judge(now time.Time) {
 	v := &Verdict{Own: g.own}
+
+	// An edge counts for this group or for another one. One that serves a connected site counts for neither, because
+	// the bridge delivers to it.
 	var reaches []string // what the edges of this group list
 	hasOwnEdge, sameSite := false, false
 	for id, w := range g.edges {
@@ -211,6 +230,7 @@ func (g *Groups) judge(now time.Time) {
 		if len(routers) > 0 && g.Sites != nil {
 			remote, connected = g.Sites.Locate(routers)
 		}
+
 		w.servesOther = len(routers) > 0 && !connected
 		if w.servesOther {
 			sameSite = sameSite || !remote
@@ -227,10 +247,12 @@ func (g *Groups) judge(now time.Time) {
 	}
 	v.Other = slices.Compact(slices.Sorted(slices.Values(v.Other)))
 	slices.Sort(v.Stranded)
+
+	// If the edges of each group list the other one, both are meant to be one fleet.
 	mutual := slices.ContainsFunc(reaches, func(id string) bool { return slices.Contains(v.Other, id) })
 	ownFleet := hasOwnEdge || now.Before(g.neighbourUntil)
 	switch {
-	case len(v.Other) == 0:
+	case len(v.Other) == 0: // the standing is Whole
 	case !mutual && ownFleet:
 		v.Standing = Neighbour
 	case !sameSite:
@@ -240,19 +262,24 @@ func (g *Groups) judge(now time.Time) {
 	default:
 		v.Standing = Outside
 	}
+
 	if v.Standing != g.Verdict().Standing {
 		g.standingSince = now
 	}
 	v.Lasted = now.Sub(g.standingSince)
+
+	// A separate fleet must not count as outside merely because its own edges are restarting.
 	if mutual {
 		g.neighbourUntil = time.Time{}
 	} else if hasOwnEdge && v.Standing == Neighbour && v.Lasted >= GatherTime { // a new edge can err for a moment
 		g.neighbourUntil = now.Add(neighbourTime)
 	}
+
 	g.used = g.used || hasOwnEdge || len(g.own) > 1
 	if !g.used && now.Sub(g.startedAt) >= UnusedTime {
 		v.Unused = g.Sites == nil || !g.Sites.Relays()
 	}
+
 	g.verdict.Store(v)
 }
 

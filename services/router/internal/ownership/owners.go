@@ -20,6 +20,14 @@ const (
 
 // Owners selects the owner of a topic. A new owner must not order messages until every
 // previous owner has released the topic or is disconnected.
+//
+// Each call of [Owners.Adopt] begins two waits, which end independently:
+//   - As a new owner, this router keeps the replaced view in earlierViews, and orders no topic whose owner there may
+//     still do so. [Owners.Converge] ends that wait, after [ReleaseTimeout] at the latest.
+//   - As a previous owner, it waits for the fence of [Owners.Release], and then sends its own release.
+//
+// The same view can return after another one, in which a peer has ordered other topics. A release therefore counts for
+// only one adoption of its view.
 type Owners struct {
 	// Other packages only read these fields.
 	Self       string    // id of this router
@@ -48,6 +56,7 @@ type pastView struct {
 	ended time.Time
 }
 
+// release is a peer's report that its receivers have processed all messages that it ordered before it adopted a view.
 type release struct {
 	view     uint64
 	outdated bool // this router has adopted another view since, so the peer must release again
@@ -64,18 +73,22 @@ func (o *Owners) Adopt(next ring.Ring, now time.Time) {
 	o.earlierViews = append(o.earlierViews[excess:], o.Ring)
 	o.recentViews = slices.DeleteFunc(o.recentViews, func(v pastView) bool { return now.Sub(v.ended) >= Lately })
 	o.recentViews = append(o.recentViews, pastView{o.Ring, now})
+
 	o.Before = o.Ring
 	o.Gone = onlyRemoved(o.Ring, next)
 	o.Ring = next
 	o.Adopted = now
 	o.releaseSent = false
 	o.Views++
+
+	// A peer that adopted next before this router may already have released it. That release stays valid.
 	for id, r := range o.releases {
 		r.outdated = r.outdated || r.view != next.Hash()
 		o.releases[id] = r
 	}
 }
 
+// onlyRemoved returns the id of the router that after lacks, if that is the only difference, or else "".
 func onlyRemoved(before, after ring.Ring) string {
 	stays := func(m ring.Member) bool { return slices.Contains(after.Members(), m) }
 	gone := slices.DeleteFunc(slices.Clone(before.Members()), stays)
@@ -119,13 +132,14 @@ func (o *Owners) ownedEarlier(id string) bool {
 	return slices.ContainsFunc(o.earlierViews, func(r ring.Ring) bool { return r.Has(id) })
 }
 
-// Converge forgets the earlier views when all their owners have released their topics, or
-// after [ReleaseTimeout].
+// Converge forgets the earlier views when all their owners have released their topics, or after [ReleaseTimeout].
+// It sets Unreleased whenever another router may be ordering the same topics, so that the logs look for its appends.
 func (o *Owners) Converge(now time.Time) {
 	if o.Ring.Has(o.Self) && o.mayBeSuspected() {
 		o.Unreleased = now
 	}
 	o.streamEnded = false
+
 	for id := range o.peers {
 		if !o.ownedEarlier(id) || !o.blocks(id) {
 			continue
@@ -155,9 +169,10 @@ func (o *Owners) Converged() bool { return len(o.earlierViews) == 0 }
 func (o *Owners) Release(fences *Fences, now time.Time) {
 	views := o.Views
 	fences.Begin(now, func() {
-		if o.Views != views {
+		if o.Views != views { // the later view needs its own fence
 			return
 		}
+
 		o.releaseSent = true
 		for id := range o.peers {
 			o.LinkUp(id)

@@ -7,6 +7,7 @@ func (a *Absence) Rivals() (ids []string) {
 	if !a.mayServe || a.givenUp() {
 		return nil
 	}
+
 	for _, r := range a.absent {
 		ids = append(ids, r.ID)
 	}
@@ -22,10 +23,13 @@ func (g *Groups) Rivals() (ids []string) {
 	if verdict.Standing >= Divided {
 		ids = append(ids, verdict.Other...)
 	}
+
+	// An edge of this group may still reach routers that a partition separates from this one.
 	for _, w := range g.edges {
 		if w.attached && len(g.otherGroup(w)) == 0 {
 			ids = append(ids, w.adopted...)
 		}
 	}
+
 	return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(g.own, id) })
 }

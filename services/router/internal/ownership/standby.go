@@ -29,14 +29,19 @@ type Reach struct {
 // It only compares. A store that is down, full or without a shard is so for all routers, and moves no topic.
 // The router with the best reach never stands by, so the view keeps an owner. Peers that report nothing count
 // as reaching nothing.
+//
+// The router changes between two states, and waits before each change, so that a short failure moves no topic:
+//   - It may own topics until it has been behind a peer for [StandbyTime]. If it is not ready, it does not wait.
+//   - It stands by until it has kept up with its peers for the pause. If no topic needs the store, or the view has no
+//     other router, it does not wait.
 type Standby struct {
 	members *Members
 	owners  *Owners
 
-	reach       uint32 // as reported to the peers
-	active      bool
-	reasonSince time.Time     // since when the reason for the other state exists; zero if it does not
-	pause       time.Duration // zero until this router has had to give up topics
+	reach       uint32        // in percent, as last reported to the peers
+	active      bool          // this router stands by
+	reasonSince time.Time     // since when each update has found a reason to change the state; otherwise zero
+	pause       time.Duration // the wait before it takes topics back; zero until it has had to give some up
 	returnedAt  time.Time     // when it last took them back
 }
 
@@ -52,6 +57,7 @@ func (s *Standby) Update(own Reach, edges publish.Edges, now time.Time) {
 		s.reach = own.Percent
 		s.owners.peers.SendAll(s.report())
 	}
+
 	hasPeers, behind := s.compareReach(edges)
 	switch {
 	case !own.Needed || !hasPeers: // topics without a history need an owner too
@@ -92,6 +98,7 @@ func (s *Standby) compareReach(edges publish.Edges) (hasPeers, behind bool) {
 			continue
 		}
 		hasPeers = true
+
 		peer := s.owners.peers[r.ID]
 		if !behind && peer.Reports.StoreReach > s.reach {
 			behind = s.active || peer.Edges.Cover(edges)

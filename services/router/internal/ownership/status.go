@@ -14,8 +14,9 @@ const (
 	StateLeaving              // it hands its topics over
 )
 
-// Status connects the life cycle of a router with the decisions of this package, which the exchange passes on.
-// All methods may be called concurrently.
+// Status connects the life cycle of a router with the decisions of this package. The life cycle writes the state, and
+// the exchange writes the decisions after each change. Each side reads what the other has written, so the life cycle
+// does not need the lock of the exchange. All methods may be called concurrently.
 type Status struct {
 	// Reach is called with the lock of the exchange, and must not wait.
 	Reach func() Reach

@@ -13,6 +13,8 @@ const HangTime = failure.Hang
 
 // Watchdog notices that this process was stopped for so long that other routers may have
 // taken over its topics.
+//
+// A running router calls [Watchdog.Check] with every tick, so a long time between two checks means that it did not run.
 type Watchdog struct {
 	// Suspended returns for how long the machine was suspended, because its clock stops
 	// meanwhile. Nil means never.
@@ -33,12 +35,14 @@ func (w *Watchdog) Overdue(now time.Time) bool {
 	return idle >= HangTime && !w.Off && idle >= w.Timeout.Extend(HangTime)
 }
 
-// Check reports whether the process hung since the last check.
+// Check reports whether the process hung since the last check, and begins the next interval. So it reports each hang
+// only once.
 func (w *Watchdog) Check(now time.Time) (hung bool) {
 	before := w.suspendedFor
 	if w.Suspended != nil {
 		w.suspendedFor = w.Suspended()
 	}
+
 	hung = w.Overdue(now.Add(w.suspendedFor - before))
 	w.checkedAt = now
 	return hung
