@@ -23,19 +23,26 @@ const (
 	uncertainTime = 10 * time.Second
 )
 
-// sendQueue turns items into numbered messages.
+// sendQueue holds the items that wait for Redis, and turns them into messages. Any goroutine may add items, and the
+// goroutine of [Bridge.Run] takes them. The items of a group of topics keep their order.
+//
+// No item is sent twice. Instead, the other sites must be able to notice each loss:
+//   - The messages of a group have consecutive numbers, so a missing number reveals a message that Redis dropped.
+//   - If the queue was full or a batch failed, the next message of the group has the flag Lost.
+//   - If the connection failed soon after a message, the next one has the flag Uncertain. It is sent even without
+//     items, because a quiet group would otherwise never reveal that its last message is missing.
 type sendQueue struct {
-	load congestion.Control
+	load congestion.Control // rejects the busiest topics before the queue is full
 
 	mu     sync.Mutex // guards the fields below
 	groups [ring.Groups]struct {
 		waiting   []*meshv1.SiteItem
-		number    uint64    // of the last message with items
+		number    uint64    // of the last message with items or with the flag Lost
 		sentAt    time.Time // time of that message
 		lost      bool      // for the next message
 		uncertain bool      // for the next message
 	}
-	bytes     int // of all items that wait
+	bytes     int // of all items that wait; at most maxQueued
 	nextGroup int // the group with which the next batch begins
 }
 
@@ -45,16 +52,18 @@ type message struct {
 	*meshv1.SiteMessage
 }
 
-// add returns false if the queue is full.
+// add queues an item. If the queue is full, it records the loss and returns false.
 func (q *sendQueue) add(group int, item *meshv1.SiteItem) bool {
 	size := itemBytes + proto.Size(item)
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	g := &q.groups[group]
 	if q.bytes+size > maxQueued {
 		g.lost = true
 		return false
 	}
+
 	q.bytes += size
 	q.load.Add(size)
 	g.waiting = append(g.waiting, item)
@@ -67,20 +76,24 @@ func (q *sendQueue) noteLoss(group int) {
 	q.groups[group].lost = true
 }
 
-// takeBatch returns at most one message for each group.
+// takeBatch removes about maxBatch bytes of items at most, and returns up to one message for each group. It continues
+// after the group at which the previous batch ended, so that a busy group cannot starve the others.
 func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	size := 0
 	for visited := 0; visited < ring.Groups && size < maxBatch; visited++ {
 		group := q.nextGroup
 		q.nextGroup = (group + 1) % ring.Groups
 		g := &q.groups[group]
+
 		n := 0
 		for n < len(g.waiting) && size < maxBatch {
 			size += itemBytes + proto.Size(g.waiting[n])
 			n++
 		}
+
 		numbered := n > 0 || g.lost // a report of a loss can be lost as well, so it has a number
 		if !numbered && !g.uncertain {
 			continue
@@ -91,13 +104,15 @@ func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
 		}
 		m := &meshv1.SiteMessage{Number: g.number, Items: g.waiting[:n:n], Lost: g.lost, Uncertain: g.uncertain}
 		batch = append(batch, message{group, m})
+
 		g.lost = false
 		g.uncertain = false
 		g.waiting = g.waiting[n:]
 		if len(g.waiting) == 0 {
-			g.waiting = nil
+			g.waiting = nil // an empty slice would keep the sent items in memory
 		}
 	}
+
 	q.bytes -= size
 	q.load.Done(size) // now, so that the next batch can gather while this one is sent
 	return batch
@@ -115,9 +130,11 @@ func (q *sendQueue) status(status *meshv1.SiteStatus) message {
 func (q *sendQueue) noteFailure(batch []message, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	for _, m := range batch {
 		q.groups[m.group].lost = true
 	}
+
 	for i := range q.groups {
 		g := &q.groups[i]
 		g.uncertain = g.uncertain || now.Sub(g.sentAt) < uncertainTime
