@@ -38,7 +38,9 @@ type Sample struct {
 	Vanished []cluster.Vanished
 }
 
-// Recorder stores the last 60 minutes of a fleet. It is not safe for concurrent use.
+// Recorder stores the last 60 minutes of a fleet. A sample shows only one moment, so the recorder keeps what takes
+// several: since when a problem exists, which events have happened, how fast counters grow, and which processes have
+// vanished. It expects the samples in the order of their times, and is not safe for concurrent use.
 type Recorder struct {
 	self, version string
 	problems      problems
@@ -56,8 +58,10 @@ func New(self, version string) *Recorder {
 
 // Step processes a sample, and returns the overview at this time.
 func (r *Recorder) Step(s Sample) *fleetv1.Overview {
+	// The problems come first, because the entries of the edges, the events and the headline depend on them.
 	reported := doctor.Reported(s.Fleet)
 	r.updateProblems(s, reported)
+
 	o := &fleetv1.Overview{
 		Time:          timestamppb.New(s.At),
 		Instance:      r.self,
@@ -74,6 +78,8 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 			o.Presence = append(o.Presence, m.ID)
 		}
 	}
+
+	// A process that has stopped responding stays listed for goneTime, unlike one that has left as planned.
 	vanished := vanishedIDs(reported)
 	for _, v := range s.Vanished {
 		vanished[v.ID] = true
@@ -81,11 +87,14 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	r.updateProcesses(s, o, vanished)
 	o.Edges = sorted(r.edges)
 	o.Routers = sorted(r.routers)
+
+	// The timeline must have this sample before the overview quotes its latest values and events.
 	r.events.step(s, o.GetProblems(), vanished)
 	r.history.advance(s.At)
 	r.history.edges(s.Fleet.Edges)
 	r.history.routers(s.Fleet.Routers)
 	o.Handlers = r.rates.step(s.At, s.Fleet.Edges, &r.history)
+
 	o.Latest = r.history.latest()
 	o.LatestEvents = r.events.since(s.At.Add(-latestTime))
 	o.Headline = headline(o, r.events.list)
@@ -97,7 +106,9 @@ func (r *Recorder) updateProblems(s Sample, reported []doctor.Finding) {
 	examined := doctor.Examine(s.Fleet)
 	rejections := r.rates.rejections.findings(s.At, s.Fleet.Edges)
 	r.problems.step(s.At, slices.Concat(reported, examined, rejections))
-	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil { // it may be older than all instances
+
+	// Rebalancing may have been paused before any running instance started, so the override knows best since when.
+	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil {
 		r.problems.restore([]*fleetv1.Problem{{Check: checks.PausedRebalancing.Name(), Subject: "fleet", Since: since}})
 	}
 }
@@ -112,6 +123,7 @@ func (r *Recorder) updateProcesses(s Sample, o *fleetv1.Overview, vanished map[s
 		}
 	}
 	r.edges = withVanished(r.edges, edges(s, o.GetProblems()), vanished, s.At, goneEdge)
+
 	goneRouter := func(e *fleetv1.RouterOverview) *fleetv1.RouterOverview {
 		return &fleetv1.RouterOverview{
 			Id: e.GetId(), Host: e.GetHost(), Version: e.GetVersion(), State: e.GetState(),

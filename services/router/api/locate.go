@@ -27,19 +27,25 @@ var errCrowded = status.Error(codes.Unavailable, "too many new subscriptions wai
 // locate reads the head of each named topic with a history, many at once. It runs after every router has begun to
 // deliver and before the confirmation, so each message that the confirmation promises follows that head.
 //
-// An empty cursor has no meaning without its head, so the subscription fails if that read does. The other topics can
-// begin without one: a real cursor is a position itself, and a topic without a cursor reports each doubt as a loss.
+// There are two kinds of reads, each with its own context:
+//   - A read is required if the backend has sent an empty cursor, which has no meaning without the head. If one such
+//     read fails, all others are cancelled, and the subscription fails.
+//   - The other reads are optional, and are also cancelled after optionalTime. A real cursor is a position itself, and
+//     a topic with neither a cursor nor a head reports each possible loss as a real one.
 func (s *source) locate(ctx context.Context) error {
 	feeds := slices.DeleteFunc(slices.Clone(s.named), func(f *feed) bool { return !s.wantsHead(f) })
 	if len(feeds) == 0 {
 		return nil
 	}
+
+	// A timer cancels the optional reads, because a deadline would also break the connection to Redis.
 	reads, requiredCtx := errgroup.WithContext(ctx)
-	optionalCtx, cancelOptional := context.WithCancel(requiredCtx) // a deadline would also break the connection to Redis
+	optionalCtx, cancelOptional := context.WithCancel(requiredCtx)
 	defer cancelOptional()
 	defer time.AfterFunc(optionalTime, cancelOptional).Stop()
 
-	// Subscriptions take all their turns at once, so that some are confirmed even if there is no time for all.
+	// Each reader needs a permit of a semaphore that all subscriptions share. A subscription acquires all its permits
+	// at once, so that some subscriptions are confirmed even if there is no time for all.
 	permits := s.server.locating
 	readers := int64(min(len(feeds), maxReaders))
 	anyRequired := slices.ContainsFunc(feeds, (*feed).needsHead)
@@ -48,13 +54,15 @@ func (s *source) locate(ctx context.Context) error {
 			return errCrowded
 		}
 	} else if permits.Acquire(optionalCtx, readers) != nil {
-		return nil // no head is required
+		return nil // the subscription begins without its optional heads
 	}
+
 	unread := make(chan *feed, len(feeds))
 	for _, f := range feeds {
 		unread <- f
 	}
 	close(unread)
+
 	for range readers {
 		reads.Go(func() error {
 			defer permits.Release(1)
@@ -72,6 +80,7 @@ func (s *source) wantsHead(f *feed) bool {
 	return s.server.histories != nil && s.server.histories.Has(f.topic)
 }
 
+// readHeads is one reader. It continues after optionalCtx has ended, because required feeds may still be unread.
 func (s *source) readHeads(requiredCtx, optionalCtx context.Context, unread <-chan *feed) error {
 	for f := range unread {
 		if f.needsHead() {
@@ -90,6 +99,7 @@ func (s *source) readHead(ctx context.Context, f *feed) error {
 	if err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f.place(page.head)
