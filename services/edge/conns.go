@@ -34,7 +34,7 @@ func (c conn) Move(reason string) bool {
 }
 
 // restartingConn is a connection that may delay a restart only for its requests, and not because its
-// client reads slowly. The close follows the frames in its outbox anyway.
+// client reads slowly. The close follows the frames in its send queue anyway.
 type restartingConn struct{ conn }
 
 // Info implements [drain.Conn].

@@ -20,11 +20,11 @@
 // socket, there are two for each router, four for each presence instance, one for each
 // handler call in progress, one each in hub, uplink and drain, and those of the
 // listeners. A session has no goroutine either: it continues on the one that has its
-// next event, such as the reader of its socket. Deliveries only add frames to its outbox.
+// next event, such as the reader of its socket. Deliveries only add frames to its send queue.
 //
 // # Overload
 //
-// A socket is closed with 1013 if its outbox exceeds Sockets.OutboxBytes and the client
+// A socket is closed with 1013 if its send queue exceeds Sockets.OutboxBytes and the client
 // does not keep reading. If too many joins and pushes of a client are pending, the edge
 // stops reading its socket for some seconds. A push fails with "overloaded" if that backlog
 // lasts or the queue to the router is full, and with "unavailable" if the topic has had no

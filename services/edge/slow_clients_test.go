@@ -36,7 +36,7 @@ func TestSlowClientsAreReported(t *testing.T) {
 	}
 	large := wsframe.New(wsframe.Text, make([]byte, 20<<10))
 	var got []*fleetv1.SlowClient
-	// The outbox of the socket becomes short again until the buffers of the kernel are full.
+	// The send queue of the socket becomes short again until the buffers of the kernel are full.
 	eventually(t, "both clients are reported", func() bool {
 		for c := range e.clients.conns {
 			if !slices.ContainsFunc(got, func(s *fleetv1.SlowClient) bool { return path.Base(s.GetConnectionId()) == fmt.Sprint(c.ID()) }) {

@@ -37,7 +37,7 @@ type Interest interface {
 // Subscriber is one channel of one socket. It must embed a [Subscription].
 //
 // Its methods can be called by any goroutine. Deliver and Failed are called while a lock
-// of the hub is held: they may only add frames to an outbox, and must not call the hub,
+// of the hub is held: they may only add frames to a send queue, and must not call the hub,
 // except for [Hub.Later].
 type Subscriber interface {
 	// Subscribed is the result of [Hub.Join]. It is called once, without a lock. If err
@@ -184,7 +184,7 @@ func (h *Hub) Replace(name string, old, s Subscriber) bool {
 
 // Leave removes s from a topic, also while it waits for the confirmation. It returns
 // false if s was not there. Otherwise it calls last, which may be nil, after all
-// deliveries to s. last may only add frames to an outbox. There is no delivery to s
+// deliveries to s. last may only add frames to a send queue. There is no delivery to s
 // afterwards.
 func (h *Hub) Leave(name string, s Subscriber, last func()) bool {
 	sh := h.shard(name)
@@ -207,7 +207,7 @@ func (h *Hub) Leave(name string, s Subscriber, last func()) bool {
 
 // IfSubscribed calls do if s is in the topic. s stays in the topic during the call, so
 // the frames of do are sent before those that end the channel. do may only add frames to
-// an outbox.
+// a send queue.
 func (h *Hub) IfSubscribed(name string, s Subscriber, do func()) bool {
 	sh := h.shard(name)
 	sh.mu.RLock()
@@ -220,7 +220,7 @@ func (h *Hub) IfSubscribed(name string, s Subscriber, do func()) bool {
 }
 
 // BetweenDeliveries calls do if s is in the topic. No broadcast of the topic is delivered
-// during the call. do may only add frames to an outbox.
+// during the call. do may only add frames to a send queue.
 func (h *Hub) BetweenDeliveries(name string, s Subscriber, do func()) bool {
 	sh := h.shard(name)
 	sh.mu.Lock()

@@ -69,8 +69,8 @@ func (c *Conn) Handler() transport.Handler { return c.core.Handler() }
 // Attach implements [transport.Attacher].
 func (c *Conn) Attach(h transport.Handler) { c.core.Attach(h) }
 
-// Send queues a frame for the next poll. If the outbox is full because the client polls
-// too slowly, Send drops the outbox and ends the session.
+// Send queues a frame for the next poll. If the send queue is full because the client polls
+// too slowly, Send drops the send queue and ends the session.
 func (c *Conn) Send(f wsframe.Frame) {
 	switch slow, dropped := c.core.Send(&c.server.settings().conns, f); {
 	case slow:

@@ -56,7 +56,7 @@ func (c *Conn) beginMove() {
 	m.latest, m.timer = time.Now().Add(suspendTime), time.AfterFunc(suspendTime, c.announceEnd)
 }
 
-// delaysEnd reports whether a poll that finds the outbox empty must wait for the end of the
+// delaysEnd reports whether a poll that finds the send queue empty must wait for the end of the
 // session. The first such poll shows that the client has received phx_error. core.Mu is held.
 func (c *Conn) delaysEnd() bool {
 	m := c.move

@@ -23,7 +23,7 @@ type Addresses interface {
 // Limits apply to sessions.
 type Limits struct {
 	Window      time.Duration // maximum wait of a GET for messages, and of a POST for the handler
-	OutboxBytes int           // size of the outbox of one session in bytes; above it, [backlog.Queue] decides
+	OutboxBytes int           // size of the send queue of one session in bytes; above it, [backlog.Queue] decides
 	BodyBytes   int           // maximum size of one POST in bytes
 }
 
@@ -41,12 +41,15 @@ type Options struct {
 	Addresses Addresses
 	Router    func() (grpc.ClientConnInterface, bool) // returns a connected router for unary calls; false if there is none
 	Limits    Limits
-	Scarce    func() bool                         // reports whether memory is short. Then an outbox cannot grow above [Limits.OutboxBytes]. nil never reports it
-	Slow      func(transport.Conn)                // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block
-	Rejected  func(reason, remote, detail string) // reports a client that got no session, unless Admit rejected it; may be nil
-	Log       *slog.Logger
-	Meter     metric.Meter
-	Solo      *solo.Process // nil unless this is the only edge, whose stop waits for no further poll
+	// Scarce reports whether memory is short. Then a send queue cannot grow above [Limits.OutboxBytes]. Nil never
+	// reports it.
+	Scarce func() bool
+	// Slow is called when the send queue of a client becomes long, see [backlog.Queue.Push]. It must not block.
+	Slow     func(transport.Conn)
+	Rejected func(reason, remote, detail string) // reports a client that got no session, unless Admit rejected it; may be nil
+	Log      *slog.Logger
+	Meter    metric.Meter
+	Solo     *solo.Process // nil unless this is the only edge, whose stop waits for no further poll
 
 	BinaryFrames bool // clients can read a binary frame in a response
 }

@@ -18,7 +18,7 @@ const batchBytes = 256 << 10
 
 // poller is one GET that waits for messages.
 type poller struct {
-	wake   chan struct{} // capacity one; signals that the outbox or the session may have changed
+	wake   chan struct{} // capacity one; signals that the send queue or the session may have changed
 	secret secret        // of the request, with its receipt
 	renews bool          // the response can change the client's token
 }
@@ -90,7 +90,7 @@ func (c *Conn) respond(p *poller, messages []*meshv1.PollMessage) *meshv1.PollRe
 	return response
 }
 
-// take removes messages from the outbox, up to the size of one response. The caller
+// take removes messages from the send queue, up to the size of one response. The caller
 // holds core.Mu.
 func (c *Conn) take() (messages []*meshv1.PollMessage) {
 	frames, _ := c.core.Out.Take(nil)

@@ -31,7 +31,7 @@ func elapse(d time.Duration) {
 	synctest.Wait()
 }
 
-// narrow is a connection whose outbox has room for two frames.
+// narrow is a connection whose send queue has room for two frames.
 type narrow struct{ *client }
 
 func (n narrow) HasRoom() bool {

@@ -39,9 +39,9 @@ type Conn interface {
 	Resume()
 }
 
-// PacedConn is a [Conn] with a limited outbox. Replays enter it as the client reads.
+// PacedConn is a [Conn] with a limited send queue. Replays enter it as the client reads.
 type PacedConn interface {
-	// HasRoom reports whether the outbox can take a frame that could also wait elsewhere.
+	// HasRoom reports whether the send queue can take a frame that could also wait elsewhere.
 	HasRoom() bool
 }
 

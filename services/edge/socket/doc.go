@@ -56,7 +56,7 @@
 //
 // # Overload
 //
-// [Limits.OutboxBytes] limits the queued data of a socket. The outbox can grow to a
+// [Limits.OutboxBytes] limits the queued data of a socket. The send queue can grow to a
 // multiple of this size while the client keeps reading ([backlog.Queue]). If the client
 // reads too slowly, its socket is closed with 1013 and counted. A slow client does not
 // delay other sockets: a write either does not block, or runs in a goroutine of its socket.

@@ -17,7 +17,7 @@ import (
 // maxExtraWrites limits the writes to one socket for which the other sockets wait.
 const maxExtraWrites = 32
 
-// flusher writes the outboxes of its connections. New frames are queued while it works
+// flusher writes the send queues of its connections. New frames are queued while it works
 // through the marked connections. Under load, one write therefore carries several
 // frames; without load, frames are written immediately.
 type flusher struct {
@@ -32,7 +32,7 @@ type flusher struct {
 
 	// Owned by run.
 	batch  []*nativeConn
-	long   []*nativeConn // of the batch, whose outbox is still half full after its write
+	long   []*nativeConn // of the batch, whose send queue is still half full after its write
 	frames []wsframe.Frame
 	offset int // bytes of the first frame that were already written
 	gather []byte
@@ -48,7 +48,7 @@ type flusher struct {
 type write struct {
 	conn      *nativeConn
 	data      []byte
-	encrypted int // with TLS: bytes of the outbox in data, which leave it even if the socket is full
+	encrypted int // with TLS: bytes of the send queue in data, which leave it even if the socket is full
 }
 
 // tally counts the work of a flusher since the last call of count.
@@ -94,7 +94,7 @@ func (f *flusher) run() {
 	}
 }
 
-// round writes the outboxes of the batch.
+// round writes the send queues of the batch.
 func (f *flusher) round() {
 	sockets := len(f.batch)
 	f.flushBatch()
@@ -115,7 +115,7 @@ func (f *flusher) flushBatch() {
 	clear(f.batch)
 }
 
-// catchUp gives further writes to a few long outboxes. A busy flusher would otherwise limit each
+// catchUp gives further writes to a few long send queues. A busy flusher would otherwise limit each
 // socket to the rate of the majority, and one that receives more would be closed as too slow.
 func (f *flusher) catchUp() {
 	for i := 0; i < maxExtraWrites && len(f.long) > 0 && f.behind == 0; i++ {
@@ -129,7 +129,7 @@ func (f *flusher) catchUp() {
 	f.long = f.long[:0]
 }
 
-// setBehind records whether many outboxes stay long although their sockets accept data.
+// setBehind records whether many send queues stay long although their sockets accept data.
 func (f *flusher) setBehind(behind bool) {
 	var part int32
 	if behind {
@@ -244,7 +244,7 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	}
 }
 
-// drained is called when the outbox is empty; core.Mu is held.
+// drained is called when the send queue is empty; core.Mu is held.
 func (c *nativeConn) drained() {
 	c.core.Drained()
 	if c.core.Phase() != duplex.Closing {

@@ -83,7 +83,7 @@ func (c *client) follow(keys, last int, answers bool) (beforeChat int) {
 	return beforeChat
 }
 
-// The client reads nothing while it is sent more than its outbox and the kernel could keep.
+// The client reads nothing while it is sent more than its send queue and the kernel could keep.
 func TestValuesWaitForPongs(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		mounts, opened := watchers()

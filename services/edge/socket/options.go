@@ -80,14 +80,18 @@ type Options struct {
 	Limits    Limits
 	Engine    Engine
 	Writer    Writer
-	Scarce    func() bool          // reports whether memory is short. Then an outbox cannot grow above [Limits.OutboxBytes]. nil never reports it
-	Slow      func(transport.Conn) // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block. nil ignores it
-	Loops     int                  // number of epoll loops, each with a flusher; 0 starts one for every two CPUs
-	Abort     <-chan struct{}      // if closed, a drain ends without waiting for clients; may be nil
-	Rejected  *recent.Recent       // logs why clients got no socket; nil writes to Log
-	Watchdog  *proc.Loops          // watches the loops and flushers; may be nil
-	Log       *slog.Logger
-	Meter     metric.Meter
+	// Scarce reports whether memory is short. Then a send queue cannot grow above [Limits.OutboxBytes]. Nil never
+	// reports it.
+	Scarce func() bool
+	// Slow is called when the send queue of a client becomes long, see [backlog.Queue.Push]. It must not block. Nil
+	// ignores it.
+	Slow     func(transport.Conn)
+	Loops    int             // number of epoll loops, each with a flusher; 0 starts one for every two CPUs
+	Abort    <-chan struct{} // if closed, a drain ends without waiting for clients; may be nil
+	Rejected *recent.Recent  // logs why clients got no socket; nil writes to Log
+	Watchdog *proc.Loops     // watches the loops and flushers; may be nil
+	Log      *slog.Logger
+	Meter    metric.Meter
 }
 
 // Defaults returns the default limits.

@@ -7,7 +7,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
 
-// write writes the outbox until the close frame is sent or the connection breaks.
+// write writes the send queue until the close frame is sent or the connection breaks.
 func (c *portableConn) write() {
 	defer close(c.ended)
 	var frames []wsframe.Frame

@@ -135,7 +135,7 @@ func (s *Server) All() iter.Seq[transport.Conn] {
 	}
 }
 
-// queued returns the number of bytes in all outboxes. It visits every socket, so call
+// queued returns the number of bytes in all send queues. It visits every socket, so call
 // it only to collect metrics.
 func (s *Server) queued() (bytes int64) {
 	for c := range s.All() {

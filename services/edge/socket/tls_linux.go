@@ -5,7 +5,7 @@ import (
 )
 
 // encryptBytes is the maximum plaintext of one write. Its records fit into gatherBytes, and
-// a client that does not read keeps no more than these in addition to its outbox.
+// a client that does not read keeps no more than these in addition to its send queue.
 const encryptBytes = gatherBytes / 2
 
 // decrypt returns the plaintext of records. It is valid until the next call.
@@ -23,7 +23,7 @@ func (l *loop) decrypt(c *nativeConn, records []byte) []byte {
 }
 
 // encrypt returns the next write of a connection, with its records in buf. Frames wait
-// in the outbox until the socket has accepted all earlier records.
+// in the send queue until the socket has accepted all earlier records.
 func (f *flusher) encrypt(c *nativeConn, buf []byte) (write, error) {
 	var plaintext []byte
 	if len(f.frames) > 0 && c.tls.Pending() == 0 {

@@ -43,7 +43,7 @@ type Conn interface {
 
 // Outbox is the part of a [Conn] for senders that can wait, such as replays.
 type Outbox interface {
-	// HasRoom reports whether the outbox can take a frame that could also wait elsewhere.
+	// HasRoom reports whether the send queue can take a frame that could also wait elsewhere.
 	HasRoom() bool
 }
 
@@ -72,7 +72,7 @@ type Info struct {
 	NoPending bool       // nothing is queued in either direction
 	Age       time.Duration
 	IdleTime  time.Duration // time since the last frame of the client; over long-poll, since the last poll ended
-	Queued    int           // bytes in the outbox
+	Queued    int           // bytes in the send queue
 }
 
 // Handler receives the messages of one client. Only one goroutine at a time calls its

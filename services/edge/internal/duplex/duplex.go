@@ -1,11 +1,11 @@
 // Package duplex contains the part of a client's connection that is the same for all
-// transports: the outbox, the pause, the end, and the calls of the handler. A transport
+// transports: the send queue, the pause, the end, and the calls of the handler. A transport
 // adds a [Driver], and only reads, writes and closes.
 //
 // # Writing
 //
 // After [Driver.Flush], the transport writes [Conn.Out]. It calls [Conn.Drained] when the
-// outbox is empty. That call may queue values of latest events, and then calls Flush.
+// send queue is empty. That call may queue values of latest events, and then calls Flush.
 //
 // # Reading
 //
@@ -47,7 +47,7 @@ type Driver interface {
 	// Nudge makes the reader check the state of the connection.
 	Nudge()
 	// Closing is called once, with Mu held, when the phase becomes [Closing]. It may add
-	// last frames to the outbox. Flush and Nudge follow.
+	// last frames to the send queue. Flush and Nudge follow.
 	Closing(why phx.Ending, reason string)
 }
 
@@ -84,7 +84,7 @@ type Conn struct {
 // Init connects c to its transport.
 func (c *Conn) Init(d Driver) { c.driver, c.handler = d, transport.NoHandler{} }
 
-// Send implements the method of [transport.Conn]. slow reports that the outbox has just
+// Send implements the method of [transport.Conn]. slow reports that the send queue has just
 // become long. dropped is the number of frames that were dropped because the client reads
 // too slowly. rest are small frames that must follow f directly.
 func (c *Conn) Send(s *Settings, f wsframe.Frame, rest ...wsframe.Frame) (slow bool, dropped int) {
@@ -173,7 +173,7 @@ func (c *Conn) Schedule() {
 	}
 }
 
-// Drained records that the writer found the outbox empty, so that the next frame notifies
+// Drained records that the writer found the send queue empty, so that the next frame notifies
 // it. Mu is held.
 func (c *Conn) Drained() {
 	c.scheduled = false

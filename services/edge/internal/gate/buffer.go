@@ -5,7 +5,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
 )
 
-// Limits for the buffer of one join. An outbox that receives the whole buffer in one
+// Limits for the buffer of one join. A send queue that receives the whole buffer in one
 // step does not count as too slow.
 const (
 	maxBufferedFrames = 1024
@@ -16,7 +16,7 @@ const (
 type buffer struct {
 	deliveries []Delivery
 	bytes      int
-	large      int // bytes of large frames, which have their own room as in the outbox
+	large      int // bytes of large frames, which have their own room as in the send queue
 	full       bool
 	values     latest.Queue // they never make the join fail
 }

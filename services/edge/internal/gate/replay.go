@@ -34,7 +34,7 @@ type Progress struct {
 	InRef      bool             // see [Form.InRef]
 }
 
-// replay has the broadcasts of a channel that is behind its topic. They enter the outbox as
+// replay has the broadcasts of a channel that is behind its topic. They enter the send queue as
 // the client reads, so that they neither overflow it nor delay other channels.
 type replay struct {
 	queue  []Delivery // consecutive

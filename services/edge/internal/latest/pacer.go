@@ -15,24 +15,24 @@ const (
 	// less for a burst, and so receives all of it. A client that was behind has to keep up for as long.
 	patience = int64(time.Second)
 	// overdue is the time after which some values pass although pongs are missing, or although other
-	// frames keep the outbox busy.
+	// frames keep the send queue busy.
 	overdue = int64(5 * time.Second)
-	// unmeasuredRoom is the length of the outbox from which values wait, if no window applies.
+	// unmeasuredRoom is the length of the send queue from which values wait, if no window applies.
 	unmeasuredRoom = 16 << 10
 )
 
-// Pacer moves the values of one client to its outbox.
+// Pacer moves the values of one client to its send queue.
 type Pacer struct {
 	out     *backlog.Queue
 	waiting Queue
 	window  *window // nil if the transport has no pings
 
 	since    int64 // when values began to wait
-	released int64 // when a waiting value last entered the outbox, or else since
-	queued   int   // at least the cost of values and pings in the outbox
+	released int64 // when a waiting value last entered the send queue, or else since
+	queued   int   // at least the cost of values and pings in the send queue
 }
 
-// NewPacer returns the pacer of an outbox.
+// NewPacer returns the pacer of a send queue.
 func NewPacer(out *backlog.Queue) *Pacer { return &Pacer{out: out} }
 
 // Measure makes the pacer send pings. answers is set if the client has answered [Greeting].
@@ -54,7 +54,7 @@ func (p *Pacer) Waiting() int { return p.waiting.Cost() }
 // Behind reports whether newer values replace waiting ones.
 func (p *Pacer) Behind() bool { return p.waiting.Len() > 0 && p.waiting.Replaces() }
 
-// Queued returns how much of the outbox does not count towards its limit, so that values never close a
+// Queued returns how much of the send queue does not count towards its limit, so that values never close a
 // connection.
 func (p *Pacer) Queued() int { return min(p.queued, p.out.Cost()) }
 
@@ -78,7 +78,7 @@ func (p *Pacer) Add(now int64, v Value, l backlog.Limits) {
 	p.Release(now, l)
 }
 
-// Release moves waiting values to the outbox, as far as the client keeps up.
+// Release moves waiting values to the send queue, as far as the client keeps up.
 func (p *Pacer) Release(now int64, l backlog.Limits) {
 	p.queued = p.Queued()
 	if p.waiting.Len() == 0 {
@@ -102,7 +102,7 @@ func (p *Pacer) Release(now int64, l backlog.Limits) {
 	p.ping(now) // the window may have become smaller than what followed the last ping
 }
 
-// Finish moves the latest values to the outbox of a connection that is about to close, as far as they fit.
+// Finish moves the latest values to the send queue of a connection that is about to close, as far as they fit.
 func (p *Pacer) Finish(l backlog.Limits) {
 	p.waiting.Replace()
 	for p.waiting.Len() > 0 {

@@ -4,7 +4,7 @@
 // A frame in a buffer of the kernel or of a proxy can neither be replaced nor overtaken. So a
 // [Pacer] keeps values in a [Queue] while earlier ones are still on their way, and all other frames
 // pass them. Over WebSocket, pings measure what is on its way (window.go). Other transports only
-// have the length of their outbox.
+// have the length of their send queue.
 //
 // The package has no lock and no clock. Times are in nanoseconds.
 package latest

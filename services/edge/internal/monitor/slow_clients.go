@@ -12,7 +12,7 @@ import (
 // maxSlow is the number of slow clients in a load report.
 const maxSlow = 5
 
-// SlowClients contains the connections whose outbox became long and was not empty at the
+// SlowClients contains the connections whose send queue became long and was not empty at the
 // last report. Reports check only these, so all other clients cost nothing.
 type SlowClients struct {
 	mu    sync.Mutex // guards conns
@@ -38,14 +38,14 @@ func (s *SlowClients) Take() map[transport.Conn]struct{} {
 	return taken
 }
 
-// slowClient is a connection with the size of its outbox.
+// slowClient is a connection with the size of its send queue.
 type slowClient struct {
 	conn   transport.Conn
 	queued int
 }
 
-// largest returns the connections with the largest outboxes, the largest first. It removes
-// those that are closing or have an empty outbox. A connection whose outbox becomes long
+// largest returns the connections with the largest send queues, the largest first. It removes
+// those that are closing or have an empty send queue. A connection whose send queue becomes long
 // in the meantime is added again.
 func (s *SlowClients) largest() []slowClient {
 	var all []slowClient

@@ -67,7 +67,7 @@ var (
 type Stream struct {
 	Conn
 
-	// mu guards the fields below, and keeps the ids in the order of the outbox. It is taken under
+	// mu guards the fields below, and keeps the ids in the order of the send queue. It is taken under
 	// locks of the hub, so the session is never called while it is held.
 	mu      sync.Mutex
 	session transport.Handler
