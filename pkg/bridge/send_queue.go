@@ -27,7 +27,7 @@ const (
 // goroutine of [Bridge.Run] takes them. The items of a group of topics keep their order.
 //
 // No item is sent twice. Instead, the other sites must be able to notice each loss:
-//   - The messages of a group have consecutive numbers, so a missing number reveals a message that Redis dropped.
+//   - Each message with items has the next number of its group, so a missing number reveals one that Redis dropped.
 //   - If the queue was full or a batch failed, the next message of the group has the flag Lost.
 //   - If the connection failed soon after a message, the next one has the flag Uncertain. It is sent even without
 //     items, because a quiet group would otherwise never reveal that its last message is missing.

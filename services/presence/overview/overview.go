@@ -152,7 +152,7 @@ type process interface {
 	GetGone() *timestamppb.Timestamp
 }
 
-// withVanished adds the vanished processes of the earlier entries to the current ones. leave
+// withVanished adds the vanished processes of the earlier entries to the current ones. asGone
 // returns the entry of a process that has just vanished.
 func withVanished[P process](
 	before, current map[string]P, vanished map[string]bool, at time.Time, asGone func(P) P,

@@ -46,7 +46,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 			// The first such attempt after the regular stream broke has started the wait of [BootstrapTime].
 			return nil, nil, ErrAttached
 		case sameProcess && x.audience.Edges.MissedAnOwner(old):
-		// The stream does not continue the old one, so that the edge notifies its clients of the possible loss.
+			// The stream does not continue the old one, so that the edge notifies its clients of the possible loss.
 		case sameProcess:
 			continued = replaced
 		case !old.Stopping:
