@@ -18,33 +18,33 @@ const (
 // bypass protects the logs of peers with other rules, as during a rollback. A message that this
 // router orders is missing in the log that such a peer would continue as the next owner.
 type bypass struct {
-	c      *Config
+	config *Config
 	until  time.Time                      // zero if no such peer was connected lately
 	topics [ring.Groups]map[string]uint64 // that were ordered here, with the number of the view of their last report
 }
 
 func (b *bypass) differs(p publish.Peer) bool {
 	rules := p.Hello.GetHistories()
-	return rules != nil && (rules.GetTopics() != b.c.Rules.GetTopics() || rules.GetStore() != b.c.Rules.GetStore())
+	return rules != nil && (rules.GetTopics() != b.config.Rules.GetTopics() || rules.GetStore() != b.config.Rules.GetStore())
 }
 
 // active reports whether a peer with other rules was connected lately.
 func (b *bypass) active() bool { return !b.until.IsZero() }
 
 func (b *bypass) tick(now time.Time) {
-	for _, p := range b.c.Peers {
+	for _, p := range b.config.Peers {
 		if b.differs(p) {
 			b.until = now.Add(bypassTime)
 		}
 	}
 	if b.active() && now.After(b.until) {
-		*b = bypass{c: b.c}
+		*b = bypass{config: b.config}
 	}
 }
 
 // connected repeats all reports, because the peer may have missed them.
 func (b *bypass) connected(id string) {
-	b.tick(b.c.Now())
+	b.tick(b.config.Now())
 	for _, topics := range &b.topics {
 		for topic := range topics {
 			b.report(id, topic)
@@ -55,27 +55,27 @@ func (b *bypass) connected(id string) {
 // ordered reports a topic once in each view.
 func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
 	topics, topic := &b.topics[group], m.GetTopic()
-	if !b.active() || m.GetSkipHistory() || (*topics)[topic] == b.c.Owners.Views {
+	if !b.active() || m.GetSkipHistory() || (*topics)[topic] == b.config.Owners.Views {
 		return
 	}
 	if len(*topics) < maxBypassed || (*topics)[topic] != 0 {
-		set(topics, topic, b.c.Owners.Views)
+		set(topics, topic, b.config.Owners.Views)
 	}
-	for id := range b.c.Peers {
+	for id := range b.config.Peers {
 		b.report(id, topic)
 	}
 }
 
 func (b *bypass) report(id, topic string) {
-	p, logged := b.c.Peers[id], b.c.limits(topic) != nil
-	if !b.differs(p) || logged && p.Hello.GetHistories().GetStore() == b.c.Rules.GetStore() {
+	p, logged := b.config.Peers[id], b.config.limits(topic) != nil
+	if !b.differs(p) || logged && p.Hello.GetHistories().GetStore() == b.config.Rules.GetStore() {
 		return
 	}
 	note := &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
 	if logged {
 		note.Store = b.identity()
 	}
-	b.c.note(id, note)
+	b.config.sendNote(id, note)
 }
 
 // breaks reports whether a note of a peer is about a message that the log here lacks.
@@ -84,13 +84,13 @@ func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
 }
 
 func (b *bypass) identity() string {
-	if b.c.Store == nil {
+	if b.config.Store == nil {
 		return ""
 	}
-	return b.c.Store.Identity()
+	return b.config.Store.Identity()
 }
 
-func (c *Config) note(to string, n *meshv1.HistoryNote) {
+func (c *Config) sendNote(to string, n *meshv1.HistoryNote) {
 	c.Peers.Send(to, &meshv1.PeerRequest{HistoryNotes: []*meshv1.HistoryNote{n}})
 }
 

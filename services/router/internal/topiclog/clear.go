@@ -10,8 +10,8 @@ import (
 // Clear removes all messages of a topic as if they had expired, and passes its head to done, now or later. It returns
 // false unless this router orders the topic, because the log may then be elsewhere, or on its way.
 func (l *Logs) Clear(topic string, done func(channel.Position, error)) (began bool) {
-	limits := l.c.limits(topic)
-	if limits == nil || !l.c.Owners.MayOrder(topic) || !l.log.Ready(topic) {
+	limits := l.config.limits(topic)
+	if limits == nil || !l.config.Owners.MayOrder(topic) || !l.log.Ready(topic) {
 		return false
 	}
 
@@ -27,16 +27,16 @@ func (l *Logs) Clear(topic string, done func(channel.Position, error)) (began bo
 // Clear implements [Log]. It begins a log if there is none, so that one that arrives late meets it, and ends.
 func (m *memory) Clear(topic string, limits namespace.History, done func(channel.Position, error)) {
 	k := m.open(topic, limits)
-	k.Clear(m.c.Now())
-	m.count(k)
+	k.Clear(m.config.Now())
+	m.recount(k)
 	done(k.Last(), nil)
 }
 
 // Clear implements [Log].
 func (s *stored) Clear(topic string, limits namespace.History, done func(channel.Position, error)) {
-	s.c.Store.Clear(topic, limits, func(head channel.Position, err error) {
+	s.config.Store.Clear(topic, limits, func(head channel.Position, err error) {
 		if err == nil { // the store may have begun a new epoch, or skipped an offset
-			s.c.Lock(ring.Group(topic), func() { s.c.Subscribers.Announce(topic, head) })
+			s.config.Lock(ring.Group(topic), func() { s.config.Subscribers.Announce(topic, head) })
 		}
 		done(head, err)
 	})

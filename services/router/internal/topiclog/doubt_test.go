@@ -89,7 +89,7 @@ func TestAppendThatArrivesAfterItsErrorIsAnnounced(t *testing.T) {
 	s.err = nil
 	f.run(time.Second) // the head was read meanwhile
 	late := s.appendBehind("t")
-	f.run(LateTime + 2*checkInterval)
+	f.run(LateTime + 2*roundInterval)
 	equal(t, "the head", r.announced["t"], late)
 }
 
@@ -98,11 +98,11 @@ func TestAppendOfAnotherOwnerIsAnnounced(t *testing.T) {
 		fail  func(f *fleet, r *router)
 		delay time.Duration // until the append
 	}{
-		"it has not released the topic": {func(f *fleet, r *router) { r.c.Owners.Unreleased = f.now }, 4 * time.Second},
-		"it is unreachable":             {func(_ *fleet, r *router) { r.c.Members.Suspect("1") }, time.Minute},
+		"it has not released the topic": {func(f *fleet, r *router) { r.config.Owners.Unreleased = f.now }, 4 * time.Second},
+		"it is unreachable":             {func(_ *fleet, r *router) { r.config.Members.Suspect("1") }, time.Minute},
 		"gossip has dropped it": {func(f *fleet, r *router) {
-			r.c.Members.Now = func() time.Time { return f.now }
-			r.c.Members.Set([]*meshv1.Member{r.c.Members.Router("0")})
+			r.config.Members.Now = func() time.Time { return f.now }
+			r.config.Members.Set([]*meshv1.Member{r.config.Members.Router("0")})
 		}, time.Minute},
 	} {
 		s := &store{}
@@ -146,7 +146,7 @@ func TestLogThatArrivesAfterAReloadIsNotContinued(t *testing.T) {
 	owner := f.moveTo(1)
 	f.run(tick)
 	owner.publish("t", "without a history", 0)
-	owner.Reload(all, f.routers[0].c.Rules)
+	owner.Reload(all, f.routers[0].config.Rules)
 	f.rate = 10
 	f.run(WaitTime + time.Second)
 	equal(t, "the cursor", owner.after("t", at), "lost")
@@ -155,8 +155,8 @@ func TestLogThatArrivesAfterAReloadIsNotContinued(t *testing.T) {
 func TestNoLogBeginsBeforeACutOffRouterHasStopped(t *testing.T) {
 	f := newFleet(Config{Limits: all}, Config{Limits: all})
 	r := f.routers[1]
-	r.c.Members.Now = func() time.Time { return f.now }
-	r.c.Members.Set([]*meshv1.Member{r.c.Members.Router("1")})
+	r.config.Members.Now = func() time.Time { return f.now }
+	r.config.Members.Set([]*meshv1.Member{r.config.Members.Router("1")})
 	r.adopt(f.now, "1")
 	f.run(ownership.SilenceTime)
 	equal(t, "ready while the other router may order", r.Ready("t"), false)

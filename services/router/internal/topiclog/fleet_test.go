@@ -88,10 +88,10 @@ func newFleet(configs ...Config) *fleet {
 		members = append(members, &meshv1.Member{Id: id, Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY})
 	}
 	for _, r := range f.routers {
-		r.c.Members.Set(members)
+		r.config.Members.Set(members)
 		for _, to := range f.routers {
-			if l := (&link{from: r.c.Owners.Self, to: to}); to != r {
-				r.c.Peers[to.c.Owners.Self] = publish.Peer{Link: l, Hello: &meshv1.Hello{Histories: to.c.Rules}}
+			if l := (&link{from: r.config.Owners.Self, to: to}); to != r {
+				r.config.Peers[to.config.Owners.Self] = publish.Peer{Link: l, Hello: &meshv1.Hello{Histories: to.config.Rules}}
 				f.links = append(f.links, l)
 			}
 		}
@@ -104,8 +104,8 @@ func newFleet(configs ...Config) *fleet {
 // moveTo makes one router the owner of all topics.
 func (f *fleet) moveTo(owner int) *router {
 	for _, r := range f.routers {
-		r.c.Owners.Adopt(ring.New(ring.Member{ID: strconv.Itoa(owner)}), f.now)
-		r.c.Owners.Converge(f.now)
+		r.config.Owners.Adopt(ring.New(ring.Member{ID: strconv.Itoa(owner)}), f.now)
+		r.config.Owners.Converge(f.now)
 		r.Reassign()
 	}
 	return f.routers[owner]
@@ -127,10 +127,10 @@ func (f *fleet) run(d time.Duration) {
 			r.Transfer.Converge(f.now)
 			for r.Logs.Announce() {
 			}
-			if r.c.Store == nil {
+			if r.config.Store == nil {
 				continue
 			}
-			if s, ok := r.c.Store.Store.(*store); ok {
+			if s, ok := r.config.Store.Store.(*store); ok {
 				s.respond()
 			}
 		}

@@ -25,7 +25,7 @@ func TestEachFloodOfARouterWithOtherRulesEndsTheCursors(t *testing.T) {
 func TestLogThatNoRouterContinuesEndsTheLogOfOneThatWasCutOff(t *testing.T) {
 	f := newFleet(Config{Limits: all}, Config{})
 	withoutHistory, cutOff := f.moveTo(1), f.routers[0]
-	cutOff.c.Owners.Adopt(ring.New(ring.Member{ID: "0"}), f.now)
+	cutOff.config.Owners.Adopt(ring.New(ring.Member{ID: "0"}), f.now)
 	f.run(2 * WaitTime)
 	at := cutOff.publish("t", "first", 1)
 	equal(t, "the cursor before", cutOff.after("t", at), "")

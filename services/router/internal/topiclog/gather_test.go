@@ -54,7 +54,7 @@ func TestPublishesJoinAnAppendThatStillWaits(t *testing.T) {
 	} {
 		q := &queueing{}
 		r := newFleet(Config{Limits: all, Store: historystore.Adapt(q)}).routers[0]
-		r.c.Store.AppendGathering = q.AppendGathering
+		r.config.Store.AppendGathering = q.AppendGathering
 		for step := range strings.FieldsSeq(c.steps) {
 			switch step {
 			case "send":

@@ -7,9 +7,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
-// renewTime is the time in which the heads of all topics with subscribers are announced once.
+// refreshTime is the time in which the heads of all topics with subscribers are announced once.
 // This keeps the position of a quiet topic from expiring.
-const renewTime = time.Hour
+const refreshTime = time.Hour
 
 // scope selects topics of a group.
 type scope uint8
@@ -22,23 +22,23 @@ const (
 
 // heads has the groups whose heads must be announced.
 type heads struct {
-	c        *Config
-	outdated [ring.Groups]scope
-	last     int // the group that was announced last
+	config    *Config
+	outdated  [ring.Groups]scope
+	lastGroup int // the group that was announced last
 
-	renewing int       // the next group to renew
-	renewed  time.Time // when the previous one was
+	nextRefresh int       // the next group to renew
+	refreshed   time.Time // when the previous one was
 }
 
 func (h *heads) extend(group int, s scope) {
-	if h.c.Limits != nil {
+	if h.config.Limits != nil {
 		h.outdated[group] = max(h.outdated[group], s)
 	}
 }
 
 // scopeOf returns the smallest scope that has a topic.
 func (h *heads) scopeOf(topic string) scope {
-	if h.c.Owners.Before.Owner(topic) != h.c.Owners.Self {
+	if h.config.Owners.Before.Owner(topic) != h.config.Owners.Self {
 		return movedTopics
 	}
 	return allTopics
@@ -46,12 +46,12 @@ func (h *heads) scopeOf(topic string) scope {
 
 func (h *heads) outdate(group int) {
 	h.extend(group, allTopics)
-	h.c.Wake()
+	h.config.Wake()
 }
 
 func (h *heads) outdateTopic(topic string) {
 	h.extend(ring.Group(topic), h.scopeOf(topic))
-	h.c.Wake()
+	h.config.Wake()
 }
 
 func (h *heads) outdateAll() {
@@ -63,7 +63,7 @@ func (h *heads) outdateAll() {
 // reassign follows a change of the view. The subscribers of a topic that stays here know its head, unless
 // another router has ordered it, too. One that has crashed has left its messages only in a store.
 func (h *heads) reassign() {
-	onlyMoved := h.c.Members.Planned() || h.c.Owners.Gone != "" && h.c.Store == nil
+	onlyMoved := h.config.Members.Planned() || h.config.Owners.Gone != "" && h.config.Store == nil
 	for group, earlier := range &h.outdated {
 		if onlyMoved && earlier == noTopics {
 			h.extend(group, movedTopics)
@@ -75,10 +75,10 @@ func (h *heads) reassign() {
 
 func (h *heads) pending() bool { return slices.Max(h.outdated[:]) != noTopics }
 
-func (h *heads) renew(now time.Time) {
-	if now.Sub(h.renewed) >= renewTime/ring.Groups && h.c.Limits != nil {
-		h.extend(h.renewing, allTopics)
-		h.renewing, h.renewed = (h.renewing+1)%ring.Groups, now
+func (h *heads) refresh(now time.Time) {
+	if now.Sub(h.refreshed) >= refreshTime/ring.Groups && h.config.Limits != nil {
+		h.extend(h.nextRefresh, allTopics)
+		h.nextRefresh, h.refreshed = (h.nextRefresh+1)%ring.Groups, now
 	}
 }
 
@@ -88,20 +88,20 @@ func (h *heads) announce(log Log) bool {
 	var topics []string
 	var due scope
 	for i := 0; i < ring.Groups && len(topics) == 0; i++ {
-		if h.last = (h.last + 1) % ring.Groups; h.outdated[h.last] != noTopics {
-			topics, due, h.outdated[h.last] = h.c.Subscribers.Topics(h.last), h.outdated[h.last], noTopics
+		if h.lastGroup = (h.lastGroup + 1) % ring.Groups; h.outdated[h.lastGroup] != noTopics {
+			topics, due, h.outdated[h.lastGroup] = h.config.Subscribers.Topics(h.lastGroup), h.outdated[h.lastGroup], noTopics
 		}
 	}
 	for _, topic := range topics {
-		switch limits := h.c.limits(topic); {
-		case limits == nil || !h.c.Owners.Owns(topic) || h.scopeOf(topic) > due:
+		switch limits := h.config.limits(topic); {
+		case limits == nil || !h.config.Owners.Owns(topic) || h.scopeOf(topic) > due:
 		case !log.Ready(topic):
-			h.extend(h.last, due)
+			h.extend(h.lastGroup, due)
 		default:
 			if at, returned := log.Head(topic, *limits); returned {
-				h.c.Subscribers.Announce(topic, at)
+				h.config.Subscribers.Announce(topic, at)
 			}
 		}
 	}
-	return len(topics) > 0 && h.outdated[h.last] == noTopics
+	return len(topics) > 0 && h.outdated[h.lastGroup] == noTopics
 }

@@ -30,10 +30,10 @@ func TestHeadsOfTopicsThatStayAreNotAnnouncedAgain(t *testing.T) {
 			for i, state := range states {
 				members = append(members, &meshv1.Member{Id: fmt.Sprint(i), Role: meshv1.Role_ROLE_ROUTER, State: state})
 			}
-			r.c.Members.Set(members)
-			next, _ := r.c.Members.Update()
-			r.c.Owners.Adopt(next, f.now)
-			r.c.Owners.Converge(f.now)
+			r.config.Members.Set(members)
+			next, _ := r.config.Members.Update()
+			r.config.Owners.Adopt(next, f.now)
+			r.config.Owners.Converge(f.now)
 			r.Reassign()
 			f.run(WaitTime + time.Second)
 		}
@@ -49,7 +49,7 @@ func TestHeadsOfTopicsThatStayAreNotAnnouncedAgain(t *testing.T) {
 		}
 		for topic := range r.subscribed {
 			_, announced := r.announced[topic]
-			if moved := r.c.Owners.Before.Owner(topic) == "1"; announced != (moved || c.all) {
+			if moved := r.config.Owners.Before.Owner(topic) == "1"; announced != (moved || c.all) {
 				t.Fatalf("%s: %s has moved: %t, and is announced: %t", name, topic, moved, announced)
 			}
 		}

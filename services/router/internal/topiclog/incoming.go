@@ -16,12 +16,12 @@ const wantInterval = 200 * time.Millisecond
 
 // incoming is the side of the new owner in a [Transfer].
 type incoming struct {
-	c         *Config
+	config    *Config
 	round     uint64    // of the last query
 	converged bool      // no other router has a log of this router's topics
 	progress  time.Time // when the wait began, or the last part arrived
 	from      map[string]*source
-	wanted    [ring.Groups]map[string]*want
+	wanted    [ring.Groups]map[string]*topicQuery
 }
 
 // source is the stream of one peer.
@@ -30,10 +30,10 @@ type source struct {
 	parts     map[string]*history.Log // incomplete logs
 }
 
-// want is the query for one topic.
-type want struct {
-	sent   time.Time
-	absent []string // routers that have no log of it
+// topicQuery is the query for one topic.
+type topicQuery struct {
+	sent       time.Time
+	withoutLog []string // routers that have no log of it
 }
 
 func (in *incoming) source(id string) *source {
@@ -49,27 +49,29 @@ func (in *incoming) begin(now time.Time) {
 	}
 	in.round++
 	clear(in.wanted[:])
-	for id := range in.c.Peers {
-		in.query(id)
+	for id := range in.config.Peers {
+		in.sendQuery(id)
 	}
 }
 
-func (in *incoming) stalled(now time.Time) bool { return now.Sub(in.progress) >= in.c.extend(WaitTime) }
-
-func (in *incoming) current() *meshv1.HistoryQuery {
-	return &meshv1.HistoryQuery{Round: in.round, View: in.c.Owners.Ring.Hash()}
+func (in *incoming) stalled(now time.Time) bool {
+	return now.Sub(in.progress) >= in.config.extendWait(WaitTime)
 }
 
-func (in *incoming) query(id string) {
+func (in *incoming) currentQuery() *meshv1.HistoryQuery {
+	return &meshv1.HistoryQuery{Round: in.round, View: in.config.Owners.Ring.Hash()}
+}
+
+func (in *incoming) sendQuery(id string) {
 	if !in.converged {
-		in.c.Peers.Send(id, &meshv1.PeerRequest{HistoryQuery: in.current()})
+		in.config.Peers.Send(id, &meshv1.PeerRequest{HistoryQuery: in.currentQuery()})
 	}
 }
 
 // unresponsive returns the routers that have not responded. A disconnected router counts for as long
 // as gossip lists it, because it may still order messages.
 func (in *incoming) unresponsive() (ids []string) {
-	for id, state := range in.c.Members.Others() {
+	for id, state := range in.config.Members.Others() {
 		if s := in.from[id]; state != meshv1.State_STATE_JOINING && (s == nil || s.responded != in.round) {
 			ids = append(ids, id)
 		}
@@ -78,31 +80,31 @@ func (in *incoming) unresponsive() (ids []string) {
 }
 
 func (in *incoming) collect(now time.Time) {
-	if !in.converged && in.c.Members.Yielded(now) && (len(in.unresponsive()) == 0 || in.stalled(now)) {
+	if !in.converged && in.config.Members.Yielded(now) && (len(in.unresponsive()) == 0 || in.stalled(now)) {
 		in.converged = true
 		clear(in.wanted[:])
 	}
 }
 
-// absent reports whether no other router has a log of a topic. It queries those that may.
-func (in *incoming) absent(topic string) bool {
+// confirmNoLog reports whether no other router has a log of a topic. It queries those that may.
+func (in *incoming) confirmNoLog(topic string) bool {
 	if in.converged {
 		return true
 	}
 	wanted := &in.wanted[ring.Group(topic)]
-	w := (*wanted)[topic]
-	if w == nil {
-		w = &want{}
-		set(wanted, topic, w)
+	query := (*wanted)[topic]
+	if query == nil {
+		query = &topicQuery{}
+		set(wanted, topic, query)
 	}
-	unresponsive := slices.DeleteFunc(in.unresponsive(), func(id string) bool { return slices.Contains(w.absent, id) })
-	if now := in.c.Now(); now.Sub(w.sent) >= wantInterval {
-		w.sent = now
+	unresponsive := slices.DeleteFunc(in.unresponsive(), func(id string) bool { return slices.Contains(query.withoutLog, id) })
+	if now := in.config.Now(); now.Sub(query.sent) >= wantInterval {
+		query.sent = now
 		for _, id := range unresponsive {
-			in.c.note(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.current()}})
+			in.config.sendNote(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.currentQuery()}})
 		}
 	}
-	return len(unresponsive) == 0 && in.c.Members.Yielded(in.c.Now())
+	return len(unresponsive) == 0 && in.config.Members.Yielded(in.config.Now())
 }
 
 func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
@@ -110,8 +112,8 @@ func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 		in.source(from).responded = round
 	}
 	for _, note := range m.GetHistoryNotes() {
-		if w := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]; w != nil && note.GetAbsent() == in.round {
-			w.absent = append(w.absent, from)
+		if query := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]; query != nil && note.GetAbsent() == in.round {
+			query.withoutLog = append(query.withoutLog, from)
 		}
 	}
 }
@@ -119,7 +121,7 @@ func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 // receive returns the log after its last part.
 func (in *incoming) receive(from string, part *meshv1.HistoryPart, limits namespace.History) *history.Log {
 	s, topic := in.source(from), part.GetTopic()
-	in.progress = in.c.Now()
+	in.progress = in.config.Now()
 	log := history.Receive(s.parts[topic], part, limits, in.progress)
 	if !part.GetLast() {
 		set(&s.parts, topic, log)

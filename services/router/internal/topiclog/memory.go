@@ -27,39 +27,39 @@ const (
 
 // memory implements [Log] in the memory of this router.
 type memory struct {
-	c        *Config
-	mayBegin func(topic string) bool // reports whether no earlier log of a topic exists
-	groups   [ring.Groups]group
-	bytes    atomic.Int64
-	spare    atomic.Int64 // the sum of kept.spare
-	epochs   atomic.Uint64
-	evicted  uint64 // messages
-	doubts   uint32 // calls of [Logs.Doubt]
+	config        *Config
+	confirmNoLog  func(topic string) bool // reports whether no earlier log of a topic exists
+	groups        [ring.Groups]group
+	bytes         atomic.Int64
+	extraKeyBytes atomic.Int64 // the sum of kept.spare
+	epochs        atomic.Uint64
+	evicted       uint64 // messages
+	cursorEnds    uint32 // calls of [Logs.Doubt]
 
-	trimming int       // the next group
+	nextTrim int       // the next group
 	trimmed  time.Time // when the previous one was
 }
 
 type group struct {
-	logs  map[string]*kept
+	logs  map[string]*keptLog
 	byAge list.List // of *kept that may have something to evict, sorted by written
 }
 
-// kept is a log in memory.
-type kept struct {
+// keptLog is a log in memory.
+type keptLog struct {
 	*history.Log
 
-	topic   string
-	element *list.Element // nil if it is not in byAge
-	bytes   int           // that are counted in the total
-	spare   int           // bytes by which its keys exceed its messages; only keys of expired messages can
-	written time.Time     // when it became the last one of byAge
-	needed  time.Time     // time when a subscriber last received its position
-	doubts  uint32        // those of the memory when the epoch began, or the log arrived
-	sites   siteOrder
+	topic         string
+	element       *list.Element // nil if it is not in byAge
+	bytes         int           // that are counted in the total
+	extraKeyBytes int           // bytes by which its keys exceed its messages; only keys of expired messages can
+	written       time.Time     // when it became the last one of byAge
+	needed        time.Time     // time when a subscriber last received its position
+	cursorEnds    uint32        // those of the memory when the epoch began, or the log arrived
+	sites         siteOrder
 }
 
-func (g *group) touch(k *kept, now time.Time) {
+func (g *group) touch(k *keptLog, now time.Time) {
 	k.written = now
 	if k.element == nil {
 		k.element = g.byAge.PushBack(k)
@@ -67,14 +67,14 @@ func (g *group) touch(k *kept, now time.Time) {
 	g.byAge.MoveToBack(k.element)
 }
 
-func (g *group) exempt(k *kept) {
+func (g *group) exempt(k *keptLog) {
 	if k.element != nil {
 		g.byAge.Remove(k.element)
 		k.element = nil
 	}
 }
 
-func (m *memory) get(topic string) *kept { return m.groups[ring.Group(topic)].logs[topic] }
+func (m *memory) get(topic string) *keptLog { return m.groups[ring.Group(topic)].logs[topic] }
 
 func (m *memory) len() (n int) {
 	for g := range m.groups {
@@ -83,20 +83,20 @@ func (m *memory) len() (n int) {
 	return n
 }
 
-func (m *memory) put(topic string, log *history.Log) *kept {
-	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic, doubts: m.doubts}
-	g.touch(k, m.c.Now())
+func (m *memory) put(topic string, log *history.Log) *keptLog {
+	g, k := &m.groups[ring.Group(topic)], &keptLog{Log: log, topic: topic, cursorEnds: m.cursorEnds}
+	g.touch(k, m.config.Now())
 	set(&g.logs, topic, k)
-	m.count(k)
+	m.recount(k)
 	return k
 }
 
-func (m *memory) remove(k *kept) {
+func (m *memory) remove(k *keptLog) {
 	g := &m.groups[ring.Group(k.topic)]
 	g.exempt(k)
 	delete(g.logs, k.topic)
 	m.bytes.Add(int64(-k.bytes))
-	m.spare.Add(int64(-k.spare))
+	m.extraKeyBytes.Add(int64(-k.extraKeyBytes))
 }
 
 func (m *memory) clear(group int) {
@@ -105,11 +105,11 @@ func (m *memory) clear(group int) {
 	}
 }
 
-// count updates the total after a change of k.
-func (m *memory) count(k *kept) {
-	if spare := max(k.Memory()-2*k.Bytes(), 0); spare != k.spare {
-		m.spare.Add(int64(spare - k.spare))
-		k.spare = spare
+// recount updates the total after a change of k.
+func (m *memory) recount(k *keptLog) {
+	if extraKeyBytes := max(k.Memory()-2*k.Bytes(), 0); extraKeyBytes != k.extraKeyBytes {
+		m.extraKeyBytes.Add(int64(extraKeyBytes - k.extraKeyBytes))
+		k.extraKeyBytes = extraKeyBytes
 	}
 	before := k.bytes
 	if k.bytes = topicBytes + len(k.topic) + k.Memory(); k.bytes == before {
@@ -117,81 +117,81 @@ func (m *memory) count(k *kept) {
 	}
 	m.bytes.Add(int64(k.bytes - before))
 	if m.excess() > 0 {
-		m.c.Wake()
+		m.config.Wake()
 	}
 }
 
 func (m *memory) excess() int {
-	if m.c.MemoryBytes == 0 {
+	if m.config.MemoryBytes == 0 {
 		return 0
 	}
-	return int(m.bytes.Load() - m.c.MemoryBytes)
+	return int(m.bytes.Load() - m.config.MemoryBytes)
 }
 
 // congested reports whether keys of expired messages are about to displace the messages of other
 // topics, and k is one of the causes. Such keys cannot be evicted, because they are promised.
-func (m *memory) congested(k *kept) bool {
-	share := m.c.MemoryBytes / 16
-	return k.spare > 0 && share > 0 && m.spare.Load() > share && m.bytes.Load() > m.c.MemoryBytes-share
+func (m *memory) congested(k *keptLog) bool {
+	share := m.config.MemoryBytes / 16
+	return k.extraKeyBytes > 0 && share > 0 && m.extraKeyBytes.Load() > share && m.bytes.Load() > m.config.MemoryBytes-share
 }
 
 // open returns the log of a topic. If there is none, a new epoch begins.
-func (m *memory) open(topic string, limits namespace.History) *kept {
+func (m *memory) open(topic string, limits namespace.History) *keptLog {
 	k := m.get(topic)
 	if k == nil {
-		k = m.put(topic, history.NewLog(limits, m.c.Now()))
+		k = m.put(topic, history.NewLog(limits, m.config.Now()))
 		m.epochs.Add(1)
-		m.c.Subscribers.Announce(topic, k.Last())
+		m.config.Subscribers.Announce(topic, k.Last())
 	}
 	return k
 }
 
 // Ready implements [Log].
 func (m *memory) Ready(topic string) bool {
-	return m.get(topic) != nil || m.mayBegin(topic) && (m.c.Receives == nil || m.c.Receives(ring.Group(topic)))
+	return m.get(topic) != nil || m.confirmNoLog(topic) && (m.config.Receives == nil || m.config.Receives(ring.Group(topic)))
 }
 
 // Append implements [Log].
 func (m *memory) Append(r publish.Request, limits namespace.History) {
 	if r.GetBroadcast().GetSkipHistory() {
-		m.c.Deliver(r, r.GetBroadcast())
+		m.config.Deliver(r, r.GetBroadcast())
 		return
 	}
 	k, key := m.open(r.Topic(), limits), pushkey.Whole(r.Publish)
 	if r.GetSite() != "" && !k.Has(key) && !k.sites.advance(r.Publish) {
-		m.c.Done(r, overtaken())
+		m.config.Done(r, overtaken())
 		return
 	}
 	// The sender of a chain keeps its messages and repeats them, so it can wait.
 	if r.GetChain() != 0 && r.GetSite() == "" && m.congested(k) && !k.Has(key) {
-		m.c.Done(r, publish.Outcome{Error: publish.Overloaded, Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster"})
+		m.config.Done(r, publish.Outcome{Error: publish.Overloaded, Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster"})
 		return
 	}
-	m.groups[r.Group].touch(k, m.c.Now())
+	m.groups[r.Group].touch(k, m.config.Now())
 	b, at := k.Append(r.GetBroadcast(), key, k.written)
-	m.count(k)
+	m.recount(k)
 	if b == nil {
-		m.c.Done(r, publish.Outcome{Owner: m.c.Owners.Self, Position: at, Repeated: true})
+		m.config.Done(r, publish.Outcome{Owner: m.config.Owners.Self, Position: at, Repeated: true})
 		return
 	}
-	m.c.Deliver(r, b)
+	m.config.Deliver(r, b)
 }
 
 // Head implements [Log].
 func (m *memory) Head(topic string, limits namespace.History) (channel.Position, bool) {
 	existed := m.get(topic) != nil
 	k := m.open(topic, limits)
-	k.needed = m.c.Now()
+	k.needed = m.config.Now()
 	return k.Last(), existed
 }
 
 // Read implements [Log].
 func (m *memory) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader {
-	m.renewIfDoubted(m.get(req.GetTopic()))
+	m.renewIfDue(m.get(req.GetTopic()))
 	k := m.open(req.GetTopic(), limits)
-	k.needed = m.c.Now()
+	k.needed = m.config.Now()
 	k.Trim(k.needed)
-	m.count(k)
+	m.recount(k)
 	page := k.Page(req)
 	return func(context.Context) (*meshv1.ReadHistoryResponse, error) { return page, nil }
 }
@@ -204,23 +204,23 @@ func (m *memory) Break(topic string, limits namespace.History) {
 	}
 }
 
-// doubted reports whether k may lack messages of an absent router.
-func (m *memory) doubted(k *kept) bool { return k.doubts != m.doubts }
+// needsRenewal reports whether k may lack messages of an absent router.
+func (m *memory) needsRenewal(k *keptLog) bool { return k.cursorEnds != m.cursorEnds }
 
-// renewIfDoubted gives such a log its next epoch, and announces that. k may be nil.
-func (m *memory) renewIfDoubted(k *kept) {
-	if k == nil || !m.doubted(k) || m.c.limits(k.topic) == nil {
+// renewIfDue gives such a log its next epoch, and announces that. k may be nil.
+func (m *memory) renewIfDue(k *keptLog) {
+	if k == nil || !m.needsRenewal(k) || m.config.limits(k.topic) == nil {
 		return
 	}
-	k.Log, k.doubts = m.renew(k.topic, k.Log), m.doubts
-	m.c.Subscribers.Announce(k.topic, k.Last())
+	k.Log, k.cursorEnds = m.renew(k.topic, k.Log), m.cursorEnds
+	m.config.Subscribers.Announce(k.topic, k.Last())
 }
 
 // renew returns a log with the same messages, offsets and keys in the next epoch. No earlier cursor continues in
 // it, so their subscribers refetch. A new subscriber is promised only what follows its join, so it may receive
 // these messages although those of an absent router could lie between them.
 func (m *memory) renew(topic string, log *history.Log) (renewed *history.Log) {
-	now, epoch := m.c.Now(), follow.Renew(log.Last().Epoch)
+	now, epoch := m.config.Now(), follow.Renew(log.Last().Epoch)
 	for _, part := range log.Parts(topic, now) {
 		part.Epoch = epoch
 		for _, e := range part.GetEntries() {
@@ -228,7 +228,7 @@ func (m *memory) renew(topic string, log *history.Log) (renewed *history.Log) {
 				e.Broadcast = history.Stamp(b, channel.Position{Epoch: epoch, Offset: e.GetOffset()})
 			}
 		}
-		renewed = history.Receive(renewed, part, *m.c.limits(topic), now)
+		renewed = history.Receive(renewed, part, *m.config.limits(topic), now)
 	}
 	m.epochs.Add(1)
 	return renewed
@@ -249,23 +249,25 @@ func (*memory) AppendsForOthers() bool { return false }
 // Tick implements [Log].
 func (m *memory) Tick(now time.Time) {
 	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {
-		for _, k := range m.groups[m.trimming].logs {
-			m.renewIfDoubted(k)
+		for _, k := range m.groups[m.nextTrim].logs {
+			m.renewIfDue(k)
 			used := k.Trim(now)
-			m.count(k)
+			m.recount(k)
 			if !used && now.Sub(k.needed) >= history.PositionTTL {
 				m.remove(k)
 			} else if k.element == nil && m.dispensable(k) {
-				m.groups[m.trimming].touch(k, now)
+				m.groups[m.nextTrim].touch(k, now)
 			}
 		}
-		m.trimming, m.trimmed = (m.trimming+1)%ring.Groups, now
+		m.nextTrim, m.trimmed = (m.nextTrim+1)%ring.Groups, now
 	}
 	m.evict(now)
 }
 
 // dispensable reports whether k has only a position, and no subscribers.
-func (m *memory) dispensable(k *kept) bool { return k.Memory() == 0 && !m.c.Subscribers.Has(k.topic) }
+func (m *memory) dispensable(k *keptLog) bool {
+	return k.Memory() == 0 && !m.config.Subscribers.Has(k.topic)
+}
 
 // evict frees memory, beginning with the logs that were not written for the longest time. A log
 // first loses its messages, oldest first. When it has become dispensable, it waits for another
@@ -279,7 +281,7 @@ func (m *memory) evict(now time.Time) {
 			m.remove(k)
 		default:
 			m.evicted += k.Evict(m.excess(), now)
-			m.count(k)
+			m.recount(k)
 			if k.Bytes() == 0 {
 				g.exempt(k)
 			}
@@ -287,10 +289,10 @@ func (m *memory) evict(now time.Time) {
 	}
 }
 
-func (m *memory) oldest() (g *group, oldest *kept) {
+func (m *memory) oldest() (g *group, oldest *keptLog) {
 	for i := range m.groups {
 		if front := m.groups[i].byAge.Front(); front != nil {
-			if k, ok := front.Value.(*kept); ok && (oldest == nil || k.written.Before(oldest.written)) {
+			if k, ok := front.Value.(*keptLog); ok && (oldest == nil || k.written.Before(oldest.written)) {
 				g, oldest = &m.groups[i], k
 			}
 		}

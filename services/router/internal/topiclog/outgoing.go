@@ -14,12 +14,12 @@ const window = 4 << 20
 
 // outgoing is the side of the previous owner in a [Transfer].
 type outgoing struct {
-	c        *Config
+	config   *Config
 	memory   *memory
-	returned func(topic string, log *history.Log) // takes a log whose topic this router owns again
-	groups   [ring.Groups]map[string]*moving
+	takeBack func(topic string, log *history.Log) // takes a log whose topic this router owns again
+	groups   [ring.Groups]map[string]*movingLog
 	to       map[string]*queue               // by new owner
-	refused  []*moving                       // they are offered again in the next tick
+	refused  []*movingLog                    // they are offered again in the next tick
 	queries  map[string]*meshv1.HistoryQuery // without a response, by peer
 	progress time.Time                       // when a peer last confirmed something
 
@@ -27,46 +27,46 @@ type outgoing struct {
 	lost         uint64
 }
 
-// moving is a log that belongs to another router.
-type moving struct {
-	*kept
+// movingLog is a log that belongs to another router.
+type movingLog struct {
+	*keptLog
 
-	stopped time.Time // when another router became the owner
-	sentTo  string    // router that has not responded yet; "" for none
-	heard   bool      // that router had its link to this one then; otherwise its response may be lost
+	disowned     time.Time // when another router became the owner
+	sentTo       string    // router that has not responded yet; "" for none
+	couldRespond bool      // that router had its link to this one then; otherwise its response may be lost
 }
 
 type queue struct {
-	unsent   []*moving
+	unsent   []*movingLog
 	inFlight int // bytes
 }
 
-func (o *outgoing) get(topic string) *moving { return o.groups[ring.Group(topic)][topic] }
+func (o *outgoing) get(topic string) *movingLog { return o.groups[ring.Group(topic)][topic] }
 
-func (o *outgoing) queue(id string) *queue {
+func (o *outgoing) queueFor(id string) *queue {
 	if o.to[id] == nil {
 		o.to[id] = &queue{}
 	}
 	return o.to[id]
 }
 
-func (o *outgoing) add(l *moving) {
+func (o *outgoing) add(l *movingLog) {
 	set(&o.groups[ring.Group(l.topic)], l.topic, l)
 	o.count, o.bytes = o.count+1, o.bytes+l.bytes
 }
 
-func (o *outgoing) remove(l *moving) {
-	o.landed(l)
+func (o *outgoing) remove(l *movingLog) {
+	o.freeWindow(l)
 	delete(o.groups[ring.Group(l.topic)], l.topic)
 	if o.count, o.bytes = o.count-1, o.bytes-l.bytes; o.count == 0 {
 		clear(o.to)
 	}
 }
 
-// landed frees the room of l in its window.
-func (o *outgoing) landed(l *moving) {
+// freeWindow frees the room of l in its window.
+func (o *outgoing) freeWindow(l *movingLog) {
 	if l.sentTo != "" {
-		o.queue(l.sentTo).inFlight -= l.bytes
+		o.queueFor(l.sentTo).inFlight -= l.bytes
 		l.sentTo = ""
 	}
 }
@@ -78,7 +78,7 @@ func (o *outgoing) drop(topic string) {
 	}
 }
 
-func (o *outgoing) dropIf(lost func(*moving) bool) {
+func (o *outgoing) dropIf(lost func(*movingLog) bool) {
 	for _, logs := range &o.groups {
 		for topic, l := range logs {
 			if lost(l) {
@@ -106,41 +106,41 @@ func (o *outgoing) reassign() {
 	}
 }
 
-func (o *outgoing) unsent(l *moving) bool { return o.get(l.topic) == l && l.sentTo == "" }
+func (o *outgoing) needsSending(l *movingLog) bool { return o.get(l.topic) == l && l.sentTo == "" }
 
-func (o *outgoing) offer(l *moving) {
-	queue := o.queue(o.c.Owners.Ring.Owner(l.topic))
+func (o *outgoing) offer(l *movingLog) {
+	queue := o.queueFor(o.config.Owners.Ring.Owner(l.topic))
 	queue.unsent = append(queue.unsent, l)
 }
 
 // fill sends the logs for which the window of their owner has room.
 func (o *outgoing) fill(owner string, queue *queue) {
-	for len(queue.unsent) > 0 && queue.inFlight < window && (o.c.Peers[owner].Link != nil || owner == o.c.Owners.Self) {
+	for len(queue.unsent) > 0 && queue.inFlight < window && (o.config.Peers[owner].Link != nil || owner == o.config.Owners.Self) {
 		l := queue.unsent[0]
 		queue.unsent[0], queue.unsent = nil, queue.unsent[1:]
 		o.send(l, owner)
 	}
 }
 
-func (o *outgoing) send(l *moving, owner string) {
-	if !o.unsent(l) {
+func (o *outgoing) send(l *movingLog, owner string) {
+	if !o.needsSending(l) {
 		return
 	}
-	if o.c.limits(l.topic) != nil && o.memory.doubted(l.kept) {
-		l.Log, l.doubts = o.memory.renew(l.topic, l.Log), o.memory.doubts
+	if o.config.limits(l.topic) != nil && o.memory.needsRenewal(l.keptLog) {
+		l.Log, l.cursorEnds = o.memory.renew(l.topic, l.Log), o.memory.cursorEnds
 	}
 	switch {
-	case o.c.Sites != nil && !o.c.Sites.Complete(l.topic):
+	case o.config.Sites != nil && !o.config.Sites.Complete(l.topic):
 		o.drop(l.topic)
-	case owner == o.c.Owners.Self:
+	case owner == o.config.Owners.Self:
 		o.remove(l)
-		o.returned(l.topic, l.Log)
+		o.takeBack(l.topic, l.Log)
 	default:
 		l.sentTo = owner
-		l.heard = o.c.Peers[owner].Edges != nil
-		o.queue(owner).inFlight += l.bytes
-		for _, part := range l.Parts(l.topic, o.c.Now()) {
-			o.c.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
+		l.couldRespond = o.config.Peers[owner].Edges != nil
+		o.queueFor(owner).inFlight += l.bytes
+		for _, part := range l.Parts(l.topic, o.config.Now()) {
+			o.config.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
 		}
 	}
 }
@@ -151,10 +151,10 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 		case l == nil || l.sentTo != from:
 		case r.GetAccepted():
 			o.remove(l)
-			o.progress = o.c.Now()
-			o.fill(from, o.queue(from))
+			o.progress = o.config.Now()
+			o.fill(from, o.queueFor(from))
 		default:
-			o.landed(l)
+			o.freeWindow(l)
 			o.refused = append(o.refused, l)
 		}
 	}
@@ -164,26 +164,26 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 	for _, note := range m.GetHistoryNotes() {
 		switch l := o.get(note.GetTopic()); {
 		case note.GetReceiving():
-			o.progress = o.c.Now()
-		case !o.current(from, note.GetWanted()):
+			o.progress = o.config.Now()
+		case !o.canAnswer(from, note.GetWanted()):
 		case l != nil:
 			o.send(l, from)
 		default:
-			o.c.note(from, &meshv1.HistoryNote{Topic: note.GetTopic(), Note: &meshv1.HistoryNote_Absent{Absent: note.GetWanted().GetRound()}})
+			o.config.sendNote(from, &meshv1.HistoryNote{Topic: note.GetTopic(), Note: &meshv1.HistoryNote_Absent{Absent: note.GetWanted().GetRound()}})
 		}
 	}
 }
 
-// current reports whether this router has the view of a query, and can respond.
-func (o *outgoing) current(from string, q *meshv1.HistoryQuery) bool {
-	return q != nil && q.GetView() == o.c.Owners.Ring.Hash() && o.c.Peers[from].Link != nil
+// canAnswer reports whether this router has the view of a query, and can respond.
+func (o *outgoing) canAnswer(from string, q *meshv1.HistoryQuery) bool {
+	return q != nil && q.GetView() == o.config.Owners.Ring.Hash() && o.config.Peers[from].Link != nil
 }
 
 // respond responds to the queries when no log is left.
 func (o *outgoing) respond() {
 	for id, q := range o.queries {
-		if o.idle() && o.current(id, q) {
-			o.c.Peers.Send(id, &meshv1.PeerRequest{NoHistories: q.GetRound()})
+		if o.idle() && o.canAnswer(id, q) {
+			o.config.Peers.Send(id, &meshv1.PeerRequest{NoHistories: q.GetRound()})
 			delete(o.queries, id)
 		}
 	}
@@ -193,17 +193,17 @@ func (o *outgoing) idle() bool { return o.count == 0 }
 
 // expired reports whether l has waited for too long. A higher failure_timeout extends that time only if a response
 // can still come, because the new owner holds back the publishes meanwhile.
-func (o *outgoing) expired(l *moving, now time.Time) bool {
+func (o *outgoing) expired(l *movingLog, now time.Time) bool {
 	keep := KeepTime
-	if l.sentTo == "" || l.heard && o.c.Peers[l.sentTo].Edges != nil {
-		keep = o.c.extend(KeepTime)
+	if l.sentTo == "" || l.couldRespond && o.config.Peers[l.sentTo].Edges != nil {
+		keep = o.config.extendWait(KeepTime)
 	}
-	return now.Sub(l.stopped) >= keep && now.Sub(o.progress) >= keep
+	return now.Sub(l.disowned) >= keep && now.Sub(o.progress) >= keep
 }
 
 func (o *outgoing) tick(now time.Time) {
 	if !o.idle() && now.Sub(o.progress) >= KeepTime {
-		o.dropIf(func(l *moving) bool { return o.expired(l, now) })
+		o.dropIf(func(l *movingLog) bool { return o.expired(l, now) })
 	}
 	for _, l := range o.refused {
 		o.offer(l)

@@ -10,30 +10,30 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// former has the rules before the latest reload that changed which topics have a history.
-type former struct {
-	limits func(topic string) *namespace.History // may be nil
-	rules  *meshv1.HistoryRules
-	until  time.Time // zero if there was no such reload
-	view   uint64    // number of the view at that time
+// replacedRules has the rules before the latest reload that changed which topics have a history.
+type replacedRules struct {
+	limits   func(topic string) *namespace.History // may be nil
+	rules    *meshv1.HistoryRules
+	replaced time.Time // zero if there was no such reload
+	view     uint64    // number of the view at that time
 }
 
 // gained reports whether that reload may have given a topic its history.
-func (f *former) gained(topic string) bool {
-	return !f.until.IsZero() && (f.limits == nil || f.limits(topic) == nil)
+func (r *replacedRules) gained(topic string) bool {
+	return !r.replaced.IsZero() && (r.limits == nil || r.limits(topic) == nil)
 }
 
 // Reload replaces Limits and Rules of [Config]. Logs continue with their new limits, or end if their
 // topics have no history any more. It reports whether the rules have changed.
 func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) (changed bool) {
-	c, before := l.c, *l.c
+	c, before := l.config, *l.config
 	c.Limits, c.Rules = limits, rules
 	for g := range l.memory.groups {
 		for topic, k := range l.memory.groups[g].logs {
-			if now := c.limits(topic); now == nil {
+			if newLimits := c.limits(topic); newLimits == nil {
 				l.memory.remove(k)
 			} else {
-				k.SetLimits(*now) // the next append, read or tick applies them
+				k.SetLimits(*newLimits) // the next append, read or tick applies them
 			}
 		}
 		for topic, m := range l.Transfer.out.groups[g] {
@@ -46,7 +46,7 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 	if proto.Equal(before.Rules, rules) {
 		return false
 	}
-	c.former = former{limits: before.Limits, rules: before.Rules, until: c.Now(), view: c.Owners.Views}
+	c.beforeReload = replacedRules{limits: before.Limits, rules: before.Rules, replaced: c.Now(), view: c.Owners.Views}
 	l.bypass.tick(c.Now())
 	l.heads.outdateAll()
 	c.Wake()
@@ -54,34 +54,36 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 }
 
 // Rules returns the current rules.
-func (l *Logs) Rules() *meshv1.HistoryRules { return l.c.Rules }
+func (l *Logs) Rules() *meshv1.HistoryRules { return l.config.Rules }
 
 // PeerReloaded follows a change of the rules of a peer.
 func (l *Logs) PeerReloaded(id string) { l.bypass.connected(id) }
 
 // OwnerAgrees reports whether the owner of a topic has the rules of this router.
 func (l *Logs) OwnerAgrees(topic string) bool {
-	owner := l.c.Owners.Ring.Owner(topic)
-	return owner == l.c.Owners.Self || proto.Equal(l.c.Peers[owner].Hello.GetHistories(), l.c.Rules)
+	owner := l.config.Owners.Ring.Owner(topic)
+	return owner == l.config.Owners.Self || proto.Equal(l.config.Peers[owner].Hello.GetHistories(), l.config.Rules)
 }
 
-// unused reports whether no router can have issued a position of a topic that a peer has bypassed:
+// hasNoCursors reports whether no router can have issued a position of a topic that a peer has bypassed:
 // the topic got its history here while that peer had it without one, and no owner has changed since.
 // A gap would only hit the subscribers that follow the log as soon as the peer reloads too.
-func (c *Config) unused(topic, peer string) bool {
-	return c.former.gained(topic) && c.former.view == c.Owners.Views && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.former.rules)
+func (c *Config) hasNoCursors(topic, peer string) bool {
+	return c.beforeReload.gained(topic) && c.beforeReload.view == c.Owners.Views && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.beforeReload.rules)
 }
 
 // missedLately reports whether a log that arrives may lack messages that this router has received
 // before the topic got its history here.
 func (c *Config) missedLately(topic string) bool {
-	return c.Now().Sub(c.former.until) < c.extend(WaitTime) && c.former.gained(topic)
+	return c.Now().Sub(c.beforeReload.replaced) < c.extendWait(WaitTime) && c.beforeReload.gained(topic)
 }
 
 // AppendsAny reports whether an append to a matching topic can still take effect.
 func (l *Logs) AppendsAny(matches func(topic string) bool) (found bool) {
 	if s, ok := l.log.(*stored); ok {
-		s.each(func(t *calls) { found = found || (t.appending || !t.late.IsZero()) && matches(t.topic) })
+		s.each(func(work *topicWork) {
+			found = found || (work.appending || !work.lateUntil.IsZero()) && matches(work.topic)
+		})
 	}
 	return found
 }

@@ -39,7 +39,7 @@ func TestDeadShardDelaysNoHeadOfAnother(t *testing.T) {
 		}
 	}
 	run(time.Minute)
-	const topics = 2 * maxChecks
+	const topics = 2 * maxHeadReads
 	for i := range topics {
 		r.subscribed["dead"+strconv.Itoa(i)], r.subscribed["healthy"+strconv.Itoa(i)] = true, true
 	}

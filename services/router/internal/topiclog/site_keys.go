@@ -28,8 +28,8 @@ func (s *siteKeys) expire(now time.Time) {
 	}
 }
 
-// repeated records the key of r, and reports whether it was known.
-func (s *siteKeys) repeated(r publish.Request) bool {
+// remember records the key of r, and reports whether it was known.
+func (s *siteKeys) remember(r publish.Request) bool {
 	key := siteKey{r.Topic(), pushkey.Whole(r.Publish)}
 	known := s.recent[r.Group][key] || s.earlier[r.Group][key]
 	if s.recent[r.Group] == nil {

@@ -18,11 +18,11 @@ import (
 //
 // The lists of topics are limited in size and time. Beyond that, the router receives their groups.
 type split struct {
-	c       *Config
-	in      *incoming
-	absent  map[ring.Member]*absence
-	expired map[ring.Member]uint64 // absences without their topics, by the number of their first view
-	written [ring.Groups]uint64    // number of the view of the last message in each group
+	config   *Config
+	in       *incoming
+	absences map[ring.Member]*absence
+	expired  map[ring.Member]uint64 // absences without their topics, by the number of their first view
+	written  [ring.Groups]uint64    // number of the view of the last message in each group
 }
 
 // wholeGroup stands in a list for all topics of a group. No topic has this name.
@@ -37,36 +37,36 @@ type absence struct {
 
 // reassign follows a change of the view.
 func (s *split) reassign() {
-	if s.c.Store != nil { // both sides of a split append to the same logs
+	if s.config.Store != nil { // both sides of a split append to the same logs
 		return
 	}
-	o := s.c.Owners
-	for _, m := range o.Before.Members() {
-		if m.ID != o.Self && !o.Ring.Has(m.ID) && s.c.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING && s.absent[m] == nil {
-			s.absent[m] = &absence{since: s.c.Now(), view: o.Views}
+	owners := s.config.Owners
+	for _, m := range owners.Before.Members() {
+		if m.ID != owners.Self && !owners.Ring.Has(m.ID) && s.config.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING && s.absences[m] == nil {
+			s.absences[m] = &absence{since: s.config.Now(), view: owners.Views}
 		}
 	}
 	s.report(s.inView)
 }
 
-func (s *split) inView(m ring.Member) bool { return slices.Contains(s.c.Owners.Ring.Members(), m) }
+func (s *split) inView(m ring.Member) bool { return slices.Contains(s.config.Owners.Ring.Members(), m) }
 
 // returned reports whether the view has a router again, and its current link has carried the list.
 // Gossip can put it into the view before a link is up.
 func (s *split) returned(m ring.Member, a *absence) bool {
-	return s.inView(m) && a.link != nil && a.link == s.c.Peers[m.ID].Link
+	return s.inView(m) && a.link != nil && a.link == s.config.Peers[m.ID].Link
 }
 
 // connected reports to a peer before it can receive a log over its new link.
 func (s *split) connected(id string) {
-	peer := ring.Member{ID: id, Incarnation: s.c.Members.Router(id).GetIncarnation()}
+	peer := ring.Member{ID: id, Incarnation: s.config.Members.Router(id).GetIncarnation()}
 	s.report(func(m ring.Member) bool { return m == peer })
 }
 
 // appended records a message of a log.
 func (s *split) appended(group int, topic string) {
-	s.written[group] = s.c.Owners.Views
-	for m, a := range s.absent {
+	s.written[group] = s.config.Owners.Views
+	for m, a := range s.absences {
 		switch {
 		case len(a.topics[group]) < maxBypassed:
 			set(&a.topics[group], topic, false)
@@ -77,14 +77,14 @@ func (s *split) appended(group int, topic string) {
 }
 
 func (s *split) report(to func(ring.Member) bool) {
-	due := func(m ring.Member) bool { return to(m) && s.c.Peers[m.ID].Link != nil }
+	due := func(m ring.Member) bool { return to(m) && s.config.Peers[m.ID].Link != nil }
 	for m, view := range s.expired {
 		if due(m) {
 			delete(s.expired, m)
-			s.absent[m] = s.groupsSince(view)
+			s.absences[m] = s.groupsSince(view)
 		}
 	}
-	for m, a := range s.absent {
+	for m, a := range s.absences {
 		if due(m) {
 			s.send(m.ID, a)
 		}
@@ -93,7 +93,7 @@ func (s *split) report(to func(ring.Member) bool) {
 
 // groupsSince returns an absence with the groups that have had a message since a view.
 func (s *split) groupsSince(view uint64) *absence {
-	a := &absence{since: s.c.Now(), view: view}
+	a := &absence{since: s.config.Now(), view: view}
 	for group, written := range &s.written {
 		if written >= view {
 			set(&a.topics[group], wholeGroup, false)
@@ -104,7 +104,7 @@ func (s *split) groupsSince(view uint64) *absence {
 
 // send reports what the current link has not carried. Earlier releases understand only topics.
 func (s *split) send(id string, a *absence) {
-	link := s.c.Peers[id].Link
+	link := s.config.Peers[id].Link
 	for group, topics := range &a.topics {
 		var notes []*meshv1.HistoryNote
 		for topic, carried := range topics {
@@ -113,7 +113,7 @@ func (s *split) send(id string, a *absence) {
 			}
 		}
 		if notes != nil {
-			s.c.Peers.Send(id, &meshv1.PeerRequest{HistoryNotes: notes})
+			s.config.Peers.Send(id, &meshv1.PeerRequest{HistoryNotes: notes})
 		}
 	}
 	a.link = link
@@ -128,14 +128,14 @@ func missedNote(group int, topic string) *meshv1.HistoryNote {
 
 // tick forgets the routers that have their lists or have restarted, and the topics of those that will hardly return.
 func (s *split) tick(now time.Time) {
-	restarted := func(m ring.Member) bool { return s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
-	for m, a := range s.absent {
+	restarted := func(m ring.Member) bool { return s.config.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
+	for m, a := range s.absences {
 		switch old := now.Sub(a.since) > bypassTime; {
 		case restarted(m), s.returned(m, a) && (old || s.in.source(m.ID).responded == s.in.round):
-			delete(s.absent, m)
+			delete(s.absences, m)
 		case old:
 			s.expired[m] = a.view
-			delete(s.absent, m)
+			delete(s.absences, m)
 		}
 	}
 	maps.DeleteFunc(s.expired, func(m ring.Member, _ uint64) bool { return restarted(m) })

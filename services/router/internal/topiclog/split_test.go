@@ -14,7 +14,7 @@ func TestRouterThatWasCutOffLearnsOfMessagesWhoseLogHasEnded(t *testing.T) {
 	f := newFleet(Config{Limits: all}, Config{Limits: all})
 	cutOff, other := f.routers[0], f.routers[1]
 	busy, quiet := cutOff.publish("busy", "first", 1), cutOff.publish("quiet", "first", 1)
-	other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+	other.config.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
 	other.Reassign()
 	f.run(2 * WaitTime)
 	other.publish("busy", "missed", 1)
@@ -33,7 +33,7 @@ func TestRouterLearnsOfMessagesBeyondTheLimitsOfTheList(t *testing.T) {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
 		cutOff, other := f.routers[0], f.routers[1]
 		busy, quiet := cutOff.publish("busy", "first", 1), cutOff.publish("quiet", "first", 1)
-		other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+		other.config.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
 		other.Reassign()
 		f.run(2 * WaitTime)
 		exceed(f)
@@ -85,7 +85,7 @@ func TestRouterThatWasCutOffLearnsOfMessagesAlthoughItsLinkFails(t *testing.T) {
 		},
 		"gossip lists the router, but no link comes up": func(f *fleet) {
 			other := f.routers[1]
-			other.c.Peers.SetLink("0", nil, f.now)
+			other.config.Peers.SetLink("0", nil, f.now)
 			other.adopt(f.now, "0", "1")
 			missed(f)
 			other.adopt(f.now, "1")
@@ -95,7 +95,7 @@ func TestRouterThatWasCutOffLearnsOfMessagesAlthoughItsLinkFails(t *testing.T) {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
 		cutOff, other := f.routers[0], f.routers[1]
 		busy, quiet := cutOff.publish("busy", "first", 1), cutOff.publish("quiet", "first", 1)
-		other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+		other.config.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
 		other.Reassign()
 		f.run(2 * WaitTime)
 		run(f)
@@ -115,7 +115,7 @@ func TestListIsNotRepeatedWithoutNeed(t *testing.T) {
 			f.reconnect(1, 0)
 		},
 		"it has confirmed the list over a link that came after the view": func(f *fleet) {
-			f.routers[1].c.Peers.SetLink("0", nil, f.now)
+			f.routers[1].config.Peers.SetLink("0", nil, f.now)
 			f.moveTo(0)
 			f.reconnect(1, 0)
 			f.run(5 * tick)
@@ -132,7 +132,7 @@ func TestListIsNotRepeatedWithoutNeed(t *testing.T) {
 	} {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
 		cutOff, other := f.routers[0], f.routers[1]
-		other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+		other.config.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
 		other.Reassign()
 		f.run(2 * WaitTime)
 		other.publish("busy", "missed", 1)
@@ -150,7 +150,7 @@ func TestListIsNotRepeatedWithoutNeed(t *testing.T) {
 func TestListOfGroupsEndsIfTheLinkFollowsTheView(t *testing.T) {
 	f := newFleet(Config{Limits: all}, Config{Limits: all})
 	cutOff, other := f.routers[0], f.routers[1]
-	other.c.Peers.SetLink("0", nil, f.now)
+	other.config.Peers.SetLink("0", nil, f.now)
 	other.adopt(f.now, "1")
 	f.run(2 * bypassTime)
 	other.publish("busy", "missed", 1)
@@ -196,7 +196,7 @@ func (r *router) adopt(now time.Time, ids ...string) {
 	for _, id := range ids {
 		members = append(members, ring.Member{ID: id})
 	}
-	r.c.Owners.Adopt(ring.New(members...), now)
+	r.config.Owners.Adopt(ring.New(members...), now)
 	r.Reassign()
 }
 
@@ -205,6 +205,6 @@ func (f *fleet) reconnect(from, to int) {
 	sender, id := f.routers[from], strconv.Itoa(to)
 	i := slices.IndexFunc(f.links, func(l *link) bool { return l.from == strconv.Itoa(from) && l.to == f.routers[to] })
 	f.links[i] = &link{from: strconv.Itoa(from), to: f.routers[to]}
-	sender.c.Peers.SetLink(id, f.links[i], f.now)
+	sender.config.Peers.SetLink(id, f.links[i], f.now)
 	sender.Connected(id)
 }

@@ -16,51 +16,51 @@ import (
 // it has added. If two routers both act as the owner for a moment, each delivers only a part,
 // and subscribers read the rest. stored_append.go has the appends, and stored_heads.go the reads of heads.
 type stored struct {
-	c       *Config
+	config  *Config
 	heads   *heads
 	bypass  *bypass
 	writers *historystore.Writers
-	groups  [ring.Groups]map[string]*calls
+	groups  [ring.Groups]map[string]*topicWork
 
-	checks     atomic.Int64 // in progress
-	round      time.Time    // when failed checks were last retried
-	retried    int          // the group with which that ended
-	reread     time.Time    // when all heads were last outdated because other routers may append
-	generation uint64
+	headReads    atomic.Int64 // in progress
+	lastRound    time.Time    // when failed checks were last retried
+	retriedGroup int          // the group with which that ended
+	reread       time.Time    // when all heads were last outdated because other routers may append
+	generation   uint64
 }
 
-// calls has the unfinished work of one topic.
-type calls struct {
+// topicWork has the unfinished work of one topic.
+type topicWork struct {
 	topic  string
 	group  int
 	limits namespace.History
 
-	waiting   []publish.Request
-	batch     *batch // of the append in progress; nil if that marks a gap
-	appending bool
-	checks    int       // requests for the head since the current read of it began, including that one
-	unread    bool      // the latest read of the head has failed
-	doubt     bool      // a failed append may have added messages
-	late      time.Time // until when it may still add them; zero if the head was read after that time
-	gaps      int       // calls of Break that the store has not confirmed
+	waiting      []publish.Request
+	batch        *batch // of the append in progress; nil if that marks a gap
+	appending    bool
+	headRequests int       // requests for the head since the current read of it began, including that one
+	headFailed   bool      // the latest read of the head has failed
+	uncertain    bool      // a failed append may have added messages
+	lateUntil    time.Time // until when it may still add them; zero if the head was read after that time
+	gaps         int       // calls of Break that the store has not confirmed
 }
 
-func (s *stored) open(topic string, limits namespace.History) *calls {
+func (s *stored) open(topic string, limits namespace.History) *topicWork {
 	g := ring.Group(topic)
-	t := s.groups[g][topic]
-	if t == nil {
-		t = &calls{topic: topic, group: g}
-		set(&s.groups[g], topic, t)
+	work := s.groups[g][topic]
+	if work == nil {
+		work = &topicWork{topic: topic, group: g}
+		set(&s.groups[g], topic, work)
 	}
 	if limits.Enabled() {
-		t.limits = limits
+		work.limits = limits
 	}
-	return t
+	return work
 }
 
-func (s *stored) tidy(t *calls) {
-	if !t.appending && t.checks == 0 && !t.unread && !t.doubt && t.late.IsZero() && t.gaps == 0 {
-		delete(s.groups[t.group], t.topic)
+func (s *stored) forgetIfDone(work *topicWork) {
+	if !work.appending && work.headRequests == 0 && !work.headFailed && !work.uncertain && work.lateUntil.IsZero() && work.gaps == 0 {
+		delete(s.groups[work.group], work.topic)
 	}
 }
 
@@ -71,21 +71,21 @@ func (s *stored) Ready(string) bool {
 	if !s.bypass.active() {
 		return true
 	}
-	now := s.c.Now()
-	return s.c.Members.Yielded(now) && (now.Sub(s.c.Owners.Adopted) >= WaitTime || len(s.c.Members.Suspects()) == 0)
+	now := s.config.Now()
+	return s.config.Members.Yielded(now) && (now.Sub(s.config.Owners.Adopted) >= WaitTime || len(s.config.Members.Suspects()) == 0)
 }
 
 // Read implements [Log].
 func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader {
-	if t := s.groups[ring.Group(req.GetTopic())][req.GetTopic()]; t != nil && t.gaps > 0 {
+	if work := s.groups[ring.Group(req.GetTopic())][req.GetTopic()]; work != nil && work.gaps > 0 {
 		return nil
 	}
-	lacks := func() bool { return s.c.Sites != nil && s.c.Sites.Lacks(req.GetTopic()) }
+	lacks := func() bool { return s.config.Sites != nil && s.config.Sites.Lacks(req.GetTopic()) }
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
-		before := lacks()
-		page, err := s.c.Store.Read(ctx, req.GetTopic(), limits, req)
+		lackedBefore := lacks()
+		page, err := s.config.Store.Read(ctx, req.GetTopic(), limits, req)
 		// The page could skip a message, so its messages count as expired. The gap will follow the head.
-		if req.GetLatest() == 0 && len(page.GetMessages()) > 0 && (before || lacks()) {
+		if req.GetLatest() == 0 && len(page.GetMessages()) > 0 && (lackedBefore || lacks()) {
 			page.Messages, page.Complete = nil, false
 		}
 		return page, err
@@ -94,46 +94,46 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 
 // Reassign implements [Log].
 func (s *stored) Reassign() {
-	view, self := s.c.Owners.Ring, s.c.Owners.Self
-	if !s.c.Members.Planned() {
+	view, self := s.config.Owners.Ring, s.config.Owners.Self
+	if !s.config.Members.Planned() {
 		s.writers.Interrupt()
 	}
-	s.compareWriters(s.c.Now())
-	s.c.Store.Failover.Forget(func(topic string) bool { return view.Owner(topic) != self })
-	s.each(func(t *calls) {
-		if view.Owner(t.topic) != self { // this router may stop before the store works again
-			s.reportDoubt(t)
-			s.tidy(t)
+	s.compareWriters(s.config.Now())
+	s.config.Store.Failover.Forget(func(topic string) bool { return view.Owner(topic) != self })
+	s.each(func(work *topicWork) {
+		if view.Owner(work.topic) != self { // this router may stop before the store works again
+			s.reportUncertainAppend(work)
+			s.forgetIfDone(work)
 		}
 	})
 }
 
-func (s *stored) each(do func(*calls)) {
+func (s *stored) each(do func(*topicWork)) {
 	for _, topics := range &s.groups {
-		for _, t := range topics {
-			do(t)
+		for _, work := range topics {
+			do(work)
 		}
 	}
 }
 
 // Tick implements [Log].
 func (s *stored) Tick(now time.Time) {
-	if generation := s.c.Store.Failover.Generation(); generation != s.generation {
+	if generation := s.config.Store.Failover.Generation(); generation != s.generation {
 		s.generation = generation
 		s.heads.outdateAll()
 	}
-	if now.Sub(s.round) < checkInterval {
+	if now.Sub(s.lastRound) < roundInterval {
 		return
 	}
-	s.round = now
-	s.each(func(t *calls) {
-		if !t.late.IsZero() && now.After(t.late) {
-			t.late = time.Time{}
-			s.doubt(t)
+	s.lastRound = now
+	s.each(func(work *topicWork) {
+		if !work.lateUntil.IsZero() && now.After(work.lateUntil) {
+			work.lateUntil = time.Time{}
+			s.noteUncertainAppend(work)
 		}
-		s.appendGap(t)
+		s.appendGap(work)
 	})
-	s.retryChecks()
+	s.retryHeadReads()
 	s.compareWriters(now)
 	if !s.heads.pending() && (s.writers.Reread(now) || s.othersAppend(now)) {
 		s.reread = now

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// maxChecks is the number of reads of heads above which further ones wait, so that they
+	// maxHeadReads is the number of reads of heads above which further ones wait, so that they
 	// do not delay publishes.
-	maxChecks = 512
-	// checkInterval is the time between two rounds of such reads after a failure, and while
+	maxHeadReads = 512
+	// roundInterval is the time between two rounds of such reads after a failure, and while
 	// other routers may append.
-	checkInterval = time.Second
+	roundInterval = time.Second
 	// unreleasedTime is the time in which the calls of a previous owner end, if it has not released its topics.
 	unreleasedTime = 6 * time.Second
 	// A router that gossip has dropped may be cut off with some edges, and append for any time. Up to
@@ -24,87 +24,87 @@ const (
 	lostFraction = 4
 )
 
-// doubt records that a failed append may have added messages. The owner reports that when the store works again, so
+// noteUncertainAppend records that a failed append may have added messages. The owner reports that when the store works again, so
 // that subscribers can read from it. A former owner reports it at once, before it releases the topic: it may never
 // reach the store again, and a later report would interrupt subscriptions that have begun since.
-func (s *stored) doubt(t *calls) {
-	t.doubt = true
-	if !s.c.Owners.Owns(t.topic) {
-		s.reportDoubt(t)
-		s.check(t)
+func (s *stored) noteUncertainAppend(work *topicWork) {
+	work.uncertain = true
+	if !s.config.Owners.Owns(work.topic) {
+		s.reportUncertainAppend(work)
+		s.readHead(work)
 	}
 }
 
-func (s *stored) reportDoubt(t *calls) {
-	if !t.doubt {
+func (s *stored) reportUncertainAppend(work *topicWork) {
+	if !work.uncertain {
 		return
 	}
-	t.doubt = false
-	s.c.Subscribers.Doubt(t.topic)
-	if s.c.Sites != nil {
-		s.c.Sites.Missed(t.topic)
+	work.uncertain = false
+	s.config.Subscribers.Doubt(work.topic)
+	if s.config.Sites != nil {
+		s.config.Sites.Missed(work.topic)
 	}
 }
 
 // Head implements [Log].
 func (s *stored) Head(topic string, limits namespace.History) (channel.Position, bool) {
-	s.check(s.open(topic, limits))
+	s.readHead(s.open(topic, limits))
 	return channel.Position{}, false
 }
 
-// check reads the head of t and announces it.
-func (s *stored) check(t *calls) {
-	if t.checks++; t.checks > 1 {
+// readHead reads the head of t and announces it.
+func (s *stored) readHead(work *topicWork) {
+	if work.headRequests++; work.headRequests > 1 {
 		return
 	}
-	s.checks.Add(1)
-	s.c.Store.Last(t.topic, t.limits, func(at channel.Position, err error) {
-		s.c.Lock(t.group, func() {
-			again := t.checks > 1
-			t.checks, t.unread = 0, err != nil
-			s.checks.Add(-1)
+	s.headReads.Add(1)
+	s.config.Store.Last(work.topic, work.limits, func(at channel.Position, err error) {
+		s.config.Lock(work.group, func() {
+			requestedAgain := work.headRequests > 1
+			work.headRequests, work.headFailed = 0, err != nil
+			s.headReads.Add(-1)
 			switch {
 			case err != nil: // Tick retries it
-			case again:
-				s.check(t)
+			case requestedAgain:
+				s.readHead(work)
 			default:
-				s.reportDoubt(t)
-				s.c.Subscribers.Announce(t.topic, at)
+				s.reportUncertainAppend(work)
+				s.config.Subscribers.Announce(work.topic, at)
 			}
-			s.tidy(t)
+			s.forgetIfDone(work)
 		})
 	})
 }
 
-// retryChecks reads the heads that a failure has left unknown. The topics of a dead Redis shard keep failing, so they
+// retryHeadReads reads the heads that a failure has left unknown. The topics of a dead Redis shard keep failing, so they
 // leave half of the reads to the other topics, and the groups take turns.
-func (s *stored) retryChecks() {
+func (s *stored) retryHeadReads() {
 	for range ring.Groups {
-		s.retried = (s.retried + 1) % ring.Groups
-		for _, t := range s.groups[s.retried] {
-			if t.unread && (!s.c.Owners.Owns(t.topic) || !s.c.Subscribers.Has(t.topic)) { // nobody waits for it here
-				t.unread = false
-				s.tidy(t)
+		s.retriedGroup = (s.retriedGroup + 1) % ring.Groups
+		for _, work := range s.groups[s.retriedGroup] {
+			if work.headFailed && (!s.config.Owners.Owns(work.topic) || !s.config.Subscribers.Has(work.topic)) { // nobody waits for it here
+				work.headFailed = false
+				s.forgetIfDone(work)
 			}
-			if (t.unread || t.doubt) && t.checks == 0 {
-				if s.checks.Load() >= maxChecks/2 {
+			if (work.headFailed || work.uncertain) && work.headRequests == 0 {
+				if s.headReads.Load() >= maxHeadReads/2 {
 					return
 				}
-				s.check(t)
+				s.readHead(work)
 			}
 		}
 	}
 }
 
 func (s *stored) compareWriters(now time.Time) {
-	members, owners := s.c.Members, s.c.Owners
+	members, owners := s.config.Members, s.config.Owners
 	fleet := historystore.Fleet{Unsettled: s.unsettled(now), State: func(m ring.Member) meshv1.State {
 		if listed := members.Router(m.ID); listed.GetIncarnation() == m.Incarnation {
 			return listed.GetState()
 		}
 		return meshv1.State_STATE_UNSPECIFIED
 	}}
-	if s.c.Limits != nil && owners.Ring.Has(owners.Self) {
+	if s.config.Limits != nil && owners.Ring.Has(owners.Self) {
 		fleet.Self = ring.Member{ID: owners.Self, Incarnation: members.Router(owners.Self).GetIncarnation()}
 	}
 	s.writers.Compare(fleet, now)
@@ -112,15 +112,15 @@ func (s *stored) compareWriters(now time.Time) {
 
 // unsettled reports whether a router that gossip lists may order topics of this one.
 func (s *stored) unsettled(now time.Time) bool {
-	return len(s.c.Members.Suspects()) > 0 || now.Sub(s.c.Owners.Unreleased) < s.c.extend(unreleasedTime)
+	return len(s.config.Members.Suspects()) > 0 || now.Sub(s.config.Owners.Unreleased) < s.config.extendWait(unreleasedTime)
 }
 
 // othersAppend reports whether other routers may have appended unnoticed, so that the heads must be read again.
 func (s *stored) othersAppend(now time.Time) bool {
-	lost := s.c.Members.LostAt()
-	return s.c.Receives != nil && s.c.Sites == nil || s.unsettled(now) ||
+	lost := s.config.Members.LostAt()
+	return s.config.Receives != nil && s.config.Sites == nil || s.unsettled(now) ||
 		!lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction
 }
 
 // Saturated implements [Log].
-func (s *stored) Saturated() bool { return s.checks.Load() >= maxChecks }
+func (s *stored) Saturated() bool { return s.headReads.Load() >= maxHeadReads }

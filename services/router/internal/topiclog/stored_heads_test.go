@@ -10,7 +10,7 @@ import (
 func TestAnotherProcessWithAListedIDIsAStranger(t *testing.T) {
 	for incarnation, stranger := range map[uint64]bool{0: false, 1: true} {
 		f := newFleet(Config{Limits: all, Store: historystore.Adapt(&store{})})
-		list := f.routers[0].c.Store.Writers
+		list := f.routers[0].config.Store.Writers
 		f.run(unreleasedTime)
 		list.Record([]historystore.Writer{{Member: ring.Member{ID: "0", Incarnation: incarnation}}}, f.now)
 		f.run(tick)

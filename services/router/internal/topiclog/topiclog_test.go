@@ -106,11 +106,11 @@ func TestBypassIsReportedAgainOverTheNextLink(t *testing.T) {
 	s := &store{}
 	f := newFleet(Config{Limits: all, Store: historystore.Adapt(s)}, Config{})
 	at, second := s.log("t").Last(), f.moveTo(1)
-	first := second.c.Peers["0"]
-	clear(second.c.Peers)
+	first := second.config.Peers["0"]
+	clear(second.config.Peers)
 	f.run(time.Minute)
 	second.publish("t", "a", 0)
-	second.c.Peers["0"] = first
+	second.config.Peers["0"] = first
 	second.Connected("0")
 	owner := f.moveTo(0)
 	f.run(5 * tick)
@@ -247,10 +247,10 @@ func TestErrorOfTheStoreReachesPublisherAndSubscribers(t *testing.T) {
 		f.run(3 * time.Second)
 		equal(t, "outcome", r.outcome, publish.Outcome{Error: publish.Unavailable, Uncertain: uncertain, Reason: "the history store failed: " + err.Error()})
 		s.err = nil
-		f.run(2 * checkInterval)
+		f.run(2 * roundInterval)
 		equal(t, "doubt", slices.Contains(r.events, "doubt"), uncertain)
 		equal(t, "announced", r.announced["t"].Offset, s.log("t").Last().Offset)
-		equal(t, "buffered bytes", r.c.Budget.Used(), 0)
+		equal(t, "buffered bytes", r.config.Budget.Used(), 0)
 	}
 }
 
@@ -277,7 +277,7 @@ func TestHeadsAreReadInPortionsAndThenHourly(t *testing.T) {
 	f.run(time.Second)
 	equal(t, "heads", len(r.announced), topics)
 	s.lasts = 0
-	if f.run(renewTime); s.peak > 2*maxChecks || s.lasts < topics*9/10 || s.lasts > topics {
+	if f.run(refreshTime); s.peak > 2*maxHeadReads || s.lasts < topics*9/10 || s.lasts > topics {
 		t.Errorf("%d calls at a time, %d in an idle hour", s.peak, s.lasts)
 	}
 }

@@ -39,26 +39,26 @@ func (c *Config) traceOutcomes() {
 // tracedAppend begins the trace of a request that is about to enter the log.
 func (l *Logs) tracedAppend(r publish.Request) publish.Request {
 	b := r.GetBroadcast()
-	if len(b.GetTrace()) == 0 || l.c.Trace == nil {
+	if len(b.GetTrace()) == 0 || l.config.Trace == nil {
 		return r
 	}
 	switch s, inStore := l.log.(*stored); {
 	case !inStore:
-	case l.Has(r.Topic()) && !s.passes(r):
-		r.Stored = l.c.Trace.Append(b)
+	case l.Has(r.Topic()) && !s.skipsStore(r):
+		r.Stored = l.config.Trace.Append(b)
 	case s.Appends(r.Topic()):
-		r.Stored = l.c.Trace.Await(b)
+		r.Stored = l.config.Trace.Await(b)
 	}
 	return r
 }
 
 // tracedRead returns a reader that traces read, which may be nil.
 func (l *Logs) tracedRead(req *meshv1.ReadHistoryRequest, read Reader) Reader {
-	if read == nil || l.c.Store == nil || l.c.Trace == nil {
+	if read == nil || l.config.Store == nil || l.config.Trace == nil {
 		return read
 	}
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
-		end := l.c.Trace.Read(ctx, req)
+		end := l.config.Trace.Read(ctx, req)
 		page, err := read(ctx)
 		if end != nil {
 			end(page, err)

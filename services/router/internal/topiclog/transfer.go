@@ -20,8 +20,8 @@ const (
 	KeepTime = failure.HistoryKeep
 )
 
-// extend returns the length of a wait for another router under the current failure_timeout.
-func (c *Config) extend(wait time.Duration) time.Duration { return c.Members.Timeout.Extend(wait) }
+// extendWait returns the length of a wait for another router under the current failure_timeout.
+func (c *Config) extendWait(wait time.Duration) time.Duration { return c.Members.Timeout.Extend(wait) }
 
 // Transfer moves the logs in memory when the owners of their topics change:
 //
@@ -38,38 +38,38 @@ func (c *Config) extend(wait time.Duration) time.Duration { return c.Members.Tim
 // there are never two. Should two meet nevertheless, a new epoch begins, because each of them
 // may lack messages of the other.
 type Transfer struct {
-	c      *Config
-	memory *memory
-	heads  *heads
-	bypass *bypass
-	in     *incoming
-	out    *outgoing
-	doubts uint32 // those of the memory when this router began to wait for logs
+	config     *Config
+	memory     *memory
+	heads      *heads
+	bypass     *bypass
+	in         *incoming
+	out        *outgoing
+	cursorEnds uint32 // those of the memory when this router began to wait for logs
 }
 
 func newTransfer(c *Config, m *memory, h *heads, b *bypass) *Transfer {
-	t := &Transfer{c: c, memory: m, heads: h, bypass: b, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
-	t.out = &outgoing{c: c, memory: m, returned: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
+	t := &Transfer{config: c, memory: m, heads: h, bypass: b, in: &incoming{config: c, converged: true, from: map[string]*source{}}}
+	t.out = &outgoing{config: c, memory: m, takeBack: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
 	return t
 }
 
 // begin starts a transfer after a view change.
 func (t *Transfer) begin() {
-	if t.c.Limits == nil || t.c.Store != nil {
+	if t.config.Limits == nil || t.config.Store != nil {
 		return
 	}
-	now := t.c.Now()
+	now := t.config.Now()
 	for g := range t.memory.groups {
 		for topic, k := range t.memory.groups[g].logs {
-			if !t.c.Owners.Owns(topic) {
+			if !t.config.Owners.Owns(topic) {
 				t.memory.remove(k)
-				t.out.add(&moving{kept: k, stopped: now})
+				t.out.add(&movingLog{keptLog: k, disowned: now})
 			}
 		}
 	}
 	t.out.reassign()
 	if t.in.converged {
-		t.doubts = t.memory.doubts
+		t.cursorEnds = t.memory.cursorEnds
 	}
 	t.in.begin(now)
 }
@@ -77,8 +77,10 @@ func (t *Transfer) begin() {
 // awaits reports whether the log of a topic may still arrive.
 func (t *Transfer) awaits(topic string) bool { return !t.in.converged && t.memory.get(topic) == nil }
 
-// absent reports whether no router has a log of a topic that this router owns.
-func (t *Transfer) absent(topic string) bool { return t.out.get(topic) == nil && t.in.absent(topic) }
+// confirmNoLog reports whether no router has a log of a topic that this router owns.
+func (t *Transfer) confirmNoLog(topic string) bool {
+	return t.out.get(topic) == nil && t.in.confirmNoLog(topic)
+}
 
 func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 	var responses []*meshv1.HistoryResponse
@@ -87,11 +89,11 @@ func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 		if part.GetLast() {
 			responses = append(responses, &meshv1.HistoryResponse{Topic: part.GetTopic(), Accepted: accepted})
 		} else {
-			t.c.note(from, &meshv1.HistoryNote{Topic: part.GetTopic(), Note: &meshv1.HistoryNote_Receiving{Receiving: true}})
+			t.config.sendNote(from, &meshv1.HistoryNote{Topic: part.GetTopic(), Note: &meshv1.HistoryNote_Receiving{Receiving: true}})
 		}
 	}
 	if responses != nil {
-		t.c.Peers.Send(from, &meshv1.PeerRequest{HistoryResponses: responses})
+		t.config.Peers.Send(from, &meshv1.PeerRequest{HistoryResponses: responses})
 	}
 	t.in.handle(from, m)
 	t.out.handle(from, m)
@@ -100,9 +102,9 @@ func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 // receive reports whether the sender must delete its copy after the last part.
 func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool) {
 	topic := part.GetTopic()
-	accepted = t.c.Owners.Owns(topic) && t.out.get(topic) == nil
-	limits := t.c.limits(topic)
-	if limits == nil || t.c.Store != nil || t.c.missedLately(topic) { // this router would not continue the log
+	accepted = t.config.Owners.Owns(topic) && t.out.get(topic) == nil
+	limits := t.config.limits(topic)
+	if limits == nil || t.config.Store != nil || t.config.missedLately(topic) { // this router would not continue the log
 		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
 			t.out.lost++
@@ -114,7 +116,7 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 	case log == nil || !accepted:
 	case t.memory.get(topic) != nil:
 		t.memory.Break(topic, *limits)
-	case t.doubts != t.memory.doubts: // it may have left its sender before the doubt, and would escape it
+	case t.cursorEnds != t.memory.cursorEnds: // it may have left its sender before the doubt, and would escape it
 		t.adopt(topic, t.memory.renew(topic, log))
 	default:
 		t.adopt(topic, log)
@@ -125,14 +127,14 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 // adopt continues a log that has had no owner for a while. It adds what other sites have
 // published meanwhile.
 func (t *Transfer) adopt(topic string, log *history.Log) {
-	group, limits := ring.Group(topic), *t.c.limits(topic)
+	group, limits := ring.Group(topic), *t.config.limits(topic)
 	log.SetLimits(limits) // a reload may have changed them on its way
 	k := t.memory.put(topic, log)
 	t.heads.outdateTopic(topic)
-	if t.c.Sites == nil {
+	if t.config.Sites == nil {
 		return
 	}
-	recent, ok := t.c.Sites.Adopt(topic)
+	recent, ok := t.config.Sites.Adopt(topic)
 	if !ok {
 		t.memory.Break(topic, limits)
 		return
@@ -153,7 +155,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 
 // LinkDown deletes the logs that a peer may or may not have received.
 func (t *Transfer) LinkDown(id string) {
-	t.out.dropIf(func(l *moving) bool { return l.sentTo == id })
+	t.out.dropIf(func(l *movingLog) bool { return l.sentTo == id })
 }
 
 // InboundDown forgets what a peer has sent on a stream that has ended.
