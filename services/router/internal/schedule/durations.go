@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	jitter    = 10 * time.Millisecond // differences of this size are no queue
-	together  = 2 * time.Millisecond  // calls that are sent within this time arrive in any order
-	maxKinds  = 128                   // clients choose the names of events; further ones share a kind
-	groupSize = 4                     // calls of which the fastest is a sample
-	memory    = 16                    // calls after which a mean forgets
+	jitter     = 10 * time.Millisecond // differences of this size are no queue
+	batchTime  = 2 * time.Millisecond  // calls that are sent within this time arrive in any order
+	maxKinds   = 128                   // clients choose the names of events; further ones share a kind
+	groupSize  = 4                     // calls of which the fastest is a sample
+	meanWindow = 16                    // calls after which a mean forgets
 )
 
 // mean is an average and the number of values behind it.
 type mean[T time.Duration | float64] struct {
 	value T
-	n     int
+	count int
 }
 
-func (m *mean[T]) add(x T) { m.follow(x, m.n) }
+func (m *mean[T]) add(x T) { m.follow(x, m.count) }
 
 // follow adds a value, beside which the earlier ones count at most n times.
-func (m *mean[T]) follow(x T, n int) {
-	m.n = min(m.n, n) + 1
-	m.value += (x - m.value) / T(m.n)
+func (m *mean[T]) follow(x T, window int) {
+	m.count = min(m.count, window) + 1
+	m.value += (x - m.value) / T(m.count)
 }
 
 // kind has what is known about one kind of calls.
@@ -85,10 +85,10 @@ func (d *durations) record(f *flight, took time.Duration) {
 	k := f.kind
 	k.baseline = cmp.Or(k.baseline, max(took-d.wait, took/groupSize))
 	d.round.took.add(took)
-	if k.reached.Sub(f.sent) > together { // a call that a later one has overtaken was slow by itself
+	if k.reached.Sub(f.sent) > batchTime { // a call that a later one has overtaken was slow by itself
 		return
 	}
-	d.noise.follow((took - cmp.Or(k.previous, took)).Abs(), memory/2)
+	d.noise.follow((took - cmp.Or(k.previous, took)).Abs(), meanWindow/2)
 	d.wait = max(took-k.baseline, 0)
 	d.round.load.add(float64(f.load))
 	if f.sent.After(k.reached) {
@@ -108,18 +108,18 @@ func (d *durations) record(f *flight, took time.Duration) {
 	k.fastest, k.grouped = 0, 0
 }
 
-// certain returns the part of a wait that noise does not explain.
-func (d *durations) certain(wait time.Duration, samples int) time.Duration {
+// beyondNoise returns the part of a wait that noise does not explain.
+func (d *durations) beyondNoise(wait time.Duration, samples int) time.Duration {
 	return wait - time.Duration(float64(d.noise.value)/math.Sqrt(float64(samples)))
 }
 
-// shorter returns how much less time the calls of this round took than those of the last one.
-func (d *durations) shorter() time.Duration { return d.last.took.value - d.round.took.value }
+// timeSaved returns how much less time the calls of this round took than those of the last one.
+func (d *durations) timeSaved() time.Duration { return d.last.took.value - d.round.took.value }
 
 // gain returns how many times longer the calls of the last round took than those of this one, because they waited.
 func (d *durations) gain() float64 {
-	saved := d.certain(d.last.wait.value-d.round.wait.value, min(d.last.wait.n, d.round.wait.n))
-	saved = min(saved, d.shorter()+d.noise.value) // the two rounds may have samples of different kinds
+	saved := d.beyondNoise(d.last.wait.value-d.round.wait.value, min(d.last.wait.count, d.round.wait.count))
+	saved = min(saved, d.timeSaved()+d.noise.value) // the two rounds may have samples of different kinds
 	return 1 + float64(saved)/float64(d.round.took.value+jitter)
 }
 
@@ -129,10 +129,10 @@ func (d *durations) learn() {
 		switch {
 		case d.round.wait.value.Abs() > d.round.took.value/3: // after a clear change, kinds without samples begin anew
 			k.baseline = k.samples.value
-		case k.samples.n > 0:
+		case k.samples.count > 0:
 			k.baseline = (k.baseline + k.samples.value) / 2
 		default: // its latest call has waited no longer than the others
-			k.baseline = max(k.baseline, k.previous-max(d.shorter(), 0)-2*d.noise.value)
+			k.baseline = max(k.baseline, k.previous-max(d.timeSaved(), 0)-2*d.noise.value)
 		}
 	}
 	d.wait, d.round.wait.value = 0, 0
@@ -142,7 +142,7 @@ func (d *durations) endRound(now time.Time) {
 	for _, k := range d.kinds {
 		*k = kind{baseline: k.baseline, reached: k.reached, previous: k.previous, answers: k.answers}
 	}
-	if d.round.wait.n > 0 {
+	if d.round.wait.count > 0 {
 		d.last = d.round
 	}
 	d.round = round{began: now}

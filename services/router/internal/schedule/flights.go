@@ -10,15 +10,15 @@ const maxSilence = 2 * time.Second
 
 // flight is the time between the sending of a call and its end.
 type flight struct {
-	kind  *kind
-	batch *batch
-	load  int       // calls at the backend when it was sent, with itself
-	asked time.Time // when the client first tried, which can be long before it was sent
-	sent  time.Time
-	left  bool          // its caller has left, but the backend may still work on it
-	retry bool          // an earlier call of its message has timed out
-	place *list.Element // nil if it takes no place
-	hangs *list.Element // nil unless it has given up its place, and has not ended
+	kind    *kind
+	batch   *batch
+	load    int       // calls at the backend when it was sent, with itself
+	asked   time.Time // when the client first tried, which can be long before it was sent
+	sent    time.Time
+	lingers bool          // its caller has left, but the backend may still work on it
+	retry   bool          // an earlier call of its message has timed out
+	place   *list.Element // nil if it takes no place
+	hangs   *list.Element // nil unless it has given up its place, and has not ended
 }
 
 // batch has calls that were sent together, so that each of them can have met any of their loads.
@@ -62,7 +62,7 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 	fs.sent = now
 	c.flight.place = fs.places.PushBack(&c.flight)
 	c.flight.sent, c.flight.load = now, fs.load()
-	if fs.batch == nil || now.Sub(fs.batch.began) > together {
+	if fs.batch == nil || now.Sub(fs.batch.began) > batchTime {
 		fs.batch = &batch{began: now}
 	}
 	fs.batch.load.add(float64(fs.load()))
@@ -73,7 +73,7 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 func (fs *flights) end(c *Call, lingers bool) {
 	fs.count--
 	fs.bytes -= c.Bytes
-	c.flight.left = lingers
+	c.flight.lingers = lingers
 	if !lingers || c.flight.place == nil {
 		fs.vacate(&c.flight)
 	}
@@ -104,7 +104,7 @@ func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
 			return
 		}
 		fs.vacate(oldest)
-		if !oldest.left {
+		if !oldest.lingers {
 			oldest.hangs = fs.hanging.PushBack(oldest)
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	firstLimit    = 8                      // concurrent calls that an open backend always gets
 	cautiousLimit = 4                      // the same with [Limits.Cautious]
 	moment        = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
-	harmless      = moment / 4             // a shorter wait in the backend is no reason to hold calls back
+	harmlessWait  = moment / 4             // a shorter wait in the backend is no reason to hold calls back
 	rampTime      = 3 * moment             // in which an open limit doubles without responses
 	slowCall      = time.Second            // from which live calls cannot wait for several round trips
 	forgetTime    = 5 * time.Minute        // in which an unused limit halves
@@ -39,30 +39,30 @@ type limit struct {
 	demand
 	overload
 
-	state    state
-	after    state   // follows stalled
-	draining bool    // no call of this state has been answered yet
-	calls    float64 // the limit
-	least    float64 // of an open limit
-	reduced  float64 // takes its place while checking or measuring
-	workers  float64 // according to the latest response
+	state      state
+	afterStall state   // follows stalled
+	draining   bool    // no call of this state has been answered yet
+	calls      float64 // the limit
+	least      float64 // of an open limit
+	reduced    float64 // takes its place while checking or measuring
+	workers    float64 // according to the latest response
 
 	pool pool // only for operators
 
-	trend   trend     // since a surge of live calls has begun, or a queue was confirmed
-	overran time.Time // when the first call since then could wait no longer
+	trend     trend     // since a surge of live calls has begun, or a queue was confirmed
+	overranAt time.Time // when the first call since then could wait no longer
 
 	now, entered, resumed time.Time // the latest event, change of the state, and end of stalled
 }
 
 // overload has what is forgotten when the state returns to open.
 type overload struct {
-	needed   time.Time // the latest moment with a backlog
-	settled  float64   // the limit after the latest measurement
-	calm     int       // rounds in a row without a wait
-	queues   bool      // calls wait in the backend, according to fresh baselines
-	timedOut bool
-	sheds    bool // a live call was refused
+	neededAt       time.Time // the latest moment with a backlog
+	settled        float64   // the limit after the latest measurement
+	calm           int       // rounds in a row without a wait
+	queueConfirmed bool      // calls wait in the backend, according to fresh baselines
+	timedOut       bool
+	sheds          bool // a live call was refused
 }
 
 func newLimit() limit {
@@ -106,22 +106,22 @@ func (l *limit) advance(now time.Time) {
 		return
 	}
 	if l.surge() {
-		l.pool.surge(now)
+		l.pool.noteSurge(now)
 	}
-	l.pass(l.state, elapsed)
-	if !l.lives.surge() && (!l.queues || l.live <= l.load) { // live calls no longer pile up, so overload.go starts anew
-		l.trend, l.overran = trend{}, time.Time{}
+	l.decay(l.state, elapsed)
+	if !l.liveFlow.surge() && (!l.queueConfirmed || l.liveWaiting <= l.load) { // live calls no longer pile up, so overload.go starts anew
+		l.trend, l.overranAt = trend{}, time.Time{}
 		l.behind = 0
 	}
 	// A limit that is not open lasts only while it holds calls back.
 	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.checkHoldsCalls() {
-		l.needed = now
+		l.neededAt = now
 	}
 	switch {
 	case l.state == open:
 		l.sheds = l.sheds && l.waiting > 0 // live calls are refused only until the queue is empty
 		l.ramp(elapsed.Seconds())
-	case now.Sub(l.needed) > minRetry && (!l.timedOut || now.Sub(l.needed) > l.period()): // clients pause after timeouts
+	case now.Sub(l.neededAt) > minRetry && (!l.timedOut || now.Sub(l.neededAt) > l.period()): // clients pause after timeouts
 		l.enter(open)
 	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)): // a new period has begun
 		l.reduce(measuring, l.calls/2)
@@ -136,7 +136,7 @@ func (l *limit) checkHoldsCalls() bool { return l.state == checking && l.waiting
 // all routers step back together, and none takes the queue of the others for the baseline.
 func (l *limit) period() time.Duration {
 	period := minPeriod
-	for period < memory*l.typical.value {
+	for period < meanWindow*l.typical.value {
 		period *= 2
 	}
 	return period
@@ -152,7 +152,7 @@ func (l *limit) ramp(seconds float64) {
 	switch {
 	case l.calls > l.wanted():
 		l.calls = max(l.wanted(), l.calls*math.Exp2(-seconds/forgetTime.Seconds()))
-	case l.live > 0 && (l.typical.value-l.wait > slowCall || l.silence > l.typical.value*3/2):
+	case l.liveWaiting > 0 && (l.typical.value-l.wait > slowCall || l.silence > l.typical.value*3/2):
 		l.grow(doubling)
 	default:
 		l.grow(min(doubling, 2*l.steady()*seconds))
@@ -160,7 +160,7 @@ func (l *limit) ramp(seconds float64) {
 }
 
 // waited reports whether the latest call seems to have met a queue.
-func (l *limit) waited() bool { return l.wait >= max(l.typical.value/3+jitter, harmless) }
+func (l *limit) waited() bool { return l.wait >= max(l.typical.value/3+jitter, harmlessWait) }
 
 // grow raises an open limit, unless there is a recent sign of a queue.
 func (l *limit) grow(calls float64) {
@@ -174,9 +174,9 @@ func (l *limit) stall(f *flight) {
 	if l.state == stalled || f.sent.Before(l.resumed) || l.state == open && f.load == 1 {
 		return
 	}
-	l.after, l.timedOut = limited, true
+	l.afterStall, l.timedOut = limited, true
 	if !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period() {
-		l.after = open
+		l.afterStall = open
 	}
 	l.calls = max(min(l.calls, l.workers), 1)
 	l.enter(stalled)
@@ -186,6 +186,6 @@ func (l *limit) stall(f *flight) {
 func (l *limit) resume() {
 	if l.state == stalled {
 		l.settled, l.resumed = l.calls, l.now
-		l.enter(l.after)
+		l.enter(l.afterStall)
 	}
 }

@@ -25,11 +25,11 @@ func (t *trend) add(load, seconds float64) {
 
 // rises reports whether the load accounts for a quarter of the duration, even if the slope is two standard errors too high.
 func (t *trend) rises() bool {
-	if t.load.n <= firstLimit || t.loadSquares == 0 {
+	if t.load.count <= firstLimit || t.loadSquares == 0 {
 		return false
 	}
 	slope := t.products / t.loadSquares
-	scatter := max(t.tookSquares-slope*t.products, 0) / float64(t.load.n-2)
+	scatter := max(t.tookSquares-slope*t.products, 0) / float64(t.load.count-2)
 	return (slope-2*math.Sqrt(scatter/t.loadSquares))*t.load.value > t.took.value/4
 }
 
@@ -39,18 +39,18 @@ func (t *trend) rate() float64 {
 	return max(t.loadSquares/t.products, 1.1*t.load.value/t.took.value)
 }
 
-// utmost returns the calls per second that the backend has shown to be its most, or infinity.
-func (l *limit) utmost(timeout time.Duration) float64 {
-	present, passing := l.calls/l.typical.value.Seconds(), l.now.Sub(l.overran)
+// maxRate returns the calls per second that the backend has shown to be its most, or infinity.
+func (l *limit) maxRate(timeout time.Duration) float64 {
+	presentRate, sinceOverrun := l.calls/l.typical.value.Seconds(), l.now.Sub(l.overranAt)
 	switch {
 	case l.timedOut:
-		return present
-	case l.queues && l.trend.rises() && passing > 2*l.typical.value && l.trend.rate() < l.lives.usual: // too slow for the usual calls
+		return presentRate
+	case l.queueConfirmed && l.trend.rises() && sinceOverrun > 2*l.typical.value && l.trend.rate() < l.liveFlow.usual: // too slow for the usual calls
 		return l.trend.rate()
 	case l.flooded(timeout):
-		return max(present, 2*l.lives.usual)
-	case l.lives.surge() && l.trend.rises():
-		return max(l.trend.rate(), 2*l.lives.usual)
+		return max(presentRate, 2*l.liveFlow.usual)
+	case l.liveFlow.surge() && l.trend.rises():
+		return max(l.trend.rate(), 2*l.liveFlow.usual)
 	default:
 		return math.Inf(1)
 	}
@@ -58,13 +58,13 @@ func (l *limit) utmost(timeout time.Duration) float64 {
 
 // flooded reports whether live calls have passed the limit for so long that any burst that fits would be over.
 func (l *limit) flooded(timeout time.Duration) bool {
-	return l.lives.surge() && l.queues && l.now.Sub(l.overran) > timeout
+	return l.liveFlow.surge() && l.queueConfirmed && l.now.Sub(l.overranAt) > timeout
 }
 
 // hopeless reports whether the backend could not serve the demand within a timeout, even without a limit.
 // That holds until the backlog has ended.
 func (l *limit) hopeless(timeout time.Duration) bool {
-	l.overran = cmp.Or(l.overran, l.now)
-	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred+l.behind) > l.utmost(timeout)*timeout.Seconds()
+	l.overranAt = cmp.Or(l.overranAt, l.now)
+	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred+l.behind) > l.maxRate(timeout)*timeout.Seconds()
 	return l.sheds || l.state == stalled
 }

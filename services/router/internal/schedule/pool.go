@@ -18,7 +18,7 @@ type pool struct {
 	foundAt time.Time
 }
 
-func (p *pool) surge(now time.Time) {
+func (p *pool) noteSurge(now time.Time) {
 	if now.Sub(p.surged) > minPeriod {
 		p.trend, p.workers = trend{}, mean[float64]{}
 	}

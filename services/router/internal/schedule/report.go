@@ -35,8 +35,8 @@ type State struct {
 func (s *Scheduler) State(now time.Time) State {
 	state := State{
 		Capacity: s.capacity(), InFlight: s.flights.count, Rate: s.rate(), Latency: s.limit.typical.value,
-		Bytes: s.queue.Bytes(), Deferred: s.refusals.deferred(now), Refused: s.refusals.count, Busiest: s.callers.Busiest(now),
-		Workers: s.limit.pool.size(now), ShedsLoad: now.Sub(s.rests.full) < reportPoolFor,
+		Bytes: s.queue.Bytes(), Deferred: s.refusals.updateDeferred(now), Refused: s.refusals.count, Busiest: s.callers.Busiest(now),
+		Workers: s.limit.pool.size(now), ShedsLoad: now.Sub(s.rests.fullAt) < reportPoolFor,
 	}
 	for class := range turns.Classes {
 		n, since := s.queue.Waiting(class)
@@ -71,14 +71,14 @@ func (s *Scheduler) rate() float64 {
 // retryAfter returns a random time within which the backend serves half of the deferred callers, so
 // that it is never idle. Unless its capacity is known, it may have room at any moment.
 func (s *Scheduler) retryAfter(now time.Time, c *Call) time.Duration {
-	if s.refusals.deferred(now) == 0 {
+	if s.refusals.updateDeferred(now) == 0 {
 		s.refusals.began = now
 	}
 	longest := maxSilence
 	if s.limit.state == limited || s.limit.state == measuring {
 		longest = min(maxSilence+now.Sub(s.refusals.began)/8, maxRetry) // the wait of the last callers adds little to the whole
 	}
-	backlog := min(float64(s.refusals.deferred(now)+1)/s.rate()/2, longest.Seconds())
+	backlog := min(float64(s.refusals.updateDeferred(now)+1)/s.rate()/2, longest.Seconds())
 	after := max(time.Duration(backlog*float64(time.Second)), minRetry)
 	after -= time.Duration(s.refusals.random.Int64N(int64(after / 2)))
 	if c.Class != turns.Background {
@@ -103,7 +103,7 @@ func newRefusals(seed uint64) refusals {
 	return refusals{random: rand.New(rand.NewPCG(seed, 0)), due: map[int64]int{}} //nolint:gosec // spreads the retries
 }
 
-func (r *refusals) deferred(now time.Time) int {
+func (r *refusals) updateDeferred(now time.Time) int {
 	for ; r.pending > 0 && r.second < now.Unix(); r.second++ {
 		r.pending -= r.due[r.second]
 		delete(r.due, r.second)

@@ -16,9 +16,9 @@ type rests struct {
 	served        time.Time    // when the latest of the successful calls was sent
 	selective     bool         // these refusals concern their callers, and not the load
 
-	// crowded is when the backend last refused a further caller. If it then answers a call that it had at that time,
+	// crowdedAt is when the backend last refused a further caller. If it then answers a call that it had at that time,
 	// it was full and not down, and full gets that time. Only operators need these two.
-	crowded, full time.Time
+	crowdedAt, fullAt time.Time
 }
 
 // refused notes that the backend has refused a call. The place does not rest in these cases:
@@ -43,7 +43,7 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 		r.ends, r.selective = nil, true
 	}
 	if continues && !r.selective {
-		r.crowded = now
+		r.crowdedAt = now
 	}
 	if othersWait && !r.selective && now.Sub(r.began) < c.Timeout {
 		r.ends = append(r.ends, now.Add(maxSilence))
@@ -61,8 +61,8 @@ func (r *rests) answered(f *flight, scout bool) {
 	if f.sent.After(r.served) {
 		r.served = f.sent
 	}
-	if !f.sent.After(r.crowded) {
-		r.full = r.crowded
+	if !f.sent.After(r.crowdedAt) {
+		r.fullAt = r.crowdedAt
 	}
 	if scout {
 		r.ends = nil

@@ -33,10 +33,10 @@ type Message struct {
 	slow     bool
 	// began is when the first call was permitted. changed is when the latest one was permitted or has finished.
 	began, changed time.Time
-	// rests is the time before which no call follows. With outage, the backend had answered nobody since began, so
+	// restsUntil is the time before which no call follows. With outage, the backend had answered nobody since began, so
 	// the message is not to blame, and the next response to anybody ends the rest.
-	rests  time.Time
-	outage bool
+	restsUntil time.Time
+	outage     bool
 	// asked is when its sender last asked for a call.
 	asked time.Time
 	// untilRetry is a late call that is open only because the sender may have left, or nil.
@@ -45,26 +45,26 @@ type Message struct {
 
 // retries has what the messages of a backend share.
 type retries struct {
-	forTurn, forTrial waiting
+	forTurn, forTrial newestWaiter
 	// nextTrial is when the next trial is due. spare counts further trials, which quick results have earned.
-	nextTrial time.Time
-	spare     int
-	// longer is the only call that has more than the usual overtime, or nil. A proxy that gives up on it takes its
+	nextTrial   time.Time
+	spareTrials int
+	// extended is the only call that has more than the usual overtime, or nil. A proxy that gives up on it takes its
 	// server out of service, and must not do that with all servers at once.
-	longer *Call
+	extended *Call
 }
 
-// waiting remembers the newest message that waits for something. It goes first, because the older ones may be blocked.
-type waiting struct{ began, asked time.Time }
+// newestWaiter remembers the newest message that waits for something. It goes first, because the older ones may be blocked.
+type newestWaiter struct{ began, asked time.Time }
 
 // take reports whether a message gets one of the free things. The last one is kept for the newest message.
-func (w *waiting) take(now time.Time, m *Message, free int) bool {
+func (w *newestWaiter) take(now time.Time, m *Message, free int) bool {
 	if m.began.Before(w.began) && now.Sub(w.asked) < minRetry {
 		return free > 1
 	}
-	*w = waiting{}
+	*w = newestWaiter{}
 	if free < 1 {
-		*w = waiting{m.began, now}
+		*w = newestWaiter{m.began, now}
 	}
 	return free > 0
 }
@@ -72,14 +72,14 @@ func (w *waiting) take(now time.Time, m *Message, free int) bool {
 // takeTrial reports whether a message gets a trial now.
 func (r *retries) takeTrial(now time.Time, m *Message) bool {
 	if now.Sub(r.nextTrial) > Overtime {
-		r.spare = 0
+		r.spareTrials = 0
 	}
-	if !now.Before(r.nextTrial) && r.spare == 0 {
-		r.spare, r.nextTrial = 1, now.Add(trialPause)
+	if !now.Before(r.nextTrial) && r.spareTrials == 0 {
+		r.spareTrials, r.nextTrial = 1, now.Add(trialPause)
 	}
-	taken := r.forTrial.take(now, m, r.spare)
+	taken := r.forTrial.take(now, m, r.spareTrials)
 	if taken {
-		r.spare--
+		r.spareTrials--
 	}
 	return taken
 }
@@ -94,22 +94,22 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 		return false
 	}
 
-	if now.Before(m.rests) && (!m.outage || !s.flights.responded.After(m.began)) {
+	if now.Before(m.restsUntil) && (!m.outage || !s.flights.responded.After(m.began)) {
 		return false
 	}
 	if m.Open+m.failures > 0 {
 		if c.role = s.roleOfRetry(now, m, c); c.role == ordinary {
 			return false
 		}
-		l := &s.overdue
+		late := &s.lateCalls
 		if c.role == turn {
-			c.reserved, l.reserved = true, l.reserved+1
+			c.reserved, late.reserved = true, late.reserved+1
 		}
-		if doublings := min(m.failures+1-failuresBeforeRest, maxDoublings); doublings > 0 && m.slow && l.longer == nil {
-			c.Overtime, l.longer = c.Overtime<<doublings, c
+		if doublings := min(m.failures+1-failuresBeforeRest, maxDoublings); doublings > 0 && m.slow && late.extended == nil {
+			c.Overtime, late.extended = c.Overtime<<doublings, c
 		}
-		c.restOfTimeout = c.Timeout - s.patience(c.Timeout)
-		c.Timeout, c.Overtime = c.Timeout-c.restOfTimeout, c.Overtime+c.restOfTimeout
+		c.timeoutRemainder = c.Timeout - s.patience(c.Timeout)
+		c.Timeout, c.Overtime = c.Timeout-c.timeoutRemainder, c.Overtime+c.timeoutRemainder
 	}
 	m.began = cmp.Or(m.began, now)
 	c.message = m
@@ -122,18 +122,18 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 
 // roleOfRetry returns the role in which a message whose call has timed out gets another one now, or else ordinary.
 func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
-	l := &s.overdue
-	l.advance(now, s.limits.Calls)
+	late := &s.lateCalls
+	late.advance(now, s.limits.Calls)
 	recovered := m.Open == 0 && s.progressFor(s.limit.kind(c.Kind)).responded.After(m.changed)
 	// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
-	waited := recovered && l.reserved == 0 && now.Sub(m.changed) > Overtime
+	waited := recovered && late.reserved == 0 && now.Sub(m.changed) > Overtime
 	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
-	exceedsRoom := (m.slow || waited) && l.mayExceedRoom(now, losesWork)
+	exceedsRoom := (m.slow || waited) && late.mayExceedRoom(now, losesWork)
 	switch {
 	case s.acceptableLoss(now) != keepAll:
-	case m.Open == 0 && (l.forTurn.take(now, m, l.room-l.count()) || exceedsRoom):
+	case m.Open == 0 && (late.forTurn.take(now, m, late.room-late.count()) || exceedsRoom):
 		return turn
-	case lost && m.Open+m.failures == 1 && l.takeTrial(now, m): // only the second call of a message
+	case lost && m.Open+m.failures == 1 && late.takeTrial(now, m): // only the second call of a message
 		return trial
 	}
 	return ordinary
@@ -142,29 +142,29 @@ func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
 // Finished reports the end of a permitted call, even of one that was not sent. outcome is Answered for any final
 // result, TimedOut if the call has had its time, and otherwise Failed. The backend has asked for retryAfter.
 func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome, retryAfter time.Duration) {
-	l := &s.overdue
+	late := &s.lateCalls
 	m.Open, m.Unfinished = m.Open-1, outcome != Answered
 	s.unreserve(c)
-	if l.longer == c {
-		l.longer = nil
+	if late.extended == c {
+		late.extended = nil
 	}
 	rest, took := retryAfter, now.Sub(c.flight.sent)
 	if c.role == trial || outcome == TimedOut && took > c.Timeout+moment { // its client does not pause
 		rest = max(rest, minRetry)
 	}
 	if c.role == trial && outcome == Answered && took < c.Timeout { // so that many lost calls are repaired at once
-		l.spare += 3
+		late.spareTrials += 3
 	}
 	if outcome == TimedOut || outcome == Answered && c.role == trial {
 		m.failures++
 		m.slow, m.changed = s.progressFor(s.limit.kind(c.Kind)).reached.After(c.flight.sent), now
 		// The backend may have only one worker, and gets most of its time back.
-		if m.failures >= failuresBeforeRest || took > Overtime && now.Before(l.wary[losesWork]) {
+		if m.failures >= failuresBeforeRest || took > Overtime && now.Before(late.waryUntil[losesWork]) {
 			rest = max(rest, 2*took)
 		}
 	}
-	if until := now.Add(min(rest, maxRest)); rest > 0 && until.After(m.rests) {
-		m.rests = until
+	if until := now.Add(min(rest, maxRest)); rest > 0 && until.After(m.restsUntil) {
+		m.restsUntil = until
 		m.outage = retryAfter == 0 && rest > minRetry && !s.flights.responded.After(m.began)
 	}
 }
@@ -172,7 +172,7 @@ func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome
 func (s *Scheduler) unreserve(c *Call) {
 	if c.reserved {
 		c.reserved = false
-		s.overdue.reserved--
+		s.lateCalls.reserved--
 	}
 }
 

@@ -8,15 +8,15 @@ import (
 const (
 	calmRounds = 3 // without a wait, from which a limit grows faster
 
-	prompt = 1.1     // the stretch up to which calls have not waited
-	faster = 4.0 / 3 // the gain that confirms a queue
-	queued = 1.5     // the stretch that looks like a queue
+	promptStretch = 1.1     // the stretch up to which calls have not waited
+	clearGain     = 4.0 / 3 // the gain that confirms a queue
+	queuedStretch = 1.5     // the stretch that looks like a queue
 )
 
 // cached reports whether a call was so fast that it has passed any queue of the others. Work of two
 // speeds looks the same, so only a surge of calls that can wait goes by the ratio alone.
 func (l *limit) cached(c *Call, took time.Duration) bool {
-	return took < l.typical.value/8 && (took < 2*jitter || !c.live && l.others.surge())
+	return took < l.typical.value/8 && (took < 2*jitter || !c.live && l.otherFlow.surge())
 }
 
 // answered learns from a response, and decides if it completes a round.
@@ -32,19 +32,19 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	l.record(f, took)
 	l.workers = float64(f.load) * float64(took-l.wait) / float64(took)
 	if l.state == open { // by one place, or two for live calls; fast calls count in part, so that a round can follow them
-		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.live, 1)))
+		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.liveWaiting, 1)))
 	}
-	age, trip := l.now.Sub(l.round.began), l.round.took.value
+	age, roundTrip := l.now.Sub(l.round.began), l.round.took.value
 	switch {
-	case l.draining || l.round.wait.n == 0 || age < moment:
+	case l.draining || l.round.wait.count == 0 || age < moment:
 	case l.state == open:
 		l.watch()
-	case l.state == checking && l.gain() > faster, l.state == measuring && age >= 2*trip:
+	case l.state == checking && l.gain() > clearGain, l.state == measuring && age >= 2*roundTrip:
 		l.measure()
 	case l.state == checking && age >= 2*rampTime: // other routers have had the time to step back too
 		l.learn()
 		l.enter(open)
-	case l.state == limited && age >= trip:
+	case l.state == limited && age >= roundTrip:
 		l.adjust()
 	}
 }
@@ -52,20 +52,20 @@ func (l *limit) answered(f *flight, took time.Duration) {
 // watch ends a round of open.
 func (l *limit) watch() {
 	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
-	r, moving := l.round, l.now.Before(l.moves)
+	r, moving := l.round, l.now.Before(l.movesUntil)
 	few := r.load.value <= firstLimit/2 && !r.held // a queue needs many calls
 	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
-	slow := r.took.value > slowCall && r.stretch() > faster && !l.surge() && faster*r.load.value > l.steady()*r.took.value.Seconds()
+	slow := r.took.value > slowCall && r.stretch() > clearGain && !l.surge() && clearGain*r.load.value > l.steady()*r.took.value.Seconds()
 	if !l.last.held && (few || l.workSlowed() && !moving) || slow {
 		l.learn()
 	}
-	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
+	r.wait.value = l.beyondNoise(l.round.wait.value, r.wait.count)
 	l.endRound(l.now)
 	switch {
-	case l.last.wait.value < harmless:
-	case r.held && r.stretch() > queued && l.surge(), moving && r.stretch() > queued && l.load > firstLimit:
-		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
-	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
+	case l.last.wait.value < harmlessWait:
+	case r.held && r.stretch() > queuedStretch && l.surge(), moving && r.stretch() > queuedStretch && l.load > firstLimit:
+		l.reduce(measuring, max(r.workers()/queuedStretch, float64(l.load)/4))
+	case r.held && r.stretch() > queuedStretch, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
 		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4) // half of what the calls in flight have met
 	}
 }
@@ -79,7 +79,7 @@ func (l *limit) workSlowed() bool {
 // bypassed reports whether live calls have passed the limit of a measurement. Their queue must not
 // become the baseline.
 func (l *limit) bypassed() bool {
-	return l.queues && l.round.load.value > 2*l.reduced && l.round.stretch() > queued
+	return l.queueConfirmed && l.round.load.value > 2*l.reduced && l.round.stretch() > queuedStretch
 }
 
 // shortRounds reports whether a queue may count as confirmed without a measurement, because many
@@ -93,19 +93,19 @@ func (l *limit) measure() {
 		return
 	}
 	gain := l.gain()
-	if gain > faster {
-		l.queues = l.queues || l.last.wait.n > 1
+	if gain > clearGain {
+		l.queueConfirmed = l.queueConfirmed || l.last.wait.count > 1
 		l.calls = min(l.calls, max(l.last.load.value/min(gain, 2), l.reduced))
 	}
-	if gain > queued && l.reduced >= 2 || l.state == checking {
+	if gain > queuedStretch && l.reduced >= 2 || l.state == checking {
 		l.reduce(measuring, l.reduced/2)
 		return
 	}
-	found := l.queues && l.settled == 0                         // by this first measurement; slower work can cause a queue
-	if l.round.stretch() > faster && gain <= faster && !found { // the work has become slower, and the limit has fallen for nothing
-		l.calls, l.queues = max(l.calls, l.settled), false
+	found := l.queueConfirmed && l.settled == 0                       // by this first measurement; slower work can cause a queue
+	if l.round.stretch() > clearGain && gain <= clearGain && !found { // the work has become slower, and the limit has fallen for nothing
+		l.calls, l.queueConfirmed = max(l.calls, l.settled), false
 	}
-	if (l.live > 0 || l.typical.value > slowCall) && !l.queues && !l.timedOut { // these cannot wait for many rounds
+	if (l.liveWaiting > 0 || l.typical.value > slowCall) && !l.queueConfirmed && !l.timedOut { // these cannot wait for many rounds
 		l.calm = 2 * calmRounds
 	}
 	l.learn()
@@ -118,11 +118,11 @@ func (l *limit) measure() {
 func (l *limit) adjust() {
 	l.endRound(l.now)
 	l.calm++
-	if l.last.stretch() > prompt {
+	if l.last.stretch() > promptStretch {
 		l.calm = 0
-		l.queues = l.queues || l.shortRounds()
+		l.queueConfirmed = l.queueConfirmed || l.shortRounds()
 	}
-	target := prompt + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
+	target := promptStretch + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
 	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)
 	if l.calls < l.settled/2 { // the baselines may be outdated
 		l.reduce(measuring, l.calls/2)

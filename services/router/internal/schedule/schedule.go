@@ -55,10 +55,10 @@ type Call struct {
 	Overtime time.Duration // for which it may stay open after its timeout
 	Channel  Channel       // of a push
 
-	message       *Message      // set by Permit; nil for a call without a key
-	role          role          // set by Permit
-	reserved      bool          // it counts in lateCalls.reserved
-	restOfTimeout time.Duration // the part of Overtime by which Permit has shortened Timeout
+	message          *Message      // set by Permit; nil for a call without a key
+	role             role          // set by Permit
+	reserved         bool          // it counts in lateCalls.reserved
+	timeoutRemainder time.Duration // the part of Overtime by which Permit has shortened Timeout
 
 	entry  *turns.Entry[*Call] // nil unless it has waited
 	flight flight
@@ -90,7 +90,7 @@ type Scheduler struct {
 	queue     turns.Queue[*Call]
 	limit     limit
 	flights   flights
-	overdue   lateCalls
+	lateCalls lateCalls
 	refusals  refusals
 	rests     rests
 	callers   turns.Census
@@ -115,7 +115,7 @@ func (s *Scheduler) SetLimits(limits Limits) {
 
 // ExpectMoves reports that edges move clients until a time. Slower calls then mean a queue, which a check
 // would not find while other routers keep it full.
-func (s *Scheduler) ExpectMoves(until time.Time) { s.limit.moves = until }
+func (s *Scheduler) ExpectMoves(until time.Time) { s.limit.movesUntil = until }
 
 // Submit adds a call, and reports whether it is sent at once. Otherwise a decision follows.
 func (s *Scheduler) Submit(now time.Time, c *Call) bool {
@@ -129,19 +129,19 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 		s.refuse(now, c)
 		return false
 	}
-	passes := s.queue.Len() == 0 && s.admits(now)
-	s.limit.arrive(s.limit.state, c, !passes)
-	if passes {
+	sendsNow := s.queue.Len() == 0 && s.admits(now)
+	s.limit.arrive(s.limit.state, c, !sendsNow)
+	if sendsNow {
 		s.begin(now, c)
 		return true
 	}
 	c.entry = &turns.Entry[*Call]{Value: c, Class: c.Class, Caller: c.Caller, Bytes: c.Bytes, Arrived: now, Latest: c.Latest}
 	s.queue.Add(c.entry)
 	if c.live {
-		s.limit.live++
+		s.limit.liveWaiting++
 	}
 	for s.queue.Len() > 1 && s.queue.Bytes() > s.limits.Bytes {
-		s.endWait(now, s.left(s.queue.Shed()))
+		s.endWait(now, s.dequeued(s.queue.Shed()))
 	}
 	return false
 }
@@ -151,15 +151,15 @@ func (s *Scheduler) Withdraw(c *Call) bool {
 	queued := c.entry != nil && c.entry.Queued()
 	if queued {
 		s.queue.Remove(c.entry)
-		s.left(c.entry)
+		s.dequeued(c.entry)
 	}
 	return queued
 }
 
-// left returns the call of an entry that has left the queue.
-func (s *Scheduler) left(e *turns.Entry[*Call]) *Call {
+// dequeued returns the call of an entry that has left the queue.
+func (s *Scheduler) dequeued(e *turns.Entry[*Call]) *Call {
 	if e.Value.live {
-		s.limit.live--
+		s.limit.liveWaiting--
 	}
 	return e.Value
 }
@@ -179,7 +179,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		}
 		s.flights.responded = now
 		f.kind.answers.inTime(now, c)
-		s.limit.typical.follow(took, max(memory, f.load))
+		s.limit.typical.follow(took, max(meanWindow, f.load))
 		s.rests.answered(f, s.flights.scouts > 0)
 		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
 			s.limit.answered(f, took)
@@ -205,15 +205,15 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 	s.advance(now)
 	for s.queue.Len() > 0 && s.admits(now) {
-		s.send(now, s.left(s.queue.Next()))
+		s.send(now, s.dequeued(s.queue.Next()))
 	}
 	for e := s.queue.Expired(now); e != nil; e = s.queue.Expired(now) {
-		s.endWait(now, s.left(e))
+		s.endWait(now, s.dequeued(e))
 	}
 	s.reclaim(now)
 	if s.queue.Len() > 0 { // time alone can raise the limit
 		wake = now.Add(min(s.queue.Expiry().Sub(now), moment/4))
-	} else if len(s.overdue.open) > 1 && s.flights.count > 0 { // or show that calls starve
+	} else if len(s.lateCalls.open) > 1 && s.flights.count > 0 { // or show that calls starve
 		wake = now.Add(moment)
 	}
 	decisions := s.decisions
@@ -224,7 +224,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 func (s *Scheduler) advance(now time.Time) {
 	s.rests.advance(now)
 	s.limit.load, s.limit.waiting = s.flights.load(), s.queue.Len()
-	s.limit.deferred, s.limit.silence = s.refusals.deferred(now), s.flights.silence(now)
+	s.limit.deferred, s.limit.silence = s.refusals.updateDeferred(now), s.flights.silence(now)
 	s.limit.advance(now)
 	s.limit.calls = min(s.limit.calls, float64(s.limits.Calls))
 }
