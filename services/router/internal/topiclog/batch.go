@@ -26,7 +26,8 @@ func (b *batch) join(r publish.Request) bool {
 	if !b.open || len(b.requests) >= maxAppend {
 		return false
 	}
-	b.requests, b.joined = append(b.requests, r), append(b.joined, r.Publish)
+	b.requests = append(b.requests, r)
+	b.joined = append(b.joined, r.Publish)
 	return true
 }
 

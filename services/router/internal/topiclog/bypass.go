@@ -25,7 +25,10 @@ type bypass struct {
 
 func (b *bypass) differs(p publish.Peer) bool {
 	rules := p.Hello.GetHistories()
-	return rules != nil && (rules.GetTopics() != b.config.Rules.GetTopics() || rules.GetStore() != b.config.Rules.GetStore())
+	if rules == nil {
+		return false
+	}
+	return rules.GetTopics() != b.config.Rules.GetTopics() || rules.GetStore() != b.config.Rules.GetStore()
 }
 
 // active reports whether a peer with other rules was connected lately.
@@ -58,7 +61,8 @@ func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
 	if !b.active() || m.GetSkipHistory() || (*topics)[topic] == b.config.Owners.Views {
 		return
 	}
-	if len(*topics) < maxBypassed || (*topics)[topic] != 0 {
+	listed := (*topics)[topic] != 0
+	if listed || len(*topics) < maxBypassed {
 		set(topics, topic, b.config.Owners.Views)
 	}
 	for id := range b.config.Peers {
@@ -67,8 +71,10 @@ func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
 }
 
 func (b *bypass) report(id, topic string) {
-	p, logged := b.config.Peers[id], b.config.limits(topic) != nil
-	if !b.differs(p) || logged && p.Hello.GetHistories().GetStore() == b.config.Rules.GetStore() {
+	p := b.config.Peers[id]
+	logged := b.config.limits(topic) != nil
+	sharesLog := logged && p.Hello.GetHistories().GetStore() == b.config.Rules.GetStore()
+	if !b.differs(p) || sharesLog {
 		return
 	}
 	note := &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
@@ -80,7 +86,10 @@ func (b *bypass) report(id, topic string) {
 
 // breaks reports whether a note of a peer is about a message that the log here lacks.
 func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
-	return note.GetBypassed() && (note.GetStore() == "" || note.GetStore() != b.identity())
+	if !note.GetBypassed() {
+		return false
+	}
+	return note.GetStore() == "" || note.GetStore() != b.identity()
 }
 
 func (b *bypass) identity() string {

@@ -63,7 +63,8 @@ func (h *heads) outdateAll() {
 // reassign follows a change of the view. The subscribers of a topic that stays here know its head, unless
 // another router has ordered it, too. One that has crashed has left its messages only in a store.
 func (h *heads) reassign() {
-	onlyMoved := h.config.Members.Planned() || h.config.Owners.Gone != "" && h.config.Store == nil
+	goneWithItsLogs := h.config.Owners.Gone != "" && h.config.Store == nil
+	onlyMoved := h.config.Members.Planned() || goneWithItsLogs
 	for group, earlier := range &h.outdated {
 		if onlyMoved && earlier == noTopics {
 			h.extend(group, movedTopics)
@@ -78,7 +79,8 @@ func (h *heads) pending() bool { return slices.Max(h.outdated[:]) != noTopics }
 func (h *heads) refresh(now time.Time) {
 	if now.Sub(h.refreshed) >= refreshTime/ring.Groups && h.config.Limits != nil {
 		h.extend(h.nextRefresh, allTopics)
-		h.nextRefresh, h.refreshed = (h.nextRefresh+1)%ring.Groups, now
+		h.nextRefresh = (h.nextRefresh + 1) % ring.Groups
+		h.refreshed = now
 	}
 }
 
@@ -88,13 +90,18 @@ func (h *heads) announce(log Log) bool {
 	var topics []string
 	var due scope
 	for i := 0; i < ring.Groups && len(topics) == 0; i++ {
-		if h.lastGroup = (h.lastGroup + 1) % ring.Groups; h.outdated[h.lastGroup] != noTopics {
-			topics, due, h.outdated[h.lastGroup] = h.config.Subscribers.Topics(h.lastGroup), h.outdated[h.lastGroup], noTopics
+		h.lastGroup = (h.lastGroup + 1) % ring.Groups
+		if h.outdated[h.lastGroup] != noTopics {
+			topics = h.config.Subscribers.Topics(h.lastGroup)
+			due = h.outdated[h.lastGroup]
+			h.outdated[h.lastGroup] = noTopics
 		}
 	}
 	for _, topic := range topics {
-		switch limits := h.config.limits(topic); {
-		case limits == nil || !h.config.Owners.Owns(topic) || h.scopeOf(topic) > due:
+		limits := h.config.limits(topic)
+		inScope := limits != nil && h.config.Owners.Owns(topic) && h.scopeOf(topic) <= due
+		switch {
+		case !inScope:
 		case !log.Ready(topic):
 			h.extend(h.lastGroup, due)
 		default:

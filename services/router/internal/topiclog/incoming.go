@@ -45,7 +45,8 @@ func (in *incoming) source(id string) *source {
 
 func (in *incoming) begin(now time.Time) {
 	if in.converged || in.stalled(now) {
-		in.converged, in.progress = false, now
+		in.converged = false
+		in.progress = now
 	}
 	in.round++
 	clear(in.wanted[:])
@@ -72,7 +73,9 @@ func (in *incoming) sendQuery(id string) {
 // as gossip lists it, because it may still order messages.
 func (in *incoming) unresponsive() (ids []string) {
 	for id, state := range in.config.Members.Others() {
-		if s := in.from[id]; state != meshv1.State_STATE_JOINING && (s == nil || s.responded != in.round) {
+		s := in.from[id]
+		responded := s != nil && s.responded == in.round
+		if state != meshv1.State_STATE_JOINING && !responded {
 			ids = append(ids, id)
 		}
 	}
@@ -80,7 +83,11 @@ func (in *incoming) unresponsive() (ids []string) {
 }
 
 func (in *incoming) collect(now time.Time) {
-	if !in.converged && in.config.Members.Yielded(now) && (len(in.unresponsive()) == 0 || in.stalled(now)) {
+	mayConverge := !in.converged && in.config.Members.Yielded(now)
+	if !mayConverge {
+		return
+	}
+	if len(in.unresponsive()) == 0 || in.stalled(now) {
 		in.converged = true
 		clear(in.wanted[:])
 	}
@@ -97,11 +104,15 @@ func (in *incoming) confirmNoLog(topic string) bool {
 		query = &topicQuery{}
 		set(wanted, topic, query)
 	}
-	unresponsive := slices.DeleteFunc(in.unresponsive(), func(id string) bool { return slices.Contains(query.withoutLog, id) })
+	hasNoLog := func(id string) bool { return slices.Contains(query.withoutLog, id) }
+	unresponsive := slices.DeleteFunc(in.unresponsive(), hasNoLog)
 	if now := in.config.Now(); now.Sub(query.sent) >= wantInterval {
 		query.sent = now
 		for _, id := range unresponsive {
-			in.config.sendNote(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.currentQuery()}})
+			in.config.sendNote(id, &meshv1.HistoryNote{
+				Topic: topic,
+				Note:  &meshv1.HistoryNote_Wanted{Wanted: in.currentQuery()},
+			})
 		}
 	}
 	return len(unresponsive) == 0 && in.config.Members.Yielded(in.config.Now())
@@ -112,7 +123,8 @@ func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 		in.source(from).responded = round
 	}
 	for _, note := range m.GetHistoryNotes() {
-		if query := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]; query != nil && note.GetAbsent() == in.round {
+		query := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]
+		if query != nil && note.GetAbsent() == in.round {
 			query.withoutLog = append(query.withoutLog, from)
 		}
 	}
@@ -120,7 +132,8 @@ func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
 
 // receive returns the log after its last part.
 func (in *incoming) receive(from string, part *meshv1.HistoryPart, limits namespace.History) *history.Log {
-	s, topic := in.source(from), part.GetTopic()
+	s := in.source(from)
+	topic := part.GetTopic()
 	in.progress = in.config.Now()
 	log := history.Receive(s.parts[topic], part, limits, in.progress)
 	if !part.GetLast() {

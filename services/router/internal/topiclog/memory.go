@@ -84,7 +84,8 @@ func (m *memory) len() (n int) {
 }
 
 func (m *memory) put(topic string, log *history.Log) *keptLog {
-	g, k := &m.groups[ring.Group(topic)], &keptLog{Log: log, topic: topic, cursorEnds: m.cursorEnds}
+	g := &m.groups[ring.Group(topic)]
+	k := &keptLog{Log: log, topic: topic, cursorEnds: m.cursorEnds}
 	g.touch(k, m.config.Now())
 	set(&g.logs, topic, k)
 	m.recount(k)
@@ -107,12 +108,15 @@ func (m *memory) clear(group int) {
 
 // recount updates the total after a change of k.
 func (m *memory) recount(k *keptLog) {
-	if extraKeyBytes := max(k.Memory()-2*k.Bytes(), 0); extraKeyBytes != k.extraKeyBytes {
+	keyBytes := k.Memory() - k.Bytes()
+	extraKeyBytes := max(keyBytes-k.Bytes(), 0)
+	if extraKeyBytes != k.extraKeyBytes {
 		m.extraKeyBytes.Add(int64(extraKeyBytes - k.extraKeyBytes))
 		k.extraKeyBytes = extraKeyBytes
 	}
 	before := k.bytes
-	if k.bytes = topicBytes + len(k.topic) + k.Memory(); k.bytes == before {
+	k.bytes = topicBytes + len(k.topic) + k.Memory()
+	if k.bytes == before {
 		return
 	}
 	m.bytes.Add(int64(k.bytes - before))
@@ -132,7 +136,8 @@ func (m *memory) excess() int {
 // topics, and k is one of the causes. Such keys cannot be evicted, because they are promised.
 func (m *memory) congested(k *keptLog) bool {
 	share := m.config.MemoryBytes / 16
-	return k.extraKeyBytes > 0 && share > 0 && m.extraKeyBytes.Load() > share && m.bytes.Load() > m.config.MemoryBytes-share
+	keysExceedShare := k.extraKeyBytes > 0 && share > 0 && m.extraKeyBytes.Load() > share
+	return keysExceedShare && m.bytes.Load() > m.config.MemoryBytes-share
 }
 
 // open returns the log of a topic. If there is none, a new epoch begins.
@@ -148,7 +153,13 @@ func (m *memory) open(topic string, limits namespace.History) *keptLog {
 
 // Ready implements [Log].
 func (m *memory) Ready(topic string) bool {
-	return m.get(topic) != nil || m.confirmNoLog(topic) && (m.config.Receives == nil || m.config.Receives(ring.Group(topic)))
+	if m.get(topic) != nil {
+		return true
+	}
+	if confirmed := m.confirmNoLog(topic); !confirmed {
+		return false
+	}
+	return m.config.Receives == nil || m.config.Receives(ring.Group(topic))
 }
 
 // Append implements [Log].
@@ -157,14 +168,21 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		m.config.Deliver(r, r.GetBroadcast())
 		return
 	}
-	k, key := m.open(r.Topic(), limits), pushkey.Whole(r.Publish)
-	if r.GetSite() != "" && !k.Has(key) && !k.sites.advance(r.Publish) {
-		m.config.Done(r, overtaken())
-		return
+	k := m.open(r.Topic(), limits)
+	key := pushkey.Whole(r.Publish)
+	if r.GetSite() != "" && !k.Has(key) {
+		if inOrder := k.sites.advance(r.Publish); !inOrder {
+			m.config.Done(r, overtaken())
+			return
+		}
 	}
 	// The sender of a chain keeps its messages and repeats them, so it can wait.
-	if r.GetChain() != 0 && r.GetSite() == "" && m.congested(k) && !k.Has(key) {
-		m.config.Done(r, publish.Outcome{Error: publish.Overloaded, Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster"})
+	canWait := r.GetChain() != 0 && r.GetSite() == ""
+	if canWait && m.congested(k) && !k.Has(key) {
+		m.config.Done(r, publish.Outcome{
+			Error:  publish.Overloaded,
+			Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster",
+		})
 		return
 	}
 	m.groups[r.Group].touch(k, m.config.Now())
@@ -212,7 +230,8 @@ func (m *memory) renewIfDue(k *keptLog) {
 	if k == nil || !m.needsRenewal(k) || m.config.limits(k.topic) == nil {
 		return
 	}
-	k.Log, k.cursorEnds = m.renew(k.topic, k.Log), m.cursorEnds
+	k.Log = m.renew(k.topic, k.Log)
+	k.cursorEnds = m.cursorEnds
 	m.config.Subscribers.Announce(k.topic, k.Last())
 }
 
@@ -220,7 +239,8 @@ func (m *memory) renewIfDue(k *keptLog) {
 // it, so their subscribers refetch. A new subscriber is promised only what follows its join, so it may receive
 // these messages although those of an absent router could lie between them.
 func (m *memory) renew(topic string, log *history.Log) (renewed *history.Log) {
-	now, epoch := m.config.Now(), follow.Renew(log.Last().Epoch)
+	now := m.config.Now()
+	epoch := follow.Renew(log.Last().Epoch)
 	for _, part := range log.Parts(topic, now) {
 		part.Epoch = epoch
 		for _, e := range part.GetEntries() {
@@ -248,7 +268,8 @@ func (*memory) AppendsForOthers() bool { return false }
 
 // Tick implements [Log].
 func (m *memory) Tick(now time.Time) {
-	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {
+	dueGroups := min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups)
+	for range dueGroups {
 		for _, k := range m.groups[m.nextTrim].logs {
 			m.renewIfDue(k)
 			used := k.Trim(now)
@@ -259,7 +280,8 @@ func (m *memory) Tick(now time.Time) {
 				m.groups[m.nextTrim].touch(k, now)
 			}
 		}
-		m.nextTrim, m.trimmed = (m.nextTrim+1)%ring.Groups, now
+		m.nextTrim = (m.nextTrim + 1) % ring.Groups
+		m.trimmed = now
 	}
 	m.evict(now)
 }
@@ -274,7 +296,8 @@ func (m *memory) dispensable(k *keptLog) bool {
 // turn, in which it loses its position.
 func (m *memory) evict(now time.Time) {
 	for n := 0; n < maxEvictions && m.excess() > 0; n++ {
-		switch g, k := m.oldest(); {
+		g, k := m.oldest()
+		switch {
 		case k == nil:
 			return
 		case m.dispensable(k):
@@ -291,10 +314,16 @@ func (m *memory) evict(now time.Time) {
 
 func (m *memory) oldest() (g *group, oldest *keptLog) {
 	for i := range m.groups {
-		if front := m.groups[i].byAge.Front(); front != nil {
-			if k, ok := front.Value.(*keptLog); ok && (oldest == nil || k.written.Before(oldest.written)) {
-				g, oldest = &m.groups[i], k
-			}
+		front := m.groups[i].byAge.Front()
+		if front == nil {
+			continue
+		}
+		k, ok := front.Value.(*keptLog)
+		if !ok {
+			continue
+		}
+		if oldest == nil || k.written.Before(oldest.written) {
+			g, oldest = &m.groups[i], k
 		}
 	}
 	return g, oldest

@@ -52,13 +52,16 @@ func (o *outgoing) queueFor(id string) *queue {
 
 func (o *outgoing) add(l *movingLog) {
 	set(&o.groups[ring.Group(l.topic)], l.topic, l)
-	o.count, o.bytes = o.count+1, o.bytes+l.bytes
+	o.count++
+	o.bytes += l.bytes
 }
 
 func (o *outgoing) remove(l *movingLog) {
 	o.freeWindow(l)
 	delete(o.groups[ring.Group(l.topic)], l.topic)
-	if o.count, o.bytes = o.count-1, o.bytes-l.bytes; o.count == 0 {
+	o.count--
+	o.bytes -= l.bytes
+	if o.count == 0 {
 		clear(o.to)
 	}
 }
@@ -115,11 +118,16 @@ func (o *outgoing) offer(l *movingLog) {
 
 // fill sends the logs for which the window of their owner has room.
 func (o *outgoing) fill(owner string, queue *queue) {
-	for len(queue.unsent) > 0 && queue.inFlight < window && (o.config.Peers[owner].Link != nil || owner == o.config.Owners.Self) {
+	for len(queue.unsent) > 0 && queue.inFlight < window && o.reachable(owner) {
 		l := queue.unsent[0]
-		queue.unsent[0], queue.unsent = nil, queue.unsent[1:]
+		queue.unsent[0] = nil
+		queue.unsent = queue.unsent[1:]
 		o.send(l, owner)
 	}
+}
+
+func (o *outgoing) reachable(owner string) bool {
+	return o.config.Peers[owner].Link != nil || owner == o.config.Owners.Self
 }
 
 func (o *outgoing) send(l *movingLog, owner string) {
@@ -127,7 +135,8 @@ func (o *outgoing) send(l *movingLog, owner string) {
 		return
 	}
 	if o.config.limits(l.topic) != nil && o.memory.needsRenewal(l.keptLog) {
-		l.Log, l.cursorEnds = o.memory.renew(l.topic, l.Log), o.memory.cursorEnds
+		l.Log = o.memory.renew(l.topic, l.Log)
+		l.cursorEnds = o.memory.cursorEnds
 	}
 	switch {
 	case o.config.Sites != nil && !o.config.Sites.Complete(l.topic):
@@ -147,7 +156,8 @@ func (o *outgoing) send(l *movingLog, owner string) {
 
 func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 	for _, r := range m.GetHistoryResponses() {
-		switch l := o.get(r.GetTopic()); {
+		l := o.get(r.GetTopic())
+		switch {
 		case l == nil || l.sentTo != from:
 		case r.GetAccepted():
 			o.remove(l)
@@ -162,14 +172,18 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 		o.queries[from] = q
 	}
 	for _, note := range m.GetHistoryNotes() {
-		switch l := o.get(note.GetTopic()); {
+		l := o.get(note.GetTopic())
+		switch {
 		case note.GetReceiving():
 			o.progress = o.config.Now()
 		case !o.canAnswer(from, note.GetWanted()):
 		case l != nil:
 			o.send(l, from)
 		default:
-			o.config.sendNote(from, &meshv1.HistoryNote{Topic: note.GetTopic(), Note: &meshv1.HistoryNote_Absent{Absent: note.GetWanted().GetRound()}})
+			o.config.sendNote(from, &meshv1.HistoryNote{
+				Topic: note.GetTopic(),
+				Note:  &meshv1.HistoryNote_Absent{Absent: note.GetWanted().GetRound()},
+			})
 		}
 	}
 }
@@ -195,7 +209,9 @@ func (o *outgoing) idle() bool { return o.count == 0 }
 // can still come, because the new owner holds back the publishes meanwhile.
 func (o *outgoing) expired(l *movingLog, now time.Time) bool {
 	keep := KeepTime
-	if l.sentTo == "" || l.couldRespond && o.config.Peers[l.sentTo].Edges != nil {
+	sent := l.sentTo != ""
+	responseCanCome := sent && l.couldRespond && o.config.Peers[l.sentTo].Edges != nil
+	if !sent || responseCanCome {
 		keep = o.config.extendWait(KeepTime)
 	}
 	return now.Sub(l.disowned) >= keep && now.Sub(o.progress) >= keep

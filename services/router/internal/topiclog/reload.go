@@ -20,14 +20,22 @@ type replacedRules struct {
 
 // gained reports whether that reload may have given a topic its history.
 func (r *replacedRules) gained(topic string) bool {
-	return !r.replaced.IsZero() && (r.limits == nil || r.limits(topic) == nil)
+	if r.replaced.IsZero() {
+		return false
+	}
+	return r.limits == nil || r.limits(topic) == nil
 }
+
+// rulesChanged reports whether a reload has ever changed which topics have a history.
+func (c *Config) rulesChanged() bool { return !c.beforeReload.replaced.IsZero() }
 
 // Reload replaces Limits and Rules of [Config]. Logs continue with their new limits, or end if their
 // topics have no history any more. It reports whether the rules have changed.
 func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) (changed bool) {
-	c, before := l.config, *l.config
-	c.Limits, c.Rules = limits, rules
+	c := l.config
+	before := *c
+	c.Limits = limits
+	c.Rules = rules
 	for g := range l.memory.groups {
 		for topic, k := range l.memory.groups[g].logs {
 			if newLimits := c.limits(topic); newLimits == nil {
@@ -41,7 +49,11 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 				l.Transfer.out.remove(m)
 			}
 		}
-		maps.DeleteFunc(l.bypass.topics[g], func(topic string, _ uint64) bool { return (before.limits(topic) == nil) != (c.limits(topic) == nil) })
+		maps.DeleteFunc(l.bypass.topics[g], func(topic string, _ uint64) bool {
+			hadHistory := before.limits(topic) != nil
+			hasHistory := c.limits(topic) != nil
+			return hadHistory != hasHistory
+		})
 	}
 	if proto.Equal(before.Rules, rules) {
 		return false
@@ -69,7 +81,8 @@ func (l *Logs) OwnerAgrees(topic string) bool {
 // the topic got its history here while that peer had it without one, and no owner has changed since.
 // A gap would only hit the subscribers that follow the log as soon as the peer reloads too.
 func (c *Config) hasNoCursors(topic, peer string) bool {
-	return c.beforeReload.gained(topic) && c.beforeReload.view == c.Owners.Views && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.beforeReload.rules)
+	gainedInThisView := c.beforeReload.gained(topic) && c.beforeReload.view == c.Owners.Views
+	return gainedInThisView && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.beforeReload.rules)
 }
 
 // missedLately reports whether a log that arrives may lack messages that this router has received
@@ -82,7 +95,9 @@ func (c *Config) missedLately(topic string) bool {
 func (l *Logs) AppendsAny(matches func(topic string) bool) (found bool) {
 	if s, ok := l.log.(*stored); ok {
 		s.each(func(work *topicWork) {
-			found = found || (work.appending || !work.lateUntil.IsZero()) && matches(work.topic)
+			if !found && work.mayStillAppend() {
+				found = matches(work.topic)
+			}
 		})
 	}
 	return found

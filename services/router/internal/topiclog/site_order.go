@@ -34,7 +34,8 @@ func (o *siteOrder) advance(p *meshv1.Publish) bool {
 		return true
 	}
 	next := sitePublish{p.GetSite(), b.GetEpoch(), b.GetOffset(), p.GetSiteOrder()}
-	switch i := slices.IndexFunc(*o, func(latest sitePublish) bool { return latest.site == next.site }); {
+	i := slices.IndexFunc(*o, func(latest sitePublish) bool { return latest.site == next.site })
+	switch {
 	case i < 0:
 		*o = append(*o, next)
 	case next.precedes((*o)[i]):

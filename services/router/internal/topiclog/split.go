@@ -42,7 +42,9 @@ func (s *split) reassign() {
 	}
 	owners := s.config.Owners
 	for _, m := range owners.Before.Members() {
-		if m.ID != owners.Self && !owners.Ring.Has(m.ID) && s.config.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING && s.absences[m] == nil {
+		left := m.ID != owners.Self && !owners.Ring.Has(m.ID)
+		vanished := left && s.config.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING
+		if vanished && s.absences[m] == nil {
 			s.absences[m] = &absence{since: s.config.Now(), view: owners.Views}
 		}
 	}
@@ -109,7 +111,8 @@ func (s *split) send(id string, a *absence) {
 		var notes []*meshv1.HistoryNote
 		for topic, carried := range topics {
 			if !carried || link != a.link {
-				notes, topics[topic] = append(notes, missedNote(group, topic)), true
+				notes = append(notes, missedNote(group, topic))
+				topics[topic] = true
 			}
 		}
 		if notes != nil {
@@ -121,7 +124,8 @@ func (s *split) send(id string, a *absence) {
 
 func missedNote(group int, topic string) *meshv1.HistoryNote {
 	if topic == wholeGroup {
-		return &meshv1.HistoryNote{Note: &meshv1.HistoryNote_BypassedGroup{BypassedGroup: uint32(group)}} //nolint:gosec // below 256
+		number := uint32(group) //nolint:gosec // below 256
+		return &meshv1.HistoryNote{Note: &meshv1.HistoryNote_BypassedGroup{BypassedGroup: number}}
 	}
 	return &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
 }
@@ -130,9 +134,14 @@ func missedNote(group int, topic string) *meshv1.HistoryNote {
 func (s *split) tick(now time.Time) {
 	restarted := func(m ring.Member) bool { return s.config.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
 	for m, a := range s.absences {
-		switch old := now.Sub(a.since) > bypassTime; {
-		case restarted(m), s.returned(m, a) && (old || s.in.source(m.ID).responded == s.in.round):
+		old := now.Sub(a.since) > bypassTime
+		switch {
+		case restarted(m):
 			delete(s.absences, m)
+		case s.returned(m, a):
+			if old || s.in.source(m.ID).responded == s.in.round {
+				delete(s.absences, m)
+			}
 		case old:
 			s.expired[m] = a.view
 			delete(s.absences, m)

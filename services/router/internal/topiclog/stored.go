@@ -45,6 +45,9 @@ type topicWork struct {
 	gaps         int       // calls of Break that the store has not confirmed
 }
 
+// mayStillAppend reports whether an append is in progress, or one that has failed can still take effect.
+func (w *topicWork) mayStillAppend() bool { return w.appending || !w.lateUntil.IsZero() }
+
 func (s *stored) open(topic string, limits namespace.History) *topicWork {
 	g := ring.Group(topic)
 	work := s.groups[g][topic]
@@ -59,7 +62,9 @@ func (s *stored) open(topic string, limits namespace.History) *topicWork {
 }
 
 func (s *stored) forgetIfDone(work *topicWork) {
-	if !work.appending && work.headRequests == 0 && !work.headFailed && !work.uncertain && work.lateUntil.IsZero() && work.gaps == 0 {
+	appendsDone := !work.mayStillAppend() && !work.uncertain && work.gaps == 0
+	readsDone := work.headRequests == 0 && !work.headFailed
+	if appendsDone && readsDone {
 		delete(s.groups[work.group], work.topic)
 	}
 }
@@ -72,7 +77,10 @@ func (s *stored) Ready(string) bool {
 		return true
 	}
 	now := s.config.Now()
-	return s.config.Members.Yielded(now) && (now.Sub(s.config.Owners.Adopted) >= WaitTime || len(s.config.Members.Suspects()) == 0)
+	if !s.config.Members.Yielded(now) {
+		return false
+	}
+	return now.Sub(s.config.Owners.Adopted) >= WaitTime || len(s.config.Members.Suspects()) == 0
 }
 
 // Read implements [Log].
@@ -84,9 +92,14 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
 		lackedBefore := lacks()
 		page, err := s.config.Store.Read(ctx, req.GetTopic(), limits, req)
+		continuesCursor := req.GetLatest() == 0 && len(page.GetMessages()) > 0
+		if !continuesCursor {
+			return page, err
+		}
 		// The page could skip a message, so its messages count as expired. The gap will follow the head.
-		if req.GetLatest() == 0 && len(page.GetMessages()) > 0 && (lackedBefore || lacks()) {
-			page.Messages, page.Complete = nil, false
+		if lackedBefore || lacks() {
+			page.Messages = nil
+			page.Complete = false
 		}
 		return page, err
 	}
@@ -135,7 +148,11 @@ func (s *stored) Tick(now time.Time) {
 	})
 	s.retryHeadReads()
 	s.compareWriters(now)
-	if !s.heads.pending() && (s.writers.Reread(now) || s.othersAppend(now)) {
+	if s.heads.pending() {
+		return
+	}
+	contested := s.writers.Reread(now)
+	if contested || s.othersAppend(now) {
 		s.reread = now
 		s.heads.outdateAll()
 	}

@@ -29,9 +29,13 @@ func (s *stored) Append(r publish.Request, limits namespace.History) {
 
 // advance begins the next append of t. Each topic has at most one in progress.
 func (s *stored) advance(work *topicWork) {
-	historyRemoved := !s.config.beforeReload.replaced.IsZero() && s.config.limits(work.topic) == nil // a reload has removed the history
-	for !work.appending && len(work.waiting) > 0 && (historyRemoved || s.skipsStore(work.waiting[0])) {
+	historyRemoved := s.config.rulesChanged() && s.config.limits(work.topic) == nil
+	for !work.appending && len(work.waiting) > 0 {
 		r := work.waiting[0]
+		needsAppend := !historyRemoved && !s.skipsStore(r)
+		if needsAppend {
+			break
+		}
 		work.waiting = work.waiting[1:]
 		s.config.Budget.Return(r)
 		if historyRemoved {
@@ -62,8 +66,11 @@ func (s *stored) begin(work *topicWork, b *batch) {
 	for i, r := range b.requests {
 		publishes[i] = r.Publish
 	}
-	work.appending, work.batch = true, b
-	done := s.afterAppend(work, func(results []history.Appended, err error) { s.appended(work, b.requests, results, err) })
+	work.appending = true
+	work.batch = b
+	done := s.afterAppend(work, func(results []history.Appended, err error) {
+		s.appended(work, b.requests, results, err)
+	})
 	if s.config.Store.AppendGathering != nil {
 		b.open = true
 		s.config.Store.AppendGathering(work.topic, work.limits, publishes, b.close, done)
@@ -74,7 +81,10 @@ func (s *stored) begin(work *topicWork, b *batch) {
 
 // join adds waiting publishes to the append of t, if the store has not sent that yet. They must not overtake a gap.
 func (s *stored) join(work *topicWork) {
-	for len(work.waiting) > 0 && work.gaps == 0 && !s.skipsStore(work.waiting[0]) && work.batch.join(work.waiting[0]) {
+	for len(work.waiting) > 0 && work.gaps == 0 && !s.skipsStore(work.waiting[0]) {
+		if joined := work.batch.join(work.waiting[0]); !joined {
+			return
+		}
 		work.waiting = work.waiting[1:]
 	}
 }
@@ -83,14 +93,19 @@ func (s *stored) join(work *topicWork) {
 // another site, an append would put it behind the later ones of that site.
 func (s *stored) skipsStore(r publish.Request) bool {
 	b := r.GetBroadcast()
-	return b.GetSkipHistory() || b.GetEpoch() != 0 && s.config.Sites != nil && s.config.Sites.Shares(r.GetSite())
+	if b.GetSkipHistory() {
+		return true
+	}
+	hasPosition := b.GetEpoch() != 0
+	return hasPosition && s.config.Sites != nil && s.config.Sites.Shares(r.GetSite())
 }
 
 // afterAppend returns the callback for an append of t. It handles the result, and begins the next append.
 func (s *stored) afterAppend(work *topicWork, handle func([]history.Appended, error)) func([]history.Appended, error) {
 	return func(results []history.Appended, err error) {
 		s.config.Lock(work.group, func() {
-			work.appending, work.batch = false, nil
+			work.appending = false
+			work.batch = nil
 			handle(results, err)
 			if err == nil {
 				s.appendGap(work)
@@ -113,7 +128,11 @@ func (s *stored) appended(work *topicWork, requests []publish.Request, results [
 			s.config.Done(r, overtaken())
 		case results[i].Repeated: // the router that added it may have failed before it delivered it
 			s.config.Subscribers.Announce(work.topic, results[i].Position)
-			s.config.Done(r, publish.Outcome{Owner: s.config.Owners.Self, Position: results[i].Position, Repeated: true})
+			s.config.Done(r, publish.Outcome{
+				Owner:    s.config.Owners.Self,
+				Position: results[i].Position,
+				Repeated: true,
+			})
 		default:
 			s.config.Deliver(r, history.Stamp(r.GetBroadcast(), results[i].Position))
 		}
@@ -136,10 +155,11 @@ func (s *stored) failed(work *topicWork, requests []publish.Request, err error) 
 		refuse(r, failure)
 	}
 	work.waiting = slices.DeleteFunc(work.waiting, func(r publish.Request) bool {
+		peerRetries := r.Peer != "" && len(r.GetKey()) > 0
 		switch {
 		case r.GetChain() != 0:
 			refuse(r, publish.Stopped())
-		case failure.Uncertain && r.Peer != "" && len(r.GetKey()) > 0: // the peer sends them all again, in their order
+		case failure.Uncertain && peerRetries: // the peer sends them all again, in their order
 			refuse(r, failure)
 		default:
 			return false
@@ -166,7 +186,8 @@ func (s *stored) appendGap(work *topicWork) {
 	if work.appending || work.gaps == 0 {
 		return
 	}
-	gaps, keepNothing := work.gaps, work.limits
+	gaps := work.gaps
+	keepNothing := work.limits
 	keepNothing.Size = 0
 	work.appending = true
 	gap := []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{Topic: work.topic}}}
@@ -190,7 +211,9 @@ func (s *stored) Appends(topic string) bool {
 // AppendsForOthers implements [Log].
 func (s *stored) AppendsForOthers() (found bool) {
 	s.each(func(work *topicWork) {
-		found = found || (work.appending || !work.lateUntil.IsZero()) && !s.config.Owners.Owns(work.topic)
+		if !found && work.mayStillAppend() {
+			found = !s.config.Owners.Owns(work.topic)
+		}
 	})
 	return found
 }

@@ -54,14 +54,16 @@ func (s *stored) Head(topic string, limits namespace.History) (channel.Position,
 
 // readHead reads the head of t and announces it.
 func (s *stored) readHead(work *topicWork) {
-	if work.headRequests++; work.headRequests > 1 {
+	work.headRequests++
+	if work.headRequests > 1 {
 		return
 	}
 	s.headReads.Add(1)
 	s.config.Store.Last(work.topic, work.limits, func(at channel.Position, err error) {
 		s.config.Lock(work.group, func() {
 			requestedAgain := work.headRequests > 1
-			work.headRequests, work.headFailed = 0, err != nil
+			work.headRequests = 0
+			work.headFailed = err != nil
 			s.headReads.Add(-1)
 			switch {
 			case err != nil: // Tick retries it
@@ -82,11 +84,12 @@ func (s *stored) retryHeadReads() {
 	for range ring.Groups {
 		s.retriedGroup = (s.retriedGroup + 1) % ring.Groups
 		for _, work := range s.groups[s.retriedGroup] {
-			if work.headFailed && (!s.config.Owners.Owns(work.topic) || !s.config.Subscribers.Has(work.topic)) { // nobody waits for it here
+			if work.headFailed && !s.headIsAwaited(work.topic) {
 				work.headFailed = false
 				s.forgetIfDone(work)
 			}
-			if (work.headFailed || work.uncertain) && work.headRequests == 0 {
+			headUnknown := work.headFailed || work.uncertain
+			if headUnknown && work.headRequests == 0 {
 				if s.headReads.Load() >= maxHeadReads/2 {
 					return
 				}
@@ -94,6 +97,10 @@ func (s *stored) retryHeadReads() {
 			}
 		}
 	}
+}
+
+func (s *stored) headIsAwaited(topic string) bool {
+	return s.config.Owners.Owns(topic) && s.config.Subscribers.Has(topic)
 }
 
 func (s *stored) compareWriters(now time.Time) {
@@ -112,14 +119,18 @@ func (s *stored) compareWriters(now time.Time) {
 
 // unsettled reports whether a router that gossip lists may order topics of this one.
 func (s *stored) unsettled(now time.Time) bool {
-	return len(s.config.Members.Suspects()) > 0 || now.Sub(s.config.Owners.Unreleased) < s.config.extendWait(unreleasedTime)
+	return len(s.config.Members.Suspects()) > 0 ||
+		now.Sub(s.config.Owners.Unreleased) < s.config.extendWait(unreleasedTime)
 }
 
 // othersAppend reports whether other routers may have appended unnoticed, so that the heads must be read again.
 func (s *stored) othersAppend(now time.Time) bool {
+	sitesWithoutProof := s.config.Receives != nil && s.config.Sites == nil
+	if sitesWithoutProof || s.unsettled(now) {
+		return true
+	}
 	lost := s.config.Members.LostAt()
-	return s.config.Receives != nil && s.config.Sites == nil || s.unsettled(now) ||
-		!lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction
+	return !lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction
 }
 
 // Saturated implements [Log].

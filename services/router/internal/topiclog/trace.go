@@ -42,7 +42,8 @@ func (l *Logs) tracedAppend(r publish.Request) publish.Request {
 	if len(b.GetTrace()) == 0 || l.config.Trace == nil {
 		return r
 	}
-	switch s, inStore := l.log.(*stored); {
+	s, inStore := l.log.(*stored)
+	switch {
 	case !inStore:
 	case l.Has(r.Topic()) && !s.skipsStore(r):
 		r.Stored = l.config.Trace.Append(b)

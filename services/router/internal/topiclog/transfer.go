@@ -48,8 +48,15 @@ type Transfer struct {
 }
 
 func newTransfer(c *Config, m *memory, h *heads, b *bypass) *Transfer {
-	t := &Transfer{config: c, memory: m, heads: h, bypass: b, in: &incoming{config: c, converged: true, from: map[string]*source{}}}
-	t.out = &outgoing{config: c, memory: m, takeBack: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
+	t := &Transfer{config: c, memory: m, heads: h, bypass: b}
+	t.in = &incoming{config: c, converged: true, from: map[string]*source{}}
+	t.out = &outgoing{
+		config:   c,
+		memory:   m,
+		takeBack: t.adopt,
+		to:       map[string]*queue{},
+		queries:  map[string]*meshv1.HistoryQuery{},
+	}
 	return t
 }
 
@@ -89,7 +96,10 @@ func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 		if part.GetLast() {
 			responses = append(responses, &meshv1.HistoryResponse{Topic: part.GetTopic(), Accepted: accepted})
 		} else {
-			t.config.sendNote(from, &meshv1.HistoryNote{Topic: part.GetTopic(), Note: &meshv1.HistoryNote_Receiving{Receiving: true}})
+			t.config.sendNote(from, &meshv1.HistoryNote{
+				Topic: part.GetTopic(),
+				Note:  &meshv1.HistoryNote_Receiving{Receiving: true},
+			})
 		}
 	}
 	if responses != nil {
@@ -104,7 +114,8 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 	topic := part.GetTopic()
 	accepted = t.config.Owners.Owns(topic) && t.out.get(topic) == nil
 	limits := t.config.limits(topic)
-	if limits == nil || t.config.Store != nil || t.config.missedLately(topic) { // this router would not continue the log
+	cannotContinue := limits == nil || t.config.Store != nil || t.config.missedLately(topic)
+	if cannotContinue {
 		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
 			t.out.lost++
@@ -112,7 +123,8 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 		}
 		return accepted
 	}
-	switch log := t.in.receive(from, part, *limits); {
+	log := t.in.receive(from, part, *limits)
+	switch {
 	case log == nil || !accepted:
 	case t.memory.get(topic) != nil:
 		t.memory.Break(topic, *limits)
@@ -127,7 +139,8 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 // adopt continues a log that has had no owner for a while. It adds what other sites have
 // published meanwhile.
 func (t *Transfer) adopt(topic string, log *history.Log) {
-	group, limits := ring.Group(topic), *t.config.limits(topic)
+	group := ring.Group(topic)
+	limits := *t.config.limits(topic)
 	log.SetLimits(limits) // a reload may have changed them on its way
 	k := t.memory.put(topic, log)
 	t.heads.outdateTopic(topic)
