@@ -35,6 +35,9 @@ func (d *demand) steady() float64 {
 	return max(d.liveFlow.usual+d.otherFlow.usual-firstLimit/minPeriod.Seconds(), 0)
 }
 
+// idle reports whether no call is at the backend, waits at the router, or is expected back after a refusal.
+func (d *demand) idle() bool { return d.load+d.waiting+d.deferred == 0 }
+
 // backlog reports whether calls wait for longer than one call takes.
 func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 
@@ -42,10 +45,12 @@ func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 func (d *demand) arrive(current state, c *Call, waits bool) {
 	f := &d.otherFlow
 	if c.live {
-		f, d.behind = &d.liveFlow, max(d.behind-1, c.Behind)
+		f = &d.liveFlow
+		d.behind = max(d.behind-1, c.Behind)
 	}
 	f.excess++
-	if current == open && (!waits || f.excess <= firstLimit) {
+	countsAsUsual := !waits || f.excess <= firstLimit
+	if current == open && countsAsUsual {
 		f.usual += 1 / minPeriod.Seconds()
 	}
 }
@@ -53,7 +58,7 @@ func (d *demand) arrive(current state, c *Call, waits bool) {
 func (d *demand) decay(current state, elapsed time.Duration) {
 	for _, f := range [...]*flow{&d.liveFlow, &d.otherFlow} {
 		f.excess = min(max(f.excess-2*f.usual*elapsed.Seconds(), 0), float64(d.load+d.waiting))
-		if current == open || d.load+d.waiting+d.deferred == 0 {
+		if current == open || d.idle() {
 			f.usual *= math.Exp(-elapsed.Seconds() / minPeriod.Seconds())
 		}
 	}

@@ -125,9 +125,10 @@ func (d *durations) gain() float64 {
 
 // learn takes the calls of the round as calls that did not wait.
 func (d *durations) learn() {
+	clearChange := d.round.wait.value.Abs() > d.round.took.value/3
 	for _, k := range d.kinds {
 		switch {
-		case d.round.wait.value.Abs() > d.round.took.value/3: // after a clear change, kinds without samples begin anew
+		case clearChange: // kinds without samples begin anew
 			k.baseline = k.samples.value
 		case k.samples.count > 0:
 			k.baseline = (k.baseline + k.samples.value) / 2
@@ -135,7 +136,8 @@ func (d *durations) learn() {
 			k.baseline = max(k.baseline, k.previous-max(d.timeSaved(), 0)-2*d.noise.value)
 		}
 	}
-	d.wait, d.round.wait.value = 0, 0
+	d.wait = 0
+	d.round.wait.value = 0
 }
 
 func (d *durations) endRound(now time.Time) {

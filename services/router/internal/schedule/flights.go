@@ -61,7 +61,8 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 	fs.bytes += c.Bytes
 	fs.sent = now
 	c.flight.place = fs.places.PushBack(&c.flight)
-	c.flight.sent, c.flight.load = now, fs.load()
+	c.flight.sent = now
+	c.flight.load = fs.load()
 	if fs.batch == nil || now.Sub(fs.batch.began) > batchTime {
 		fs.batch = &batch{began: now}
 	}
@@ -94,7 +95,8 @@ func (fs *flights) overtaken(f *flight) bool { return f.sent.Before(fs.reached) 
 
 // answered notes a response, and frees the places of calls that hang.
 func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
-	fs.heard, fs.scouts = now, 0
+	fs.heard = now
+	fs.scouts = 0
 	if !fs.overtaken(f) {
 		fs.reached = f.sent
 	}
@@ -112,7 +114,8 @@ func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
 
 // scoutDue reports whether the backend has been silent for so long that it gets another scout.
 func (fs *flights) scoutDue(now time.Time, typical time.Duration) bool {
-	pause := min(overdue(typical)<<min(fs.scouts, 8), max(maxSilence, overdue(typical)))
+	backoff := overdue(typical) << min(fs.scouts, 8)
+	pause := min(backoff, max(maxSilence, overdue(typical)))
 	if typical == 0 { // it may need so long that scouts alone overload it
 		pause = max(pause, fs.silence(now)/4)
 	}

@@ -81,11 +81,13 @@ func (l *limit) allowed() int {
 }
 
 func (l *limit) enter(next state) {
-	l.state, l.entered = next, l.now
+	l.state = next
+	l.entered = l.now
 	l.draining = true
 	l.endRound(l.now)
 	if next == open {
-		l.calls, l.overload = max(l.calls, l.least), overload{}
+		l.calls = max(l.calls, l.least)
+		l.overload = overload{}
 	}
 }
 
@@ -109,23 +111,41 @@ func (l *limit) advance(now time.Time) {
 		l.pool.noteSurge(now)
 	}
 	l.decay(l.state, elapsed)
-	if !l.liveFlow.surge() && (!l.queueConfirmed || l.liveWaiting <= l.load) { // live calls no longer pile up, so overload.go starts anew
-		l.trend, l.overranAt = trend{}, time.Time{}
+	liveCallsPileUp := l.queueConfirmed && l.liveWaiting > l.load
+	if !l.liveFlow.surge() && !liveCallsPileUp {
+		l.trend = trend{}
+		l.overranAt = time.Time{}
 		l.behind = 0
 	}
 	// A limit that is not open lasts only while it holds calls back.
-	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.checkHoldsCalls() {
+	stallHoldsCalls := l.state == stalled && !l.idle()
+	if l.backlog() || l.state == open || stallHoldsCalls || l.checkHoldsCalls() {
 		l.neededAt = now
 	}
 	switch {
 	case l.state == open:
 		l.sheds = l.sheds && l.waiting > 0 // live calls are refused only until the queue is empty
 		l.ramp(elapsed.Seconds())
-	case now.Sub(l.neededAt) > minRetry && (!l.timedOut || now.Sub(l.neededAt) > l.period()): // clients pause after timeouts
+	case l.backlogEnded():
 		l.enter(open)
-	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)): // a new period has begun
+	case l.state == limited && l.periodBegan(elapsed):
 		l.reduce(measuring, l.calls/2)
 	}
+}
+
+// backlogEnded reports whether the limit has not been needed for a while. Clients pause after timeouts, so it then
+// takes a whole period.
+func (l *limit) backlogEnded() bool {
+	unneededFor := l.now.Sub(l.neededAt)
+	if unneededFor <= minRetry {
+		return false
+	}
+	return !l.timedOut || unneededFor > l.period()
+}
+
+// periodBegan reports whether a new period has begun in the time that has elapsed since the previous event.
+func (l *limit) periodBegan(elapsed time.Duration) bool {
+	return l.now.Truncate(l.period()).After(l.now.Add(-elapsed))
 }
 
 // checkHoldsCalls reports whether calls wait for a check. It must then reach its result, although they
@@ -149,10 +169,11 @@ func (l *limit) wanted() float64 { return max(2*float64(l.load), l.least) }
 // Live calls do not wait for responses that are slow or late.
 func (l *limit) ramp(seconds float64) {
 	doubling := l.calls * (math.Exp2(seconds/rampTime.Seconds()) - 1)
+	slowOrLate := l.typical.value-l.wait > slowCall || l.silence > l.typical.value*3/2
 	switch {
 	case l.calls > l.wanted():
 		l.calls = max(l.wanted(), l.calls*math.Exp2(-seconds/forgetTime.Seconds()))
-	case l.liveWaiting > 0 && (l.typical.value-l.wait > slowCall || l.silence > l.typical.value*3/2):
+	case l.liveWaiting > 0 && slowOrLate:
 		l.grow(doubling)
 	default:
 		l.grow(min(doubling, 2*l.steady()*seconds))
@@ -164,18 +185,23 @@ func (l *limit) waited() bool { return l.wait >= max(l.typical.value/3+jitter, h
 
 // grow raises an open limit, unless there is a recent sign of a queue.
 func (l *limit) grow(calls float64) {
-	if l.calls < l.wanted() && (!l.waited() || l.silence > overdue(l.typical.value)) {
+	recentQueue := l.waited() && l.silence <= overdue(l.typical.value)
+	if l.calls < l.wanted() && !recentQueue {
 		l.calls = min(l.calls+calls, l.wanted())
 	}
 }
 
 // stall follows a timeout. A first one without a sign of a queue counts as an outage.
 func (l *limit) stall(f *flight) {
-	if l.state == stalled || f.sent.Before(l.resumed) || l.state == open && f.load == 1 {
+	knownStall := l.state == stalled || f.sent.Before(l.resumed)
+	loneCall := l.state == open && f.load == 1
+	if knownStall || loneCall {
 		return
 	}
-	l.afterStall, l.timedOut = limited, true
-	if !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period() {
+	l.timedOut = true
+	l.afterStall = limited
+	outage := !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period()
+	if outage {
 		l.afterStall = open
 	}
 	l.calls = max(min(l.calls, l.workers), 1)
@@ -185,7 +211,8 @@ func (l *limit) stall(f *flight) {
 // resume follows every response.
 func (l *limit) resume() {
 	if l.state == stalled {
-		l.settled, l.resumed = l.calls, l.now
+		l.settled = l.calls
+		l.resumed = l.now
 		l.enter(l.afterStall)
 	}
 }

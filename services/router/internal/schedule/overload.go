@@ -41,11 +41,11 @@ func (t *trend) rate() float64 {
 
 // maxRate returns the calls per second that the backend has shown to be its most, or infinity.
 func (l *limit) maxRate(timeout time.Duration) float64 {
-	presentRate, sinceOverrun := l.calls/l.typical.value.Seconds(), l.now.Sub(l.overranAt)
+	presentRate := l.calls / l.typical.value.Seconds()
 	switch {
 	case l.timedOut:
 		return presentRate
-	case l.queueConfirmed && l.trend.rises() && sinceOverrun > 2*l.typical.value && l.trend.rate() < l.liveFlow.usual: // too slow for the usual calls
+	case l.slowerThanUsualDemand():
 		return l.trend.rate()
 	case l.flooded(timeout):
 		return max(presentRate, 2*l.liveFlow.usual)
@@ -56,15 +56,27 @@ func (l *limit) maxRate(timeout time.Duration) float64 {
 	}
 }
 
+// slowerThanUsualDemand reports whether the backend cannot even serve the usual rate of live calls. The trend shows
+// that only after calls have passed the limit for two round trips.
+func (l *limit) slowerThanUsualDemand() bool {
+	rateIsKnown := l.queueConfirmed && l.trend.rises() && l.now.Sub(l.overranAt) > 2*l.typical.value
+	return rateIsKnown && l.trend.rate() < l.liveFlow.usual
+}
+
 // flooded reports whether live calls have passed the limit for so long that any burst that fits would be over.
 func (l *limit) flooded(timeout time.Duration) bool {
 	return l.liveFlow.surge() && l.queueConfirmed && l.now.Sub(l.overranAt) > timeout
 }
 
-// hopeless reports whether the backend could not serve the demand within a timeout, even without a limit.
-// That holds until the backlog has ended.
-func (l *limit) hopeless(timeout time.Duration) bool {
+// noteOverrun records that a live call can wait no longer. It begins to shed live calls if the backend could not
+// serve the demand within a timeout, even without a limit.
+func (l *limit) noteOverrun(timeout time.Duration) {
 	l.overranAt = cmp.Or(l.overranAt, l.now)
-	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred+l.behind) > l.maxRate(timeout)*timeout.Seconds()
-	return l.sheds || l.state == stalled
+	if !l.sheds {
+		unserved := l.load + l.waiting + l.deferred + l.behind
+		l.sheds = float64(unserved) > l.maxRate(timeout)*timeout.Seconds()
+	}
 }
+
+// hopeless reports whether live calls are refused when their wait ends. Shedding lasts until the backlog has ended.
+func (l *limit) hopeless() bool { return l.sheds || l.state == stalled }

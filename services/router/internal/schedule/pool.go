@@ -20,7 +20,8 @@ type pool struct {
 
 func (p *pool) noteSurge(now time.Time) {
 	if now.Sub(p.surged) > minPeriod {
-		p.trend, p.workers = trend{}, mean[float64]{}
+		p.trend = trend{}
+		p.workers = mean[float64]{}
 	}
 	p.surged = now
 }
@@ -33,12 +34,14 @@ func (p *pool) answered(now time.Time, f *flight, took, noise time.Duration) {
 	}
 	p.trend.add(float64(f.load), took.Seconds())
 	work := f.kind.baseline + noise
-	if f.kind.baseline == 0 || took < work+max(work/2, moment) {
+	clearlyWaited := f.kind.baseline != 0 && took >= work+max(work/2, moment)
+	if !clearlyWaited {
 		return
 	}
 	p.workers.add(float64(f.load) * float64(work) / float64(took))
 	if p.trend.rises() {
-		p.found, p.foundAt = p.workers.value, now
+		p.found = p.workers.value
+		p.foundAt = now
 	}
 }
 

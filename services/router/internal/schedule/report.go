@@ -34,9 +34,16 @@ type State struct {
 // State returns the current state.
 func (s *Scheduler) State(now time.Time) State {
 	state := State{
-		Capacity: s.capacity(), InFlight: s.flights.count, Rate: s.rate(), Latency: s.limit.typical.value,
-		Bytes: s.queue.Bytes(), Deferred: s.refusals.updateDeferred(now), Refused: s.refusals.count, Busiest: s.callers.Busiest(now),
-		Workers: s.limit.pool.size(now), ShedsLoad: now.Sub(s.rests.fullAt) < reportPoolFor,
+		Capacity:  s.capacity(),
+		InFlight:  s.flights.count,
+		Rate:      s.rate(),
+		Latency:   s.limit.typical.value,
+		Bytes:     s.queue.Bytes(),
+		Deferred:  s.refusals.updateDeferred(now),
+		Refused:   s.refusals.count,
+		Busiest:   s.callers.Busiest(now),
+		Workers:   s.limit.pool.size(now),
+		ShedsLoad: now.Sub(s.rests.fullAt) < reportPoolFor,
 	}
 	for class := range turns.Classes {
 		n, since := s.queue.Waiting(class)
@@ -71,14 +78,16 @@ func (s *Scheduler) rate() float64 {
 // retryAfter returns a random time within which the backend serves half of the deferred callers, so
 // that it is never idle. Unless its capacity is known, it may have room at any moment.
 func (s *Scheduler) retryAfter(now time.Time, c *Call) time.Duration {
-	if s.refusals.updateDeferred(now) == 0 {
+	deferred := s.refusals.updateDeferred(now)
+	if deferred == 0 {
 		s.refusals.began = now
 	}
 	longest := maxSilence
-	if s.limit.state == limited || s.limit.state == measuring {
+	capacityIsKnown := s.limit.state == limited || s.limit.state == measuring
+	if capacityIsKnown {
 		longest = min(maxSilence+now.Sub(s.refusals.began)/8, maxRetry) // the wait of the last callers adds little to the whole
 	}
-	backlog := min(float64(s.refusals.updateDeferred(now)+1)/s.rate()/2, longest.Seconds())
+	backlog := min(float64(deferred+1)/s.rate()/2, longest.Seconds())
 	after := max(time.Duration(backlog*float64(time.Second)), minRetry)
 	after -= time.Duration(s.refusals.random.Int64N(int64(after / 2)))
 	if c.Class != turns.Background {
@@ -100,13 +109,15 @@ type refusals struct {
 }
 
 func newRefusals(seed uint64) refusals {
-	return refusals{random: rand.New(rand.NewPCG(seed, 0)), due: map[int64]int{}} //nolint:gosec // spreads the retries
+	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // spreads the retries
+	return refusals{random: random, due: map[int64]int{}}
 }
 
 func (r *refusals) updateDeferred(now time.Time) int {
-	for ; r.pending > 0 && r.second < now.Unix(); r.second++ {
+	for r.pending > 0 && r.second < now.Unix() {
 		r.pending -= r.due[r.second]
 		delete(r.due, r.second)
+		r.second++
 	}
 	r.second = now.Unix()
 	return r.pending

@@ -36,11 +36,14 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	}
 	continues := now.Sub(r.latest) <= maxSilence
 	if !continues {
-		r.began, r.selective = now, false
+		r.began = now
+		r.selective = false
 	}
-	r.caller, r.latest = caller, now
+	r.caller = caller
+	r.latest = now
 	if c.flight.load == 1 && r.stillServes() {
-		r.ends, r.selective = nil, true
+		r.ends = nil
+		r.selective = true
 	}
 	if continues && !r.selective {
 		r.crowdedAt = now

@@ -59,7 +59,8 @@ type newestWaiter struct{ began, asked time.Time }
 
 // take reports whether a message gets one of the free things. The last one is kept for the newest message.
 func (w *newestWaiter) take(now time.Time, m *Message, free int) bool {
-	if m.began.Before(w.began) && now.Sub(w.asked) < minRetry {
+	newerWaits := m.began.Before(w.began) && now.Sub(w.asked) < minRetry
+	if newerWaits {
 		return free > 1
 	}
 	*w = newestWaiter{}
@@ -75,7 +76,8 @@ func (r *retries) takeTrial(now time.Time, m *Message) bool {
 		r.spareTrials = 0
 	}
 	if !now.Before(r.nextTrial) && r.spareTrials == 0 {
-		r.spareTrials, r.nextTrial = 1, now.Add(trialPause)
+		r.spareTrials = 1
+		r.nextTrial = now.Add(trialPause)
 	}
 	taken := r.forTrial.take(now, m, r.spareTrials)
 	if taken {
@@ -94,47 +96,72 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 		return false
 	}
 
-	if now.Before(m.restsUntil) && (!m.outage || !s.flights.responded.After(m.began)) {
+	outageEnded := m.outage && s.flights.responded.After(m.began)
+	if now.Before(m.restsUntil) && !outageEnded {
 		return false
 	}
-	if m.Open+m.failures > 0 {
-		if c.role = s.roleOfRetry(now, m, c); c.role == ordinary {
+	isRetry := m.Open+m.failures > 0
+	if isRetry {
+		c.role = s.claimRole(now, m, c)
+		if c.role == ordinary {
 			return false
 		}
-		late := &s.lateCalls
-		if c.role == turn {
-			c.reserved, late.reserved = true, late.reserved+1
-		}
-		if doublings := min(m.failures+1-failuresBeforeRest, maxDoublings); doublings > 0 && m.slow && late.extended == nil {
-			c.Overtime, late.extended = c.Overtime<<doublings, c
-		}
-		c.timeoutRemainder = c.Timeout - s.patience(c.Timeout)
-		c.Timeout, c.Overtime = c.Timeout-c.timeoutRemainder, c.Overtime+c.timeoutRemainder
+		s.prepareRetry(m, c)
 	}
 	m.began = cmp.Or(m.began, now)
 	c.message = m
 	c.flight.asked = m.began
-	if m.Open++; m.Open == 1 {
+	m.Open++
+	if m.Open == 1 {
 		m.changed = now
 	}
 	return true
 }
 
-// roleOfRetry returns the role in which a message whose call has timed out gets another one now, or else ordinary.
-func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
+// prepareRetry reserves the room for a turn, and sets the timeout and the overtime of any retry.
+func (s *Scheduler) prepareRetry(m *Message, c *Call) {
+	late := &s.lateCalls
+	if c.role == turn {
+		c.reserved = true
+		late.reserved++
+	}
+	doublings := min(m.failures+1-failuresBeforeRest, maxDoublings)
+	if doublings > 0 && m.slow && late.extended == nil {
+		c.Overtime <<= doublings
+		late.extended = c
+	}
+	c.timeoutRemainder = c.Timeout - s.patience(c.Timeout)
+	c.Timeout -= c.timeoutRemainder
+	c.Overtime += c.timeoutRemainder
+}
+
+// claimRole takes a turn or a trial for a message whose call has timed out. It returns ordinary if the message must
+// wait.
+func (s *Scheduler) claimRole(now time.Time, m *Message, c *Call) role {
 	late := &s.lateCalls
 	late.advance(now, s.limits.Calls)
 	recovered := m.Open == 0 && s.progressFor(s.limit.kind(c.Kind)).responded.After(m.changed)
-	// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
-	waited := recovered && late.reserved == 0 && now.Sub(m.changed) > Overtime
-	lost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout || recovered && !m.slow
-	exceedsRoom := (m.slow || waited) && late.mayExceedRoom(now, losesWork)
-	switch {
-	case s.acceptableLoss(now) != keepAll:
-	case m.Open == 0 && (late.forTurn.take(now, m, late.room-late.count()) || exceedsRoom):
-		return turn
-	case lost && m.Open+m.failures == 1 && late.takeTrial(now, m): // only the second call of a message
-		return trial
+	if s.acceptableLoss(now) != keepAll {
+		return ordinary
+	}
+	if m.Open == 0 {
+		// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
+		waitedLong := recovered && late.reserved == 0 && now.Sub(m.changed) > Overtime
+		hasEvidence := m.slow || waitedLong
+		exceedsRoom := hasEvidence && late.mayExceedRoom(now, losesWork)
+		gotRoom := late.forTurn.take(now, m, late.room-late.count())
+		if gotRoom || exceedsRoom {
+			return turn
+		}
+	}
+	mayBeLost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout
+	wasHeldUp := recovered && !m.slow
+	maySucceedQuickly := mayBeLost || wasHeldUp
+	isSecondCall := m.Open+m.failures == 1
+	if maySucceedQuickly && isSecondCall {
+		if taken := late.takeTrial(now, m); taken {
+			return trial
+		}
 	}
 	return ordinary
 }
@@ -143,27 +170,34 @@ func (s *Scheduler) roleOfRetry(now time.Time, m *Message, c *Call) role {
 // result, TimedOut if the call has had its time, and otherwise Failed. The backend has asked for retryAfter.
 func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome, retryAfter time.Duration) {
 	late := &s.lateCalls
-	m.Open, m.Unfinished = m.Open-1, outcome != Answered
+	m.Open--
+	m.Unfinished = outcome != Answered
 	s.unreserve(c)
 	if late.extended == c {
 		late.extended = nil
 	}
-	rest, took := retryAfter, now.Sub(c.flight.sent)
-	if c.role == trial || outcome == TimedOut && took > c.Timeout+moment { // its client does not pause
+	rest := retryAfter
+	took := now.Sub(c.flight.sent)
+	timedOutLate := outcome == TimedOut && took > c.Timeout+moment
+	if c.role == trial || timedOutLate { // its client does not pause
 		rest = max(rest, minRetry)
 	}
-	if c.role == trial && outcome == Answered && took < c.Timeout { // so that many lost calls are repaired at once
+	answeredTrial := c.role == trial && outcome == Answered
+	if answeredTrial && took < c.Timeout { // so that many lost calls are repaired at once
 		late.spareTrials += 3
 	}
-	if outcome == TimedOut || outcome == Answered && c.role == trial {
+	if outcome == TimedOut || answeredTrial {
 		m.failures++
-		m.slow, m.changed = s.progressFor(s.limit.kind(c.Kind)).reached.After(c.flight.sent), now
+		m.slow = s.progressFor(s.limit.kind(c.Kind)).reached.After(c.flight.sent)
+		m.changed = now
 		// The backend may have only one worker, and gets most of its time back.
-		if m.failures >= failuresBeforeRest || took > Overtime && now.Before(late.waryUntil[losesWork]) {
+		starvedOthers := took > Overtime && now.Before(late.waryUntil[losesWork])
+		if m.failures >= failuresBeforeRest || starvedOthers {
 			rest = max(rest, 2*took)
 		}
 	}
-	if until := now.Add(min(rest, maxRest)); rest > 0 && until.After(m.restsUntil) {
+	until := now.Add(min(rest, maxRest))
+	if rest > 0 && until.After(m.restsUntil) {
 		m.restsUntil = until
 		m.outage = retryAfter == 0 && rest > minRetry && !s.flights.responded.After(m.began)
 	}

@@ -16,17 +16,24 @@ const (
 // cached reports whether a call was so fast that it has passed any queue of the others. Work of two
 // speeds looks the same, so only a surge of calls that can wait goes by the ratio alone.
 func (l *limit) cached(c *Call, took time.Duration) bool {
-	return took < l.typical.value/8 && (took < 2*jitter || !c.live && l.otherFlow.surge())
+	if took >= l.typical.value/8 {
+		return false
+	}
+	ratioSuffices := !c.live && l.otherFlow.surge()
+	return took < 2*jitter || ratioSuffices
 }
 
 // answered learns from a response, and decides if it completes a round.
 func (l *limit) answered(f *flight, took time.Duration) {
 	l.trend.add(f.batch.load.value, took.Seconds())
 	l.pool.answered(l.now, f, took, l.noise.value)
-	if earlier := f.sent.Before(l.entered); earlier && !l.draining {
+	ofEarlierState := f.sent.Before(l.entered)
+	if ofEarlierState && !l.draining {
 		return
-	} else if !earlier && l.draining { // the calls of the previous state are a round of their own
-		l.draining, f.kind.previous = false, 0
+	}
+	if !ofEarlierState && l.draining { // the calls of the previous state are a round of their own
+		l.draining = false
+		f.kind.previous = 0
 		l.endRound(f.sent)
 	}
 	l.record(f, took)
@@ -34,9 +41,11 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	if l.state == open { // by one place, or two for live calls; fast calls count in part, so that a round can follow them
 		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.liveWaiting, 1)))
 	}
-	age, roundTrip := l.now.Sub(l.round.began), l.round.took.value
+	age := l.now.Sub(l.round.began)
+	roundTrip := l.round.took.value
+	tooEarly := l.draining || l.round.wait.count == 0 || age < moment
 	switch {
-	case l.draining || l.round.wait.count == 0 || age < moment:
+	case tooEarly:
 	case l.state == open:
 		l.watch()
 	case l.state == checking && l.gain() > clearGain, l.state == measuring && age >= 2*roundTrip:
@@ -52,22 +61,40 @@ func (l *limit) answered(f *flight, took time.Duration) {
 // watch ends a round of open.
 func (l *limit) watch() {
 	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
-	r, moving := l.round, l.now.Before(l.movesUntil)
-	few := r.load.value <= firstLimit/2 && !r.held // a queue needs many calls
-	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
-	slow := r.took.value > slowCall && r.stretch() > clearGain && !l.surge() && clearGain*r.load.value > l.steady()*r.took.value.Seconds()
-	if !l.last.held && (few || l.workSlowed() && !moving) || slow {
+	r := l.round
+	moving := l.now.Before(l.movesUntil)
+	fewCalls := r.load.value <= firstLimit/2 && !r.held // a queue needs many calls
+	slowerWork := l.workSlowed() && !moving
+	noQueue := fewCalls || slowerWork
+	showsBaselines := noQueue && !l.last.held
+	if showsBaselines || l.keepsUpWithSlowCalls() {
 		l.learn()
 	}
 	r.wait.value = l.beyondNoise(l.round.wait.value, r.wait.count)
 	l.endRound(l.now)
-	switch {
-	case l.last.wait.value < harmlessWait:
-	case r.held && r.stretch() > queuedStretch && l.surge(), moving && r.stretch() > queuedStretch && l.load > firstLimit:
-		l.reduce(measuring, max(r.workers()/queuedStretch, float64(l.load)/4))
-	case r.held && r.stretch() > queuedStretch, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
-		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4) // half of what the calls in flight have met
+	if l.last.wait.value < harmlessWait {
+		return
 	}
+	manyCalls := l.load > firstLimit
+	queuedAtLimit := r.held && r.stretch() > queuedStretch
+	queuedInSurge := queuedAtLimit && l.surge()
+	queuedByMoves := moving && manyCalls && r.stretch() > queuedStretch
+	longWait := manyCalls && r.stretch() > 2 && r.wait.value > moment
+	switch {
+	case queuedInSurge || queuedByMoves:
+		l.reduce(measuring, max(r.workers()/queuedStretch, float64(l.load)/4))
+	case queuedAtLimit || longWait:
+		// This is half of the load that the calls in flight have met.
+		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4)
+	}
+}
+
+// keepsUpWithSlowCalls reports whether slow calls have become slower, but the backend keeps up with their usual rate.
+// It is then spared a check, which would delay such calls for seconds.
+func (l *limit) keepsUpWithSlowCalls() bool {
+	r := &l.round
+	slowedDown := r.took.value > slowCall && r.stretch() > clearGain
+	return slowedDown && !l.surge() && clearGain*r.load.value > l.steady()*r.took.value.Seconds()
 }
 
 // workSlowed reports whether the calls have become slower without a queue, which would leave the
@@ -97,15 +124,19 @@ func (l *limit) measure() {
 		l.queueConfirmed = l.queueConfirmed || l.last.wait.count > 1
 		l.calls = min(l.calls, max(l.last.load.value/min(gain, 2), l.reduced))
 	}
-	if gain > queuedStretch && l.reduced >= 2 || l.state == checking {
+	mayGainMore := gain > queuedStretch && l.reduced >= 2
+	if mayGainMore || l.state == checking {
 		l.reduce(measuring, l.reduced/2)
 		return
 	}
-	found := l.queueConfirmed && l.settled == 0                       // by this first measurement; slower work can cause a queue
-	if l.round.stretch() > clearGain && gain <= clearGain && !found { // the work has become slower, and the limit has fallen for nothing
-		l.calls, l.queueConfirmed = max(l.calls, l.settled), false
+	newQueue := l.queueConfirmed && l.settled == 0
+	slowerWork := l.round.stretch() > clearGain && gain <= clearGain
+	if slowerWork && !newQueue {
+		l.calls = max(l.calls, l.settled)
+		l.queueConfirmed = false
 	}
-	if (l.liveWaiting > 0 || l.typical.value > slowCall) && !l.queueConfirmed && !l.timedOut { // these cannot wait for many rounds
+	urgent := l.liveWaiting > 0 || l.typical.value > slowCall
+	if urgent && !l.queueConfirmed && !l.timedOut {
 		l.calm = 2 * calmRounds
 	}
 	l.learn()
@@ -123,7 +154,9 @@ func (l *limit) adjust() {
 		l.queueConfirmed = l.queueConfirmed || l.shortRounds()
 	}
 	target := promptStretch + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
-	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)
+	adjusted := l.calls * math.Sqrt(target/l.last.stretch())
+	ceiling := max(l.calls, l.wanted())
+	l.calls = max(min(adjusted, ceiling), 1)
 	if l.calls < l.settled/2 { // the baselines may be outdated
 		l.reduce(measuring, l.calls/2)
 	}

@@ -107,7 +107,8 @@ func New(limits Limits, seed uint64) *Scheduler {
 
 // SetLimits replaces the limits. Calls that wait or are in flight stay.
 func (s *Scheduler) SetLimits(limits Limits) {
-	s.limits, s.limit.least = limits, firstLimit
+	s.limits = limits
+	s.limit.least = firstLimit
 	if limits.Cautious {
 		s.limit.least = cautiousLimit
 	}
@@ -123,9 +124,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	c.flight.asked = cmp.Or(c.flight.asked, now)
 	s.callers.Count(now, c.Caller)
 	s.advance(now)
-	// Small calls need no room, so that a few large ones that hang do not block the handler.
-	fits := s.flights.bytes == 0 || c.Bytes <= s.limits.Bytes/s.limits.Calls || s.flights.bytes+s.queue.Bytes()+c.Bytes <= 2*s.limits.Bytes
-	if !fits {
+	if !s.fitsInMemory(c) {
 		s.refuse(now, c)
 		return false
 	}
@@ -135,7 +134,14 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 		s.begin(now, c)
 		return true
 	}
-	c.entry = &turns.Entry[*Call]{Value: c, Class: c.Class, Caller: c.Caller, Bytes: c.Bytes, Arrived: now, Latest: c.Latest}
+	c.entry = &turns.Entry[*Call]{
+		Value:   c,
+		Class:   c.Class,
+		Caller:  c.Caller,
+		Bytes:   c.Bytes,
+		Arrived: now,
+		Latest:  c.Latest,
+	}
 	s.queue.Add(c.entry)
 	if c.live {
 		s.limit.liveWaiting++
@@ -144,6 +150,16 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 		s.endWait(now, s.dequeued(s.queue.Shed()))
 	}
 	return false
+}
+
+// fitsInMemory reports whether [Limits.Bytes] allows another call. Small calls always fit, so that a few large ones
+// that hang do not block the handler.
+func (s *Scheduler) fitsInMemory(c *Call) bool {
+	if s.flights.bytes == 0 {
+		return true
+	}
+	small := c.Bytes <= s.limits.Bytes/s.limits.Calls
+	return small || s.flights.bytes+s.queue.Bytes()+c.Bytes <= 2*s.limits.Bytes
 }
 
 // Withdraw removes a call that waits. It returns false if the call has a decision already.
@@ -170,7 +186,8 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 	s.advance(now)
 	f := &c.flight
 	hung := f.place == nil
-	s.flights.end(c, outcome == Abandoned && s.flights.load() < s.limits.Calls)
+	lingers := outcome == Abandoned && s.flights.load() < s.limits.Calls
+	s.flights.end(c, lingers)
 	switch outcome {
 	case Answered:
 		took := max(now.Sub(f.sent), 1)
@@ -180,8 +197,9 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		s.flights.responded = now
 		f.kind.answers.inTime(now, c)
 		s.limit.typical.follow(took, max(meanWindow, f.load))
-		s.rests.answered(f, s.flights.scouts > 0)
-		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
+		scouting := s.flights.scouts > 0
+		s.rests.answered(f, scouting)
+		if !s.limit.cached(c, took) || scouting { // any response to a scout frees the places of calls that hang
 			s.limit.answered(f, took)
 			s.flights.answered(now, f, s.limit.typical.value)
 		}
@@ -223,8 +241,10 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 
 func (s *Scheduler) advance(now time.Time) {
 	s.rests.advance(now)
-	s.limit.load, s.limit.waiting = s.flights.load(), s.queue.Len()
-	s.limit.deferred, s.limit.silence = s.refusals.updateDeferred(now), s.flights.silence(now)
+	s.limit.load = s.flights.load()
+	s.limit.waiting = s.queue.Len()
+	s.limit.deferred = s.refusals.updateDeferred(now)
+	s.limit.silence = s.flights.silence(now)
 	s.limit.advance(now)
 	s.limit.calls = min(s.limit.calls, float64(s.limits.Calls))
 }
@@ -235,7 +255,10 @@ func (s *Scheduler) places() int {
 }
 
 func (s *Scheduler) admits(now time.Time) bool {
-	return s.flights.count < s.limits.Calls && (s.flights.load() < s.places() || s.flights.scoutDue(now, s.limit.typical.value))
+	if s.flights.count >= s.limits.Calls {
+		return false
+	}
+	return s.flights.load() < s.places() || s.flights.scoutDue(now, s.limit.typical.value)
 }
 
 // endWait decides about a call that cannot wait any longer. The limit is a guess, so a live call is
@@ -245,15 +268,22 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 	if now.Before(c.Latest) { // the queue is full
 		calls += s.queue.Len()
 	}
-	if c.live && calls < s.limits.Calls && !s.limit.hopeless(c.Timeout) {
-		s.send(now, c)
-	} else {
+	mayPassLimit := c.live && calls < s.limits.Calls
+	if !mayPassLimit {
 		s.refuse(now, c)
+		return
 	}
+	s.limit.noteOverrun(c.Timeout)
+	if s.limit.hopeless() {
+		s.refuse(now, c)
+		return
+	}
+	s.send(now, c)
 }
 
 func (s *Scheduler) begin(now time.Time, c *Call) {
-	s.flights.begin(now, c, s.flights.load() >= s.places())
+	scout := s.flights.load() >= s.places()
+	s.flights.begin(now, c, scout)
 	c.flight.kind = s.limit.kind(c.Kind)
 	c.flight.retry = c.Retry()
 	c.flight.kind.answers.unanswered++
