@@ -10,19 +10,23 @@ import (
 // maxAppend is the maximum number of publishes in one call of the store.
 const maxAppend = 256
 
-// batch has the publishes of one append.
+// batch has the publishes of one append to the store. While the append waits in the store's queue, the batch is open,
+// and later publishes of the topic join it, so that a burst needs one round trip. The store closes the batch when it
+// takes the append from its queue. With a store that cannot gather publishes, a batch is never open.
 type batch struct {
-	requests []publish.Request // including those that have joined; the lock of the group guards them
+	// requests has all publishes, in the order of the store's results. The lock of the group guards it.
+	requests []publish.Request
 
 	mu     sync.Mutex // guards the fields below, because the store does not have the lock of the group
 	open   bool
-	joined []*meshv1.Publish
+	joined []*meshv1.Publish // the tail of requests that was added after the call of the store
 }
 
 // join adds a publish, unless the batch is full or has left the queue of the store.
 func (b *batch) join(r publish.Request) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if !b.open || len(b.requests) >= maxAppend {
 		return false
 	}

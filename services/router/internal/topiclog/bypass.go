@@ -11,18 +11,26 @@ import (
 const (
 	// bypassTime is the time for which a peer with other rules is expected to return.
 	bypassTime = 10 * time.Minute
-	// maxBypassed is the maximum number of topics of a group that are kept for it.
+	// maxBypassed is the maximum number of topics in a group that [bypass] and [split] remember for a report.
 	maxBypassed = 1000
 )
 
-// bypass protects the logs of peers with other rules, as during a rollback. A message that this
-// router orders is missing in the log that such a peer would continue as the next owner.
+// bypass protects the logs of peers with other history rules, as during a rollback. A message that this router orders
+// bypasses the log that such a peer would continue as the next owner. So this router reports the topic, and the peer
+// invalidates the cursors of its log.
+//
+// A bypass is active from when it sees such a peer until bypassTime after it last saw one. Otherwise it is empty, and
+// records nothing.
 type bypass struct {
 	config *Config
-	until  time.Time                      // zero if no such peer was connected lately
-	topics [ring.Groups]map[string]uint64 // that were ordered here, with the number of the view of their last report
+	// until is when the bypass becomes inactive. It is zero while it is inactive.
+	until time.Time
+	// topics maps each topic that was ordered here to the number of the view in which it was last reported. The lock
+	// of each group guards its map.
+	topics [ring.Groups]map[string]uint64
 }
 
+// differs reports whether a peer keeps histories for other topics, or in another store.
 func (b *bypass) differs(p publish.Peer) bool {
 	rules := p.Hello.GetHistories()
 	if rules == nil {
@@ -40,6 +48,7 @@ func (b *bypass) tick(now time.Time) {
 			b.until = now.Add(bypassTime)
 		}
 	}
+
 	if b.active() && now.After(b.until) {
 		*b = bypass{config: b.config}
 	}
@@ -55,21 +64,26 @@ func (b *bypass) connected(id string) {
 	}
 }
 
-// ordered reports a topic once in each view.
+// ordered reports the topic of a message to the peers. Once in each view is enough, because a peer can continue its
+// log only after a view change.
 func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
 	topics, topic := &b.topics[group], m.GetTopic()
 	if !b.active() || m.GetSkipHistory() || (*topics)[topic] == b.config.Owners.Views {
 		return
 	}
+
+	// A topic that finds no room in the list is reported with each message.
 	listed := (*topics)[topic] != 0
 	if listed || len(*topics) < maxBypassed {
 		set(topics, topic, b.config.Owners.Views)
 	}
+
 	for id := range b.config.Peers {
 		b.report(id, topic)
 	}
 }
 
+// report sends a note about a topic, if the peer's log would lack the messages of this router.
 func (b *bypass) report(id, topic string) {
 	p := b.config.Peers[id]
 	logged := b.config.limits(topic) != nil
@@ -77,8 +91,10 @@ func (b *bypass) report(id, topic string) {
 	if !b.differs(p) || sharesLog {
 		return
 	}
+
 	note := &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
 	if logged {
+		// Two addresses can lead to the same store, which the peer recognizes by its identity.
 		note.Store = b.identity()
 	}
 	b.config.sendNote(id, note)
@@ -92,6 +108,7 @@ func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
 	return note.GetStore() == "" || note.GetStore() != b.identity()
 }
 
+// identity names the store independently of its address. It is empty for logs in memory.
 func (b *bypass) identity() string {
 	if b.config.Store == nil {
 		return ""

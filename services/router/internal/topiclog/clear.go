@@ -15,7 +15,8 @@ func (l *Logs) Clear(topic string, done func(channel.Position, error)) (began bo
 		return false
 	}
 
-	// A router that is cut off, or has another store, may have an older log. It ends that as after a missed message.
+	// A router that is cut off, or has another store, may have an older log with the removed messages. Reporting the
+	// topic as if it had a new message makes that router discard them.
 	group := ring.Group(topic)
 	l.split.appended(group, topic)
 	l.bypass.ordered(group, &meshv1.Broadcast{Topic: topic})
@@ -24,7 +25,8 @@ func (l *Logs) Clear(topic string, done func(channel.Position, error)) (began bo
 	return true
 }
 
-// Clear implements [Log]. It begins a log if there is none, so that one that arrives late meets it, and ends.
+// Clear implements [Log]. It begins a log if there is none. If an older log arrives late, the topic then has two, and
+// [Transfer] discards both, so the removed messages cannot return.
 func (m *memory) Clear(topic string, limits namespace.History, done func(channel.Position, error)) {
 	k := m.open(topic, limits)
 	k.Clear(m.config.Now())

@@ -11,7 +11,7 @@ import (
 // This keeps the position of a quiet topic from expiring.
 const refreshTime = time.Hour
 
-// scope selects topics of a group.
+// scope selects topics of a group. Each scope includes the lower ones.
 type scope uint8
 
 const (
@@ -20,16 +20,22 @@ const (
 	allTopics
 )
 
-// heads has the groups whose heads must be announced.
+// heads schedules the announcements of heads, the latest positions of logs. Without them, a subscriber that has missed
+// the last message of a topic would not notice it until the next one.
+//
+// Events only record that a group is outdated. announce then handles one group at a time, so that publishes can
+// continue in between. It needs exclusive access, whereas the lock of a group suffices to outdate that group.
 type heads struct {
-	config    *Config
+	config *Config
+	// outdated has the topics of each group whose subscribers may not know the head. Only announce lowers a scope.
 	outdated  [ring.Groups]scope
-	lastGroup int // the group that was announced last
+	lastGroup int // the group that announce visited last
 
-	nextRefresh int       // the next group to renew
-	refreshed   time.Time // when the previous one was
+	nextRefresh int       // the group that refresh outdates next
+	refreshed   time.Time // when it outdated the previous one
 }
 
+// extend raises the outdated scope of a group to at least s.
 func (h *heads) extend(group int, s scope) {
 	if h.config.Limits != nil {
 		h.outdated[group] = max(h.outdated[group], s)
@@ -60,11 +66,14 @@ func (h *heads) outdateAll() {
 	}
 }
 
-// reassign follows a change of the view. The subscribers of a topic that stays here know its head, unless
-// another router has ordered it, too. One that has crashed has left its messages only in a store.
+// reassign follows a change of the view. The subscribers of a topic that stays here know its head, unless another
+// router has ordered that topic too. That cannot happen in a planned change. And if a router has crashed, its messages
+// survive only in a store.
 func (h *heads) reassign() {
 	goneWithItsLogs := h.config.Owners.Gone != "" && h.config.Store == nil
 	onlyMoved := h.config.Members.Planned() || goneWithItsLogs
+
+	// The scope movedTopics refers to the previous view, so it cannot cover what is left from an earlier change.
 	for group, earlier := range &h.outdated {
 		if onlyMoved && earlier == noTopics {
 			h.extend(group, movedTopics)
@@ -76,6 +85,7 @@ func (h *heads) reassign() {
 
 func (h *heads) pending() bool { return slices.Max(h.outdated[:]) != noTopics }
 
+// refresh outdates one group after the other, each once in refreshTime.
 func (h *heads) refresh(now time.Time) {
 	if now.Sub(h.refreshed) >= refreshTime/ring.Groups && h.config.Limits != nil {
 		h.extend(h.nextRefresh, allTopics)
@@ -97,6 +107,7 @@ func (h *heads) announce(log Log) bool {
 			h.outdated[h.lastGroup] = noTopics
 		}
 	}
+
 	for _, topic := range topics {
 		limits := h.config.limits(topic)
 		inScope := limits != nil && h.config.Owners.Owns(topic) && h.scopeOf(topic) <= due
@@ -110,5 +121,6 @@ func (h *heads) announce(log Log) bool {
 			}
 		}
 	}
+
 	return len(topics) > 0 && h.outdated[h.lastGroup] == noTopics
 }

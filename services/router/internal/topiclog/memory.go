@@ -25,40 +25,59 @@ const (
 	maxEvictions = 10_000
 )
 
-// memory implements [Log] in the memory of this router.
+// memory implements [Log] in the memory of this router. It has the only copy of each log, and [Transfer] takes a log
+// out when its topic gets another owner.
+//
+// A log begins with a random epoch when its topic is first used. So it is always safe to remove a log: no earlier
+// cursor continues in the next one, and the subscribers refetch their state.
+//
+// Appends may exceed [Config.MemoryBytes] until a tick evicts messages, because eviction needs all groups.
 type memory struct {
-	config        *Config
-	confirmNoLog  func(topic string) bool // reports whether no earlier log of a topic exists
-	groups        [ring.Groups]group
-	bytes         atomic.Int64
-	extraKeyBytes atomic.Int64 // the sum of kept.spare
-	epochs        atomic.Uint64
-	evicted       uint64 // messages
-	cursorEnds    uint32 // calls of [Logs.Doubt]
+	config *Config
+	// confirmNoLog reports whether no earlier log of a topic exists, and queries the routers that may have one.
+	confirmNoLog func(topic string) bool
+	groups       [ring.Groups]group
 
-	nextTrim int       // the next group
-	trimmed  time.Time // when the previous one was
+	// These totals are atomic, because several groups change them at the same time.
+	bytes         atomic.Int64  // the sum of keptLog.bytes
+	extraKeyBytes atomic.Int64  // the sum of keptLog.extraKeyBytes
+	epochs        atomic.Uint64 // epochs that have begun here
+
+	// The other fields change only with exclusive access.
+	evicted    uint64    // messages that were removed to free memory
+	cursorEnds uint32    // how often [Logs.Doubt] has ended all cursors
+	nextTrim   int       // the group that Tick trims next
+	trimmed    time.Time // when it trimmed the previous one
 }
 
+// group has the logs that share a lock.
 type group struct {
 	logs  map[string]*keptLog
-	byAge list.List // of *kept that may have something to evict, sorted by written
+	byAge list.List // each *keptLog that may have something to evict, the least recently written first
 }
 
-// keptLog is a log in memory.
+// keptLog is a log with its bookkeeping. [memory.recount] must follow each change of its size.
 type keptLog struct {
 	*history.Log
 
-	topic         string
-	element       *list.Element // nil if it is not in byAge
-	bytes         int           // that are counted in the total
-	extraKeyBytes int           // bytes by which its keys exceed its messages; only keys of expired messages can
-	written       time.Time     // when it became the last one of byAge
-	needed        time.Time     // time when a subscriber last received its position
-	cursorEnds    uint32        // those of the memory when the epoch began, or the log arrived
-	sites         siteOrder
+	topic   string
+	element *list.Element // its place in group.byAge; nil while it is exempt from eviction
+	bytes   int           // its size, as counted in memory.bytes
+
+	// extraKeyBytes is the amount by which its idempotency keys are larger than its messages. Only keys that have
+	// outlived their messages can cause that.
+	extraKeyBytes int
+
+	written time.Time // when it last moved to the end of group.byAge
+	needed  time.Time // when a subscriber last received its position
+
+	// cursorEnds was the value of memory.cursorEnds when the epoch began, or the log arrived. If the two differ, the
+	// log must be renewed before it is read or handed over.
+	cursorEnds uint32
+	sites      siteOrder
 }
 
+// touch makes k the last candidate for eviction.
 func (g *group) touch(k *keptLog, now time.Time) {
 	k.written = now
 	if k.element == nil {
@@ -67,6 +86,7 @@ func (g *group) touch(k *keptLog, now time.Time) {
 	g.byAge.MoveToBack(k.element)
 }
 
+// exempt hides k from eviction until it is touched again.
 func (g *group) exempt(k *keptLog) {
 	if k.element != nil {
 		g.byAge.Remove(k.element)
@@ -96,6 +116,7 @@ func (m *memory) remove(k *keptLog) {
 	g := &m.groups[ring.Group(k.topic)]
 	g.exempt(k)
 	delete(g.logs, k.topic)
+
 	m.bytes.Add(int64(-k.bytes))
 	m.extraKeyBytes.Add(int64(-k.extraKeyBytes))
 }
@@ -106,7 +127,7 @@ func (m *memory) clear(group int) {
 	}
 }
 
-// recount updates the total after a change of k.
+// recount updates the totals after a change of k, and requests an eviction if they exceed the limit.
 func (m *memory) recount(k *keptLog) {
 	keyBytes := k.Memory() - k.Bytes()
 	extraKeyBytes := max(keyBytes-k.Bytes(), 0)
@@ -114,6 +135,7 @@ func (m *memory) recount(k *keptLog) {
 		m.extraKeyBytes.Add(int64(extraKeyBytes - k.extraKeyBytes))
 		k.extraKeyBytes = extraKeyBytes
 	}
+
 	before := k.bytes
 	k.bytes = topicBytes + len(k.topic) + k.Memory()
 	if k.bytes == before {
@@ -125,6 +147,7 @@ func (m *memory) recount(k *keptLog) {
 	}
 }
 
+// excess returns the bytes above the limit. It is not positive while the logs fit.
 func (m *memory) excess() int {
 	if m.config.MemoryBytes == 0 {
 		return 0
@@ -133,7 +156,7 @@ func (m *memory) excess() int {
 }
 
 // congested reports whether keys of expired messages are about to displace the messages of other
-// topics, and k is one of the causes. Such keys cannot be evicted, because they are promised.
+// topics, and k is one of the causes. Such keys cannot be evicted, because a retry would then be published twice.
 func (m *memory) congested(k *keptLog) bool {
 	share := m.config.MemoryBytes / 16
 	keysExceedShare := k.extraKeyBytes > 0 && share > 0 && m.extraKeyBytes.Load() > share
@@ -156,6 +179,8 @@ func (m *memory) Ready(topic string) bool {
 	if m.get(topic) != nil {
 		return true
 	}
+
+	// A new log must not compete with an earlier one, or miss the messages of other sites from its start.
 	if confirmed := m.confirmNoLog(topic); !confirmed {
 		return false
 	}
@@ -168,6 +193,7 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		m.config.Deliver(r, r.GetBroadcast())
 		return
 	}
+
 	k := m.open(r.Topic(), limits)
 	key := pushkey.Whole(r.Publish)
 	if r.GetSite() != "" && !k.Has(key) {
@@ -176,7 +202,8 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 			return
 		}
 	}
-	// The sender of a chain keeps its messages and repeats them, so it can wait.
+
+	// The sender of a chain, a sequence of ordered publishes, keeps its messages and retries them.
 	canWait := r.GetChain() != 0 && r.GetSite() == ""
 	if canWait && m.congested(k) && !k.Has(key) {
 		m.config.Done(r, publish.Outcome{
@@ -185,17 +212,19 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		})
 		return
 	}
+
 	m.groups[r.Group].touch(k, m.config.Now())
 	b, at := k.Append(r.GetBroadcast(), key, k.written)
 	m.recount(k)
 	if b == nil {
+		// The log knows the key, so this is a retry.
 		m.config.Done(r, publish.Outcome{Owner: m.config.Owners.Self, Position: at, Repeated: true})
 		return
 	}
 	m.config.Deliver(r, b)
 }
 
-// Head implements [Log].
+// Head implements [Log]. The head of a new log does not count as returned, because open has announced it.
 func (m *memory) Head(topic string, limits namespace.History) (channel.Position, bool) {
 	existed := m.get(topic) != nil
 	k := m.open(topic, limits)
@@ -208,8 +237,11 @@ func (m *memory) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 	m.renewIfDue(m.get(req.GetTopic()))
 	k := m.open(req.GetTopic(), limits)
 	k.needed = m.config.Now()
+
 	k.Trim(k.needed)
 	m.recount(k)
+
+	// The page is built now, because the reader runs without the lock.
 	page := k.Page(req)
 	return func(context.Context) (*meshv1.ReadHistoryResponse, error) { return page, nil }
 }
@@ -225,11 +257,12 @@ func (m *memory) Break(topic string, limits namespace.History) {
 // needsRenewal reports whether k may lack messages of an absent router.
 func (m *memory) needsRenewal(k *keptLog) bool { return k.cursorEnds != m.cursorEnds }
 
-// renewIfDue gives such a log its next epoch, and announces that. k may be nil.
+// renewIfDue gives a log that needs renewal its next epoch, and announces that. k may be nil.
 func (m *memory) renewIfDue(k *keptLog) {
 	if k == nil || !m.needsRenewal(k) || m.config.limits(k.topic) == nil {
 		return
 	}
+
 	k.Log = m.renew(k.topic, k.Log)
 	k.cursorEnds = m.cursorEnds
 	m.config.Subscribers.Announce(k.topic, k.Last())
@@ -250,6 +283,7 @@ func (m *memory) renew(topic string, log *history.Log) (renewed *history.Log) {
 		}
 		renewed = history.Receive(renewed, part, *m.config.limits(topic), now)
 	}
+
 	m.epochs.Add(1)
 	return renewed
 }
@@ -266,7 +300,8 @@ func (*memory) Appends(string) bool { return false }
 // AppendsForOthers implements [Log].
 func (*memory) AppendsForOthers() bool { return false }
 
-// Tick implements [Log].
+// Tick implements [Log]. It visits each group once in trimTime, which spreads the work, and also the refetches that
+// renewals cause.
 func (m *memory) Tick(now time.Time) {
 	dueGroups := min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups)
 	for range dueGroups {
@@ -274,15 +309,18 @@ func (m *memory) Tick(now time.Time) {
 			m.renewIfDue(k)
 			used := k.Trim(now)
 			m.recount(k)
+
 			if !used && now.Sub(k.needed) >= history.PositionTTL {
 				m.remove(k)
 			} else if k.element == nil && m.dispensable(k) {
 				m.groups[m.nextTrim].touch(k, now)
 			}
 		}
+
 		m.nextTrim = (m.nextTrim + 1) % ring.Groups
 		m.trimmed = now
 	}
+
 	m.evict(now)
 }
 
@@ -312,6 +350,7 @@ func (m *memory) evict(now time.Time) {
 	}
 }
 
+// oldest returns the first candidate for eviction among all groups, or nil.
 func (m *memory) oldest() (g *group, oldest *keptLog) {
 	for i := range m.groups {
 		front := m.groups[i].byAge.Front()

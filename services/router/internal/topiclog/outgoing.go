@@ -12,33 +12,51 @@ import (
 // share the link, and wait behind at most this much.
 const window = 4 << 20
 
-// outgoing is the side of the previous owner in a [Transfer].
+// outgoing is the side of the previous owner in a [Transfer]. It keeps the logs that have left [memory], and nothing
+// is appended to them meanwhile. Each log is in one of three states:
+//
+//   - It is unsent while it waits in the queue for its new owner.
+//   - It is in flight from when it is sent until that router responds. If the router accepts it, it is removed.
+//   - It is refused otherwise, usually because the views still differ. The next tick queues it again.
+//
+// A log whose link breaks in flight, or that waits for too long, is dropped. That costs its subscribers a refetch,
+// whereas a second copy could give one position to two messages.
+//
+// All fields change only with exclusive access.
 type outgoing struct {
 	config   *Config
 	memory   *memory
 	takeBack func(topic string, log *history.Log) // takes a log whose topic this router owns again
-	groups   [ring.Groups]map[string]*movingLog
-	to       map[string]*queue               // by new owner
-	refused  []*movingLog                    // they are offered again in the next tick
-	queries  map[string]*meshv1.HistoryQuery // without a response, by peer
-	progress time.Time                       // when a peer last confirmed something
 
-	count, bytes int // of all logs
-	lost         uint64
+	// groups has all logs, by topic. The lists in to and refused may still contain logs that were sent or removed
+	// since, which send skips.
+	groups  [ring.Groups]map[string]*movingLog
+	to      map[string]*queue // by new owner
+	refused []*movingLog
+
+	queries  map[string]*meshv1.HistoryQuery // the latest query of each peer, until it is answered
+	progress time.Time                       // when a peer last confirmed a log or a part of one
+
+	count, bytes int    // the totals of the logs in groups
+	lost         uint64 // logs that were dropped, or that arrived and could not be continued
 }
 
 // movingLog is a log that belongs to another router.
 type movingLog struct {
 	*keptLog
 
-	disowned     time.Time // when another router became the owner
-	sentTo       string    // router that has not responded yet; "" for none
-	couldRespond bool      // that router had its link to this one then; otherwise its response may be lost
+	disowned time.Time // when another router became the owner
+	sentTo   string    // the receiver while the log is in flight, and otherwise ""
+
+	// couldRespond is set if the receiver's own stream to this router was up when the log was sent. Otherwise its
+	// response may be lost.
+	couldRespond bool
 }
 
+// queue has the logs for one new owner.
 type queue struct {
 	unsent   []*movingLog
-	inFlight int // bytes
+	inFlight int // bytes that count against the window
 }
 
 func (o *outgoing) get(topic string) *movingLog { return o.groups[ring.Group(topic)][topic] }
@@ -59,6 +77,7 @@ func (o *outgoing) add(l *movingLog) {
 func (o *outgoing) remove(l *movingLog) {
 	o.freeWindow(l)
 	delete(o.groups[ring.Group(l.topic)], l.topic)
+
 	o.count--
 	o.bytes -= l.bytes
 	if o.count == 0 {
@@ -74,6 +93,7 @@ func (o *outgoing) freeWindow(l *movingLog) {
 	}
 }
 
+// drop gives up the log of a topic, and counts it as lost.
 func (o *outgoing) drop(topic string) {
 	if l := o.get(topic); l != nil {
 		o.remove(l)
@@ -102,6 +122,7 @@ func (o *outgoing) reassign() {
 	for _, queue := range o.to {
 		queue.unsent = nil
 	}
+
 	for _, logs := range &o.groups {
 		for _, l := range logs {
 			o.offer(l)
@@ -111,6 +132,7 @@ func (o *outgoing) reassign() {
 
 func (o *outgoing) needsSending(l *movingLog) bool { return o.get(l.topic) == l && l.sentTo == "" }
 
+// offer queues a log for its owner in the current view.
 func (o *outgoing) offer(l *movingLog) {
 	queue := o.queueFor(o.config.Owners.Ring.Owner(l.topic))
 	queue.unsent = append(queue.unsent, l)
@@ -130,16 +152,21 @@ func (o *outgoing) reachable(owner string) bool {
 	return o.config.Peers[owner].Link != nil || owner == o.config.Owners.Self
 }
 
+// send hands a log to its owner, which may be this router again.
 func (o *outgoing) send(l *movingLog, owner string) {
 	if !o.needsSending(l) {
 		return
 	}
+
+	// The new owner would not know that the cursors of this log must end.
 	if o.config.limits(l.topic) != nil && o.memory.needsRenewal(l.keptLog) {
 		l.Log = o.memory.renew(l.topic, l.Log)
 		l.cursorEnds = o.memory.cursorEnds
 	}
+
 	switch {
 	case o.config.Sites != nil && !o.config.Sites.Complete(l.topic):
+		// The log may lack a message of another site.
 		o.drop(l.topic)
 	case owner == o.config.Owners.Self:
 		o.remove(l)
@@ -154,6 +181,7 @@ func (o *outgoing) send(l *movingLog, owner string) {
 	}
 }
 
+// handle processes a peer's responses to logs, and its queries.
 func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 	for _, r := range m.GetHistoryResponses() {
 		l := o.get(r.GetTopic())
@@ -168,9 +196,11 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 			o.refused = append(o.refused, l)
 		}
 	}
+
 	if q := m.GetHistoryQuery(); q != nil {
 		o.queries[from] = q
 	}
+
 	for _, note := range m.GetHistoryNotes() {
 		l := o.get(note.GetTopic())
 		switch {
@@ -193,7 +223,7 @@ func (o *outgoing) canAnswer(from string, q *meshv1.HistoryQuery) bool {
 	return q != nil && q.GetView() == o.config.Owners.Ring.Hash() && o.config.Peers[from].Link != nil
 }
 
-// respond responds to the queries when no log is left.
+// respond answers the queries when no log is left. An earlier response would let a new owner begin a second log.
 func (o *outgoing) respond() {
 	for id, q := range o.queries {
 		if o.idle() && o.canAnswer(id, q) {
@@ -221,10 +251,12 @@ func (o *outgoing) tick(now time.Time) {
 	if !o.idle() && now.Sub(o.progress) >= KeepTime {
 		o.dropIf(func(l *movingLog) bool { return o.expired(l, now) })
 	}
+
 	for _, l := range o.refused {
 		o.offer(l)
 	}
 	o.refused = nil
+
 	for owner, queue := range o.to {
 		o.fill(owner, queue)
 	}

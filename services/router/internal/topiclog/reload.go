@@ -10,12 +10,13 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// replacedRules has the rules before the latest reload that changed which topics have a history.
+// replacedRules has the rules before the latest reload that changed which topics have a history. Routers reload one
+// after the other, so a log or a report of a peer can still be based on them. Only [Logs.Reload] sets them.
 type replacedRules struct {
-	limits   func(topic string) *namespace.History // may be nil
+	limits   func(topic string) *namespace.History // nil if no topic had a history
 	rules    *meshv1.HistoryRules
-	replaced time.Time // zero if there was no such reload
-	view     uint64    // number of the view at that time
+	replaced time.Time // when the reload happened; zero if there was none
+	view     uint64    // the number of the view at that time
 }
 
 // gained reports whether that reload may have given a topic its history.
@@ -36,6 +37,7 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 	before := *c
 	c.Limits = limits
 	c.Rules = rules
+
 	for g := range l.memory.groups {
 		for topic, k := range l.memory.groups[g].logs {
 			if newLimits := c.limits(topic); newLimits == nil {
@@ -44,20 +46,25 @@ func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv
 				k.SetLimits(*newLimits) // the next append, read or tick applies them
 			}
 		}
+
 		for topic, m := range l.Transfer.out.groups[g] {
 			if c.limits(topic) == nil {
 				l.Transfer.out.remove(m)
 			}
 		}
+
+		// A topic that gains or loses its history needs another report to the peers with its next message.
 		maps.DeleteFunc(l.bypass.topics[g], func(topic string, _ uint64) bool {
 			hadHistory := before.limits(topic) != nil
 			hasHistory := c.limits(topic) != nil
 			return hadHistory != hasHistory
 		})
 	}
+
 	if proto.Equal(before.Rules, rules) {
 		return false
 	}
+
 	c.beforeReload = replacedRules{limits: before.Limits, rules: before.Rules, replaced: c.Now(), view: c.Owners.Views}
 	l.bypass.tick(c.Now())
 	l.heads.outdateAll()
@@ -77,9 +84,9 @@ func (l *Logs) OwnerAgrees(topic string) bool {
 	return owner == l.config.Owners.Self || proto.Equal(l.config.Peers[owner].Hello.GetHistories(), l.config.Rules)
 }
 
-// hasNoCursors reports whether no router can have issued a position of a topic that a peer has bypassed:
-// the topic got its history here while that peer had it without one, and no owner has changed since.
-// A gap would only hit the subscribers that follow the log as soon as the peer reloads too.
+// hasNoCursors reports whether a peer's report of a bypassed log can be ignored, because no router can have issued a
+// position of the topic. That is so if a reload gave the topic its history here, the peer still has the rules from
+// before, and no owner has changed since. Breaking the log would only cause needless refetches once the peer reloads.
 func (c *Config) hasNoCursors(topic, peer string) bool {
 	gainedInThisView := c.beforeReload.gained(topic) && c.beforeReload.view == c.Owners.Views
 	return gainedInThisView && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.beforeReload.rules)

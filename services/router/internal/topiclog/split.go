@@ -10,29 +10,38 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// split protects the logs of routers that left the view without notice. Such a router may only be
-// cut off, and have logs of the same topics in its memory. They end when two logs meet, but the log
-// here can end earlier. So the router receives the topics that it has missed when it returns.
-// A link can break with that list, so it is kept until the router has responded to the query of a
-// [Transfer], which follows the list on each link.
+// split protects the logs of routers that left the view without notice. Such a router may only be behind a network
+// partition, and still have logs of the topics that this router now orders. [Transfer] discards two logs of a topic
+// when they meet, but the log here can be gone by then, and the outdated one would continue. So this router lists the
+// topics that the other one misses, and reports them when it returns.
 //
-// The lists of topics are limited in size and time. Beyond that, the router receives their groups.
+// A router that has left is in one of three states:
+//
+//   - It is absent at first, and its list grows. Beyond maxBypassed topics of a group, the list names the whole group.
+//   - Its absence expires after bypassTime. The list is then dropped to bound the memory. If the router returns, it
+//     receives all groups that have had a message since it left.
+//   - It has returned when it is in the view, and its link has carried the list. That link can still break, so the
+//     list is kept until the router responds to the query of a [Transfer], which follows the list on each link.
+//
+// A router that restarts has no logs, and is forgotten. appended needs the lock of its group, and the other methods
+// need exclusive access.
 type split struct {
 	config   *Config
 	in       *incoming
 	absences map[ring.Member]*absence
-	expired  map[ring.Member]uint64 // absences without their topics, by the number of their first view
-	written  [ring.Groups]uint64    // number of the view of the last message in each group
+	expired  map[ring.Member]uint64 // absence.view of each expired absence
+	written  [ring.Groups]uint64    // the number of the view in which each group had its last message
 }
 
 // wholeGroup stands in a list for all topics of a group. No topic has this name.
 const wholeGroup = ""
 
+// absence lists the topics in which one router has missed messages.
 type absence struct {
 	since  time.Time
-	view   uint64                       // number of the first one without the router
+	view   uint64                       // the number of the first view without the router
 	topics [ring.Groups]map[string]bool // true if link has carried the topic since its last message
-	link   publish.Link                 // of the last report
+	link   publish.Link                 // the link of the last report; nil before the first one
 }
 
 // reassign follows a change of the view.
@@ -40,6 +49,7 @@ func (s *split) reassign() {
 	if s.config.Store != nil { // both sides of a split append to the same logs
 		return
 	}
+
 	owners := s.config.Owners
 	for _, m := range owners.Before.Members() {
 		left := m.ID != owners.Self && !owners.Ring.Has(m.ID)
@@ -48,6 +58,7 @@ func (s *split) reassign() {
 			s.absences[m] = &absence{since: s.config.Now(), view: owners.Views}
 		}
 	}
+
 	s.report(s.inView)
 }
 
@@ -65,27 +76,33 @@ func (s *split) connected(id string) {
 	s.report(func(m ring.Member) bool { return m == peer })
 }
 
-// appended records a message of a log.
+// appended adds the topic of a message to the list of each absent router.
 func (s *split) appended(group int, topic string) {
 	s.written[group] = s.config.Owners.Views
+
 	for m, a := range s.absences {
 		switch {
 		case len(a.topics[group]) < maxBypassed:
 			set(&a.topics[group], topic, false)
-		case !a.topics[group][wholeGroup] || !s.returned(m, a): // a repetition would end the logs handed over since
+		case !a.topics[group][wholeGroup] || !s.returned(m, a):
+			// A router that has returned receives a group only once. A second report would end the logs that were
+			// handed over to it since.
 			a.topics[group][wholeGroup] = false
 		}
 	}
 }
 
+// report sends their lists to the selected routers, if they have a link.
 func (s *split) report(to func(ring.Member) bool) {
 	due := func(m ring.Member) bool { return to(m) && s.config.Peers[m.ID].Link != nil }
+
 	for m, view := range s.expired {
 		if due(m) {
 			delete(s.expired, m)
 			s.absences[m] = s.groupsSince(view)
 		}
 	}
+
 	for m, a := range s.absences {
 		if due(m) {
 			s.send(m.ID, a)
@@ -130,9 +147,10 @@ func missedNote(group int, topic string) *meshv1.HistoryNote {
 	return &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
 }
 
-// tick forgets the routers that have their lists or have restarted, and the topics of those that will hardly return.
+// tick forgets the routers that have confirmed their lists or have restarted, and lets old absences expire.
 func (s *split) tick(now time.Time) {
 	restarted := func(m ring.Member) bool { return s.config.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
+
 	for m, a := range s.absences {
 		old := now.Sub(a.since) > bypassTime
 		switch {
@@ -147,5 +165,6 @@ func (s *split) tick(now time.Time) {
 			delete(s.absences, m)
 		}
 	}
+
 	maps.DeleteFunc(s.expired, func(m ring.Member, _ uint64) bool { return restarted(m) })
 }

@@ -15,39 +15,57 @@ import (
 // stored implements [Log] with a store. The store decides the order, and the owner delivers what
 // it has added. If two routers both act as the owner for a moment, each delivers only a part,
 // and subscribers read the rest. stored_append.go has the appends, and stored_heads.go the reads of heads.
+//
+// Only a [Reader] waits for the store. All other calls return at once, and the store calls back from another goroutine,
+// which takes the lock of the topic's group with [Config.Lock]. By then, the topic may have another owner.
 type stored struct {
 	config  *Config
 	heads   *heads
 	bypass  *bypass
 	writers *historystore.Writers
-	groups  [ring.Groups]map[string]*topicWork
 
-	headReads    atomic.Int64 // in progress
-	lastRound    time.Time    // when failed checks were last retried
-	retriedGroup int          // the group with which that ended
-	reread       time.Time    // when all heads were last outdated because other routers may append
-	generation   uint64
+	groups    [ring.Groups]map[string]*topicWork // only the topics with unfinished work
+	headReads atomic.Int64                       // reads of heads that are in progress, in all groups
+
+	// Only Tick uses these fields.
+	lastRound    time.Time // when it last retried what has failed
+	retriedGroup int       // the group at which the retries of head reads stopped
+	reread       time.Time // when all heads were last outdated because other routers may append
+	generation   uint64    // the store's generation, which changes when heads may have changed without an append
 }
 
-// topicWork has the unfinished work of one topic.
+// topicWork is what one topic still has to do in the store. At most one append and one read of the head are in progress
+// at a time. The single append keeps the publishes in order. The lock of the group guards all fields.
 type topicWork struct {
 	topic  string
 	group  int
 	limits namespace.History
 
-	waiting      []publish.Request
-	batch        *batch // of the append in progress; nil if that marks a gap
-	appending    bool
-	headRequests int       // requests for the head since the current read of it began, including that one
-	headFailed   bool      // the latest read of the head has failed
-	uncertain    bool      // a failed append may have added messages
-	lateUntil    time.Time // until when it may still add them; zero if the head was read after that time
-	gaps         int       // calls of Break that the store has not confirmed
+	// waiting has the publishes behind the append in progress, the oldest first. They count against [Config.Budget],
+	// as do those in batch. While appending is set, batch has the publishes of that append, or is nil for a gap.
+	waiting   []publish.Request
+	batch     *batch
+	appending bool
+
+	// headRequests counts the request that began the current read of the head, and those since. It is 0 between reads.
+	// headFailed is set if the latest read has failed, so that Tick retries it.
+	headRequests int
+	headFailed   bool
+
+	// uncertain is set if a failed append may have added messages, until that is reported to the subscribers. The
+	// store may still run that append until lateUntil. Tick then clears lateUntil, and sets uncertain once more.
+	uncertain bool
+	lateUntil time.Time
+
+	// gaps counts the calls of Break that the store has not confirmed. No read begins meanwhile, because it could
+	// continue a cursor across a missing message.
+	gaps int
 }
 
 // mayStillAppend reports whether an append is in progress, or one that has failed can still take effect.
 func (w *topicWork) mayStillAppend() bool { return w.appending || !w.lateUntil.IsZero() }
 
+// open returns the work of a topic, which it creates if there is none.
 func (s *stored) open(topic string, limits namespace.History) *topicWork {
 	g := ring.Group(topic)
 	work := s.groups[g][topic]
@@ -55,6 +73,8 @@ func (s *stored) open(topic string, limits namespace.History) *topicWork {
 		work = &topicWork{topic: topic, group: g}
 		set(&s.groups[g], topic, work)
 	}
+
+	// After a reload has removed the history, the remaining work keeps the last limits.
 	if limits.Enabled() {
 		work.limits = limits
 	}
@@ -69,13 +89,14 @@ func (s *stored) forgetIfDone(work *topicWork) {
 	}
 }
 
-// Ready implements [Log]. Both sides of a split append to the same logs, unless their rules differ. Then
+// Ready implements [Log]. Both sides of a network partition append to the same logs, unless their rules differ. Then
 // the side that is cut off must not acknowledge messages that the logs of the other side will lack.
 // So the logs wait until a lost router has noticed that it is cut off.
 func (s *stored) Ready(string) bool {
 	if !s.bypass.active() {
 		return true
 	}
+
 	now := s.config.Now()
 	if !s.config.Members.Yielded(now) {
 		return false
@@ -88,6 +109,7 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 	if work := s.groups[ring.Group(req.GetTopic())][req.GetTopic()]; work != nil && work.gaps > 0 {
 		return nil
 	}
+
 	lacks := func() bool { return s.config.Sites != nil && s.config.Sites.Lacks(req.GetTopic()) }
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
 		lackedBefore := lacks()
@@ -96,7 +118,9 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 		if !continuesCursor {
 			return page, err
 		}
-		// The page could skip a message, so its messages count as expired. The gap will follow the head.
+
+		// The page could skip a message of another site, for which the store has no gap yet. Reporting the messages
+		// as expired makes the subscriber refetch. An empty page is safe, because the gap will follow the head.
 		if lackedBefore || lacks() {
 			page.Messages = nil
 			page.Complete = false
@@ -113,8 +137,10 @@ func (s *stored) Reassign() {
 	}
 	s.compareWriters(s.config.Now())
 	s.config.Store.Failover.Forget(func(topic string) bool { return view.Owner(topic) != self })
+
+	// The report for a topic that has moved cannot wait: this router may stop before the store works again.
 	s.each(func(work *topicWork) {
-		if view.Owner(work.topic) != self { // this router may stop before the store works again
+		if view.Owner(work.topic) != self {
 			s.reportUncertainAppend(work)
 			s.forgetIfDone(work)
 		}
@@ -135,18 +161,23 @@ func (s *stored) Tick(now time.Time) {
 		s.generation = generation
 		s.heads.outdateAll()
 	}
+
 	if now.Sub(s.lastRound) < roundInterval {
 		return
 	}
 	s.lastRound = now
+
 	s.each(func(work *topicWork) {
 		if !work.lateUntil.IsZero() && now.After(work.lateUntil) {
+			// The failed append may have run since the last read of the head, but it cannot run after the next one.
 			work.lateUntil = time.Time{}
 			s.noteUncertainAppend(work)
 		}
 		s.appendGap(work)
 	})
 	s.retryHeadReads()
+
+	// Subscribers learn of the appends of other routers only from the heads.
 	s.compareWriters(now)
 	if s.heads.pending() {
 		return

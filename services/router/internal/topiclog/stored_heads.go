@@ -19,14 +19,15 @@ const (
 	roundInterval = time.Second
 	// unreleasedTime is the time in which the calls of a previous owner end, if it has not released its topics.
 	unreleasedTime = 6 * time.Second
-	// A router that gossip has dropped may be cut off with some edges, and append for any time. Up to
-	// 0.5.0, it does not register. The pause between two rounds is this fraction of the time since then.
+	// lostFraction spaces the rounds after gossip has dropped a router: the pause is the time since then, divided by
+	// this number. The rounds never end, because that router may be cut off with some edges, and keep appending. Up to
+	// release 0.5.0, it does not register as a writer in the store.
 	lostFraction = 4
 )
 
-// noteUncertainAppend records that a failed append may have added messages. The owner reports that when the store works again, so
-// that subscribers can read from it. A former owner reports it at once, before it releases the topic: it may never
-// reach the store again, and a later report would interrupt subscriptions that have begun since.
+// noteUncertainAppend records that a failed append may have added messages. The owner reports that when the store works
+// again, so that subscribers can read from it. A previous owner reports it at once, before it releases the topic: it
+// may never reach the store again, and a later report would interrupt subscriptions that have begun since.
 func (s *stored) noteUncertainAppend(work *topicWork) {
 	work.uncertain = true
 	if !s.config.Owners.Owns(work.topic) {
@@ -35,10 +36,12 @@ func (s *stored) noteUncertainAppend(work *topicWork) {
 	}
 }
 
+// reportUncertainAppend notifies the subscribers and the other sites, if such an append is still unreported.
 func (s *stored) reportUncertainAppend(work *topicWork) {
 	if !work.uncertain {
 		return
 	}
+
 	work.uncertain = false
 	s.config.Subscribers.Doubt(work.topic)
 	if s.config.Sites != nil {
@@ -52,12 +55,14 @@ func (s *stored) Head(topic string, limits namespace.History) (channel.Position,
 	return channel.Position{}, false
 }
 
-// readHead reads the head of t and announces it.
+// readHead reads the head of a topic from the store, and announces it. All requests that arrive during a read share
+// one further read, because the result of the first may be too old for them.
 func (s *stored) readHead(work *topicWork) {
 	work.headRequests++
 	if work.headRequests > 1 {
 		return
 	}
+
 	s.headReads.Add(1)
 	s.config.Store.Last(work.topic, work.limits, func(at channel.Position, err error) {
 		s.config.Lock(work.group, func() {
@@ -65,6 +70,7 @@ func (s *stored) readHead(work *topicWork) {
 			work.headRequests = 0
 			work.headFailed = err != nil
 			s.headReads.Add(-1)
+
 			switch {
 			case err != nil: // Tick retries it
 			case requestedAgain:
@@ -78,8 +84,8 @@ func (s *stored) readHead(work *topicWork) {
 	})
 }
 
-// retryHeadReads reads the heads that a failure has left unknown. The topics of a dead Redis shard keep failing, so they
-// leave half of the reads to the other topics, and the groups take turns.
+// retryHeadReads reads the heads that a failure has left unknown. The topics of a dead Redis shard keep failing, so
+// retries use only half of maxHeadReads, and each round continues with the next group.
 func (s *stored) retryHeadReads() {
 	for range ring.Groups {
 		s.retriedGroup = (s.retriedGroup + 1) % ring.Groups
@@ -88,6 +94,7 @@ func (s *stored) retryHeadReads() {
 				work.headFailed = false
 				s.forgetIfDone(work)
 			}
+
 			headUnknown := work.headFailed || work.uncertain
 			if headUnknown && work.headRequests == 0 {
 				if s.headReads.Load() >= maxHeadReads/2 {
@@ -103,6 +110,8 @@ func (s *stored) headIsAwaited(topic string) bool {
 	return s.config.Owners.Owns(topic) && s.config.Subscribers.Has(topic)
 }
 
+// compareWriters compares the routers that gossip lists with those that have registered as writers in the store. That
+// reveals a router that appends from outside the view.
 func (s *stored) compareWriters(now time.Time) {
 	members, owners := s.config.Members, s.config.Owners
 	fleet := historystore.Fleet{Unsettled: s.unsettled(now), State: func(m ring.Member) meshv1.State {
@@ -114,6 +123,7 @@ func (s *stored) compareWriters(now time.Time) {
 	if s.config.Limits != nil && owners.Ring.Has(owners.Self) {
 		fleet.Self = ring.Member{ID: owners.Self, Incarnation: members.Router(owners.Self).GetIncarnation()}
 	}
+
 	s.writers.Compare(fleet, now)
 }
 
@@ -129,6 +139,7 @@ func (s *stored) othersAppend(now time.Time) bool {
 	if sitesWithoutProof || s.unsettled(now) {
 		return true
 	}
+
 	lost := s.config.Members.LostAt()
 	return !lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction
 }

@@ -19,15 +19,18 @@ type Trace interface {
 	Read(ctx context.Context, req *meshv1.ReadHistoryRequest) func(*meshv1.ReadHistoryResponse, error)
 }
 
-// traceOutcomes ends the trace of each request when it leaves the logs.
+// traceOutcomes wraps Deliver and Done so that they end the trace of a request, which tracedAppend has put into its
+// field Stored. Every request leaves the logs through one of the two.
 func (c *Config) traceOutcomes() {
 	deliver, done := c.Deliver, c.Done
+
 	c.Deliver = func(r publish.Request, b *meshv1.Broadcast) {
 		if r.Stored != nil {
 			r.Stored(publish.Outcome{Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}})
 		}
 		deliver(r, b)
 	}
+
 	c.Done = func(r publish.Request, o publish.Outcome) {
 		if r.Stored != nil {
 			r.Stored(o)
@@ -42,6 +45,7 @@ func (l *Logs) tracedAppend(r publish.Request) publish.Request {
 	if len(b.GetTrace()) == 0 || l.config.Trace == nil {
 		return r
 	}
+
 	s, inStore := l.log.(*stored)
 	switch {
 	case !inStore:
@@ -58,6 +62,7 @@ func (l *Logs) tracedRead(req *meshv1.ReadHistoryRequest, read Reader) Reader {
 	if read == nil || l.config.Store == nil || l.config.Trace == nil {
 		return read
 	}
+
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
 		end := l.config.Trace.Read(ctx, req)
 		page, err := read(ctx)

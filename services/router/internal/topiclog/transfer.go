@@ -37,14 +37,18 @@ func (c *Config) extendWait(wait time.Duration) time.Duration { return c.Members
 // If a link breaks, it is unknown whether a log arrived. The sender then deletes it, so that
 // there are never two. Should two meet nevertheless, a new epoch begins, because each of them
 // may lack messages of the other.
+//
+// awaits and confirmNoLog need the lock of the topic's group, and all other methods need exclusive access.
 type Transfer struct {
-	config     *Config
-	memory     *memory
-	heads      *heads
-	bypass     *bypass
-	in         *incoming
-	out        *outgoing
-	cursorEnds uint32 // those of the memory when this router began to wait for logs
+	config *Config
+	memory *memory
+	heads  *heads
+	bypass *bypass
+	in     *incoming
+	out    *outgoing
+
+	// cursorEnds was the value of memory.cursorEnds when this router began to wait for logs.
+	cursorEnds uint32
 }
 
 func newTransfer(c *Config, m *memory, h *heads, b *bypass) *Transfer {
@@ -65,6 +69,7 @@ func (t *Transfer) begin() {
 	if t.config.Limits == nil || t.config.Store != nil {
 		return
 	}
+
 	now := t.config.Now()
 	for g := range t.memory.groups {
 		for topic, k := range t.memory.groups[g].logs {
@@ -75,6 +80,7 @@ func (t *Transfer) begin() {
 		}
 	}
 	t.out.reassign()
+
 	if t.in.converged {
 		t.cursorEnds = t.memory.cursorEnds
 	}
@@ -84,7 +90,7 @@ func (t *Transfer) begin() {
 // awaits reports whether the log of a topic may still arrive.
 func (t *Transfer) awaits(topic string) bool { return !t.in.converged && t.memory.get(topic) == nil }
 
-// confirmNoLog reports whether no router has a log of a topic that this router owns.
+// confirmNoLog reports whether no router has a log of a topic that this router owns. It queries those that may.
 func (t *Transfer) confirmNoLog(topic string) bool {
 	return t.out.get(topic) == nil && t.in.confirmNoLog(topic)
 }
@@ -96,6 +102,7 @@ func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 		if part.GetLast() {
 			responses = append(responses, &meshv1.HistoryResponse{Topic: part.GetTopic(), Accepted: accepted})
 		} else {
+			// This shows progress, so that the sender does not give up a large log.
 			t.config.sendNote(from, &meshv1.HistoryNote{
 				Topic: part.GetTopic(),
 				Note:  &meshv1.HistoryNote_Receiving{Receiving: true},
@@ -105,30 +112,36 @@ func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 	if responses != nil {
 		t.config.Peers.Send(from, &meshv1.PeerRequest{HistoryResponses: responses})
 	}
+
 	t.in.handle(from, m)
 	t.out.handle(from, m)
 }
 
-// receive reports whether the sender must delete its copy after the last part.
+// receive takes one part of a log. It reports whether the sender must delete its copy after the last part.
 func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool) {
 	topic := part.GetTopic()
 	accepted = t.config.Owners.Owns(topic) && t.out.get(topic) == nil
+
 	limits := t.config.limits(topic)
 	cannotContinue := limits == nil || t.config.Store != nil || t.config.missedLately(topic)
 	if cannotContinue {
 		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
 			t.out.lost++
-			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic}) // a router that was cut off may return with another log
+			// A router that was cut off may return with another log of this topic.
+			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic})
 		}
 		return accepted
 	}
+
 	log := t.in.receive(from, part, *limits)
 	switch {
 	case log == nil || !accepted:
 	case t.memory.get(topic) != nil:
+		// The topic has two logs, and each may lack messages of the other.
 		t.memory.Break(topic, *limits)
-	case t.cursorEnds != t.memory.cursorEnds: // it may have left its sender before the doubt, and would escape it
+	case t.cursorEnds != t.memory.cursorEnds:
+		// All cursors were ended during this transfer, and a log that was on its way must not escape that.
 		t.adopt(topic, t.memory.renew(topic, log))
 	default:
 		t.adopt(topic, log)
@@ -144,6 +157,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 	log.SetLimits(limits) // a reload may have changed them on its way
 	k := t.memory.put(topic, log)
 	t.heads.outdateTopic(topic)
+
 	if t.config.Sites == nil {
 		return
 	}
@@ -152,6 +166,8 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 		t.memory.Break(topic, limits)
 		return
 	}
+
+	// The previous owner has appended the recent publishes up to the last one whose key the log knows.
 	next := len(recent)
 	for next > 0 && !log.Has(pushkey.Whole(recent[next-1])) {
 		next--
