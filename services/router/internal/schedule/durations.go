@@ -23,30 +23,33 @@ type mean[T time.Duration | float64] struct {
 
 func (m *mean[T]) add(x T) { m.follow(x, m.count) }
 
-// follow adds a value, beside which the earlier ones count at most n times.
+// follow adds a value to a moving average, in which the earlier values together weigh at most window times as much.
 func (m *mean[T]) follow(x T, window int) {
 	m.count = min(m.count, window) + 1
 	m.value += (x - m.value) / T(m.count)
 }
 
-// kind has what is known about one kind of calls.
+// kind has the durations of one [Kind] of calls. Its responses form groups of groupSize, and the fastest of each group
+// is a sample.
 type kind struct {
-	baseline time.Duration // of samples without a queue; 0 if it is unknown
+	// These fields outlast a round.
+	baseline time.Duration // how long a sample takes without a queue; 0 if that is unknown
 	reached  time.Time     // when the latest of the answered calls was sent
-	previous time.Duration // of the latest call that counts
+	previous time.Duration // the duration of the latest call that was not overtaken
 	answers  answers
 
-	samples mean[time.Duration] // of the current round
-	fastest time.Duration       // of the current group
-	grouped int                 // its size so far
+	// These fields begin anew in each round.
+	samples mean[time.Duration]
+	fastest time.Duration // the shortest duration in the current group
+	grouped int           // the size of that group so far
 }
 
-// round has the calls since the latest decision.
+// round summarizes the responses since the latest decision about the limit.
 type round struct {
 	began time.Time
-	took  mean[time.Duration] // of all calls
-	wait  mean[time.Duration] // of the samples
-	load  mean[float64]       // when these were sent
+	took  mean[time.Duration] // the duration of all calls
+	wait  mean[time.Duration] // by how much the samples exceeded their baselines; it can be negative
+	load  mean[float64]       // the calls at the backend when a call was sent, unless that was overtaken
 	held  bool                // a call has waited at the router
 }
 
@@ -59,35 +62,44 @@ func (r round) stretch() float64 {
 // workers returns how many of the calls the backend has worked on at a time.
 func (r round) workers() float64 { return r.load.value / r.stretch() }
 
-// durations estimates the queue of a backend. A queue delays every call, and slow work only some. So
-// the wait is the time by which even the fastest of a few calls exceeds the baseline of its kind.
+// durations estimates how long calls wait inside a backend, which does not report that. A queue delays every call,
+// and slow work only some. So the wait is the time by which even the fastest of a few calls exceeds the baseline of
+// its kind.
+//
+// A known baseline can fall with any sample, but it rises only in learn. So a lasting queue does not become the norm.
 type durations struct {
 	kinds   map[Kind]*kind
-	typical mean[time.Duration] // of the latest calls; 0 before the first response
-	noise   mean[time.Duration] // difference between calls in a row, which meet the same queue
-	wait    time.Duration       // of the latest call
-	round   round
-	last    round // the latest one that had samples
+	typical mean[time.Duration] // the duration of the latest calls; 0 before the first response
+	noise   mean[time.Duration] // the difference between calls in a row, which meet the same queue
+	wait    time.Duration       // by how much the latest call exceeded its baseline
+	round   round               // the round in progress
+	last    round               // the latest finished round that had samples
 }
 
+// kind returns the record of a kind, which it creates on first use.
 func (d *durations) kind(name Kind) *kind {
 	if d.kinds[name] == nil && len(d.kinds) >= maxKinds {
 		name = Kind{}
 	}
 	if d.kinds[name] == nil {
-		name.Event = strings.Clone(name.Event) // it may be a part of a long one
+		// A substring would keep the whole of a long event name in memory.
+		name.Event = strings.Clone(name.Event)
 		d.kinds[name] = &kind{}
 	}
 	return d.kinds[name]
 }
 
+// record adds the duration of an answered call to the round.
 func (d *durations) record(f *flight, took time.Duration) {
+	// The first call of a kind has probably waited as long as the call before it.
 	k := f.kind
 	k.baseline = cmp.Or(k.baseline, max(took-d.wait, took/groupSize))
+
 	d.round.took.add(took)
 	if k.reached.Sub(f.sent) > batchTime { // a call that a later one has overtaken was slow by itself
 		return
 	}
+
 	d.noise.follow((took - cmp.Or(k.previous, took)).Abs(), meanWindow/2)
 	d.wait = max(took-k.baseline, 0)
 	d.round.load.add(float64(f.load))
@@ -95,11 +107,13 @@ func (d *durations) record(f *flight, took time.Duration) {
 		k.reached = f.sent
 	}
 	k.previous = took
+
 	k.fastest = min(cmp.Or(k.fastest, took), took)
 	k.grouped++
 	if k.grouped < groupSize {
 		return
 	}
+
 	k.samples.add(k.fastest)
 	d.round.wait.add(k.fastest - k.baseline)
 	if k.fastest < k.baseline/2 { // the backend has become faster
@@ -123,7 +137,7 @@ func (d *durations) gain() float64 {
 	return 1 + float64(saved)/float64(d.round.took.value+jitter)
 }
 
-// learn takes the calls of the round as calls that did not wait.
+// learn updates the baselines from the current round. The caller has concluded that its calls met no queue.
 func (d *durations) learn() {
 	clearChange := d.round.wait.value.Abs() > d.round.took.value/3
 	for _, k := range d.kinds {
@@ -136,14 +150,17 @@ func (d *durations) learn() {
 			k.baseline = max(k.baseline, k.previous-max(d.timeSaved(), 0)-2*d.noise.value)
 		}
 	}
+
 	d.wait = 0
 	d.round.wait.value = 0
 }
 
+// endRound begins the next round. Incomplete groups are dropped, so that no sample mixes the calls of two rounds.
 func (d *durations) endRound(now time.Time) {
 	for _, k := range d.kinds {
 		*k = kind{baseline: k.baseline, reached: k.reached, previous: k.previous, answers: k.answers}
 	}
+
 	if d.round.wait.count > 0 {
 		d.last = d.round
 	}

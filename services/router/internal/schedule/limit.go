@@ -33,42 +33,51 @@ const (
 	minPeriod     = 4 * time.Second        // between two measurements
 )
 
-// limit finds the number of concurrent calls that a backend can work on.
+// limit finds the number of concurrent calls that a backend can work on. A queue in the backend and slower work look
+// alike, so it experiments: if calls become faster when it sends fewer, they have waited in a queue.
+//
+// It moves between the values of [state]. This file has the changes that time and timeouts cause, and rounds.go those
+// that follow a round of responses. Each change goes through enter, which begins a new round.
 type limit struct {
 	durations
 	demand
 	overload
 
 	state      state
-	afterStall state   // follows stalled
-	draining   bool    // no call of this state has been answered yet
-	calls      float64 // the limit
-	least      float64 // of an open limit
-	reduced    float64 // takes its place while checking or measuring
-	workers    float64 // according to the latest response
+	afterStall state // the state that follows stalled: open or limited
+	draining   bool  // no call that was sent in this state has been answered yet
+
+	calls   float64 // the limit in the states open and limited
+	least   float64 // the value with which an open limit begins, and below which it does not decay
+	reduced float64 // the limit in the states checking and measuring, in which it is at least 1
+	workers float64 // the busy workers of the backend, estimated from the latest response
 
 	pool pool // only for operators
 
-	trend     trend     // since a surge of live calls has begun, or a queue was confirmed
-	overranAt time.Time // when the first call since then could wait no longer
+	// overload.go decides with these two whether live calls are refused. They are reset unless live calls surge, or
+	// pile up behind a confirmed queue.
+	trend     trend
+	overranAt time.Time // when the first live call could wait no longer; zero if all could
 
-	now, entered, resumed time.Time // the latest event, change of the state, and end of stalled
+	// These are the times of the latest event, the latest change of the state, and the latest end of stalled.
+	now, entered, resumed time.Time
 }
 
 // overload has what is forgotten when the state returns to open.
 type overload struct {
-	neededAt       time.Time // the latest moment with a backlog
-	settled        float64   // the limit after the latest measurement
+	neededAt       time.Time // when the limit last held calls back, or was open
+	settled        float64   // the limit after the latest measurement or stall; 0 before the first one
 	calm           int       // rounds in a row without a wait
 	queueConfirmed bool      // calls wait in the backend, according to fresh baselines
-	timedOut       bool
-	sheds          bool // a live call was refused
+	timedOut       bool      // a timeout has led to the state stalled
+	sheds          bool      // the backend cannot serve the demand, so live calls are refused too
 }
 
 func newLimit() limit {
 	return limit{durations: durations{kinds: map[Kind]*kind{}}}
 }
 
+// allowed returns the number of concurrent calls that the current state allows.
 func (l *limit) allowed() int {
 	switch l.state {
 	case checking, measuring:
@@ -85,12 +94,14 @@ func (l *limit) enter(next state) {
 	l.entered = l.now
 	l.draining = true
 	l.endRound(l.now)
+
 	if next == open {
 		l.calls = max(l.calls, l.least)
 		l.overload = overload{}
 	}
 }
 
+// reduce begins a round of checking or measuring with fewer calls.
 func (l *limit) reduce(next state, calls float64) {
 	l.reduced = max(calls, 1)
 	l.enter(next)
@@ -107,21 +118,25 @@ func (l *limit) advance(now time.Time) {
 	if elapsed <= 0 {
 		return
 	}
+
 	if l.surge() {
 		l.pool.noteSurge(now)
 	}
 	l.decay(l.state, elapsed)
+
 	liveCallsPileUp := l.queueConfirmed && l.liveWaiting > l.load
 	if !l.liveFlow.surge() && !liveCallsPileUp {
 		l.trend = trend{}
 		l.overranAt = time.Time{}
 		l.behind = 0
 	}
+
 	// A limit that is not open lasts only while it holds calls back.
 	stallHoldsCalls := l.state == stalled && !l.idle()
 	if l.backlog() || l.state == open || stallHoldsCalls || l.checkHoldsCalls() {
 		l.neededAt = now
 	}
+
 	switch {
 	case l.state == open:
 		l.sheds = l.sheds && l.waiting > 0 // live calls are refused only until the queue is empty
@@ -165,11 +180,13 @@ func (l *limit) period() time.Duration {
 // wanted returns the limit that open aims at.
 func (l *limit) wanted() float64 { return max(2*float64(l.load), l.least) }
 
-// ramp moves an open limit. All calls keep twice their usual rate, and beyond it they wait for responses.
-// Live calls do not wait for responses that are slow or late.
+// ramp moves an open limit as time passes. An unused limit decays slowly. Otherwise it grows enough for twice the usual
+// rate of calls, and any further growth needs responses. Live calls cannot wait for responses that are slow or late,
+// so for them the limit doubles in each rampTime.
 func (l *limit) ramp(seconds float64) {
 	doubling := l.calls * (math.Exp2(seconds/rampTime.Seconds()) - 1)
 	slowOrLate := l.typical.value-l.wait > slowCall || l.silence > l.typical.value*3/2
+
 	switch {
 	case l.calls > l.wanted():
 		l.calls = max(l.wanted(), l.calls*math.Exp2(-seconds/forgetTime.Seconds()))
@@ -191,24 +208,27 @@ func (l *limit) grow(calls float64) {
 	}
 }
 
-// stall follows a timeout. A first one without a sign of a queue counts as an outage.
+// stall stops the calls after a timeout without any later response.
 func (l *limit) stall(f *flight) {
 	knownStall := l.state == stalled || f.sent.Before(l.resumed)
 	loneCall := l.state == open && f.load == 1
 	if knownStall || loneCall {
 		return
 	}
+
+	// A first timeout without a sign of a queue is no overload, so the limit opens again afterwards.
 	l.timedOut = true
 	l.afterStall = limited
 	outage := !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period()
 	if outage {
 		l.afterStall = open
 	}
+
 	l.calls = max(min(l.calls, l.workers), 1)
 	l.enter(stalled)
 }
 
-// resume follows every response.
+// resume ends a stall, because the backend has responded.
 func (l *limit) resume() {
 	if l.state == stalled {
 		l.settled = l.calls

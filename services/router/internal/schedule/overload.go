@@ -6,28 +6,32 @@ import (
 	"time"
 )
 
-// trend fits a line to the calls of an overload: their duration, by the load that they have met.
-// With free workers it is flat, however slow the work is. Behind a queue, twice the load takes twice as long.
+// trend is a linear regression of the duration of calls on the load, the concurrent calls that each has met. With free
+// workers the line is flat, however slow the work is. Behind a queue, twice the load takes twice as long.
 type trend struct {
 	load, took mean[float64]
 
 	loadSquares, tookSquares, products float64 // sums over the deviations from the means
 }
 
+// add includes a call with Welford's method, which needs no list of the earlier ones.
 func (t *trend) add(load, seconds float64) {
 	x, y := load-t.load.value, seconds-t.took.value
 	t.load.add(load)
 	t.took.add(seconds)
+
 	t.loadSquares += x * (load - t.load.value)
 	t.tookSquares += y * (seconds - t.took.value)
 	t.products += x * (seconds - t.took.value)
 }
 
-// rises reports whether the load accounts for a quarter of the duration, even if the slope is two standard errors too high.
+// rises reports whether the trend shows a queue: the load accounts for a quarter of the duration, even if the slope is
+// two standard errors too high.
 func (t *trend) rises() bool {
 	if t.load.count <= firstLimit || t.loadSquares == 0 {
 		return false
 	}
+
 	slope := t.products / t.loadSquares
 	scatter := max(t.tookSquares-slope*t.products, 0) / float64(t.load.count-2)
 	return (slope-2*math.Sqrt(scatter/t.loadSquares))*t.load.value > t.took.value/4
@@ -39,7 +43,9 @@ func (t *trend) rate() float64 {
 	return max(t.loadSquares/t.products, 1.1*t.load.value/t.took.value)
 }
 
-// maxRate returns the calls per second that the backend has shown to be its most, or infinity.
+// maxRate returns the most calls per second that the backend can serve. A value that is too low would refuse live
+// calls, which nobody retries. So it is infinite without evidence, and a surge alone never brings it below twice their
+// usual rate.
 func (l *limit) maxRate(timeout time.Duration) float64 {
 	presentRate := l.calls / l.typical.value.Seconds()
 	switch {

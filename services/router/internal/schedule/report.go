@@ -45,6 +45,7 @@ func (s *Scheduler) State(now time.Time) State {
 		Workers:   s.limit.pool.size(now),
 		ShedsLoad: now.Sub(s.rests.fullAt) < reportPoolFor,
 	}
+
 	for class := range turns.Classes {
 		n, since := s.queue.Waiting(class)
 		state.Waiting[class] = n
@@ -55,19 +56,23 @@ func (s *Scheduler) State(now time.Time) State {
 	for i, t := range state.Busiest {
 		state.Busiest[i].Waiting = s.queue.WaitingFor(t.Caller)
 	}
+
 	state.Saturated = state.Oldest > saturatedWait || now.Sub(s.refusals.latest) < saturatedFor
 	return state
 }
 
+// capacity returns the learned limit within the configured bounds. It ignores the brief reduction for a measurement.
 func (s *Scheduler) capacity() float64 {
 	return min(max(s.limit.calls, float64(s.limits.MinCalls)), float64(s.limits.Calls))
 }
 
-// rate returns the calls per second that the backend can serve. Free places add none while calls wait in it.
+// rate returns the calls per second that the backend can serve, or 0 before its first response.
 func (s *Scheduler) rate() float64 {
 	if s.limit.typical.value == 0 {
 		return 0
 	}
+
+	// If calls already wait inside the backend, filling the free places would not make it serve more.
 	calls := s.capacity()
 	if s.limit.waited() && s.limit.load > 0 {
 		calls = min(calls, float64(s.limit.load))
@@ -75,21 +80,27 @@ func (s *Scheduler) rate() float64 {
 	return calls / s.limit.typical.value.Seconds()
 }
 
-// retryAfter returns a random time within which the backend serves half of the deferred callers, so
-// that it is never idle. Unless its capacity is known, it may have room at any moment.
+// retryAfter chooses when a refused caller should try again, and counts a client as deferred until then.
 func (s *Scheduler) retryAfter(now time.Time, c *Call) time.Duration {
 	deferred := s.refusals.updateDeferred(now)
 	if deferred == 0 {
 		s.refusals.began = now
 	}
+
+	// A backend of unknown capacity may have room at any moment, so callers return soon. Otherwise the pause may grow
+	// with the age of the overload, to which the wait of the last callers then adds little.
 	longest := maxSilence
 	capacityIsKnown := s.limit.state == limited || s.limit.state == measuring
 	if capacityIsKnown {
-		longest = min(maxSilence+now.Sub(s.refusals.began)/8, maxRetry) // the wait of the last callers adds little to the whole
+		longest = min(maxSilence+now.Sub(s.refusals.began)/8, maxRetry)
 	}
+
+	// The caller returns before the backend has served half of the deferred ones, so that it is never idle. The jitter
+	// keeps callers from returning together.
 	backlog := min(float64(deferred+1)/s.rate()/2, longest.Seconds())
 	after := max(time.Duration(backlog*float64(time.Second)), minRetry)
 	after -= time.Duration(s.refusals.random.Int64N(int64(after / 2)))
+
 	if c.Class != turns.Background {
 		s.refusals.due[now.Add(after).Unix()]++
 		s.refusals.pending++
@@ -97,15 +108,18 @@ func (s *Scheduler) retryAfter(now time.Time, c *Call) time.Duration {
 	return after
 }
 
-// refusals knows how many refused callers are still to come back.
+// refusals counts the deferred callers: those that were refused, and are still to come back. They are part of the
+// backlog although no queue has them. A caller counts until the second of its retry has passed, whether or not it
+// returns.
 type refusals struct {
 	random  *rand.Rand
-	due     map[int64]int // callers by the second in which they return
+	due     map[int64]int // deferred callers, by the Unix second in which they return
 	pending int           // the sum of due
-	second  int64         // the earliest one that due can have
-	began   time.Time     // since when callers have been deferred
-	count   uint64        // of the calls that were not sent
-	latest  time.Time     // of those for which a client has waited
+	second  int64         // the earliest second that due can have
+	began   time.Time     // since when callers have been deferred without a break
+
+	count  uint64    // all calls that the scheduler has refused
+	latest time.Time // when it last refused one for which a client was waiting
 }
 
 func newRefusals(seed uint64) refusals {
@@ -113,6 +127,7 @@ func newRefusals(seed uint64) refusals {
 	return refusals{random: random, due: map[int64]int{}}
 }
 
+// updateDeferred forgets the callers whose time has passed, and returns the number of the others.
 func (r *refusals) updateDeferred(now time.Time) int {
 	for r.pending > 0 && r.second < now.Unix() {
 		r.pending -= r.due[r.second]

@@ -6,18 +6,22 @@ import (
 	"github.com/skein-mesh/skein/internal/turns"
 )
 
-// rests keeps the place of a refused push empty for maxSilence. A refusal takes no time, so one free
-// place would otherwise pass the whole queue to a backend that is full or down.
+// rests is the backoff after the backend has refused a push: the place of that push rests, which means that it stays
+// empty for maxSilence. A refusal takes no time, so one free place would otherwise pass the whole queue to a backend
+// that is full or down.
+//
+// Refusals of changing callers form a series while they are at most maxSilence apart. A series counts as a sign of
+// overload until it proves selective, and from then on no place rests.
 type rests struct {
-	ends []time.Time // of the places that rest, the earliest first
+	ends []time.Time // when each resting place becomes usable again, the earliest first
 
-	caller        turns.Caller // of the latest refused push, without the user if it has a tenant
-	began, latest time.Time    // of the refusals that follow each other without a pause
+	caller        turns.Caller // the caller of the latest refused push, without the user if it has a tenant
+	began, latest time.Time    // the first and the latest refusal of the series
 	served        time.Time    // when the latest of the successful calls was sent
-	selective     bool         // these refusals concern their callers, and not the load
+	selective     bool         // the refusals of this series concern their callers, and not the load
 
 	// crowdedAt is when the backend last refused a further caller. If it then answers a call that it had at that time,
-	// it was full and not down, and full gets that time. Only operators need these two.
+	// it was full and not down, and fullAt gets that time. Only operators need these two.
 	crowdedAt, fullAt time.Time
 }
 
@@ -34,6 +38,7 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	if c.Class != turns.Push || caller == r.caller {
 		return
 	}
+
 	continues := now.Sub(r.latest) <= maxSilence
 	if !continues {
 		r.began = now
@@ -41,6 +46,7 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	}
 	r.caller = caller
 	r.latest = now
+
 	if c.flight.load == 1 && r.stillServes() {
 		r.ends = nil
 		r.selective = true
@@ -48,6 +54,7 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	if continues && !r.selective {
 		r.crowdedAt = now
 	}
+
 	if othersWait && !r.selective && now.Sub(r.began) < c.Timeout {
 		r.ends = append(r.ends, now.Add(maxSilence))
 	}
@@ -59,7 +66,7 @@ func (r *rests) advance(now time.Time) {
 	}
 }
 
-// answered notes a success. That of a scout ends all rests.
+// answered notes a success. The success of a scout shows that the backend is back, so it ends all rests.
 func (r *rests) answered(f *flight, scout bool) {
 	if f.sent.After(r.served) {
 		r.served = f.sent

@@ -21,32 +21,41 @@ const (
 	trial                // the message may only have been lost, or held up by others, and then succeeds quickly
 )
 
-// Message is what the calls of a push with a key have shown. The zero value is a new message.
+// Message is the state of a push with an idempotency key, across the calls that its client's retries cause. The zero
+// value is a new message.
+//
+// Its first call is ordinary. After a timeout, the backend may still work on that call, and each retry could occupy
+// another worker. So a further call needs a turn or a trial, and the message may first have to rest without any call.
+// Only the methods of [Scheduler] change a Message.
 type Message struct {
 	// Open counts the calls that were permitted, and have not finished. It is 2 only during a trial.
 	Open int
 	// Unfinished is set if the latest call has ended without a result, so that the client will try again.
 	Unfinished bool
+
 	// failures counts the calls that had their time, but brought no result that counts. slow is set if the backend
 	// answered others during the latest of them.
 	failures int
 	slow     bool
 	// began is when the first call was permitted. changed is when the latest one was permitted or has finished.
 	began, changed time.Time
+
 	// restsUntil is the time before which no call follows. With outage, the backend had answered nobody since began, so
 	// the message is not to blame, and the next response to anybody ends the rest.
 	restsUntil time.Time
 	outage     bool
+
 	// asked is when its sender last asked for a call.
 	asked time.Time
 	// untilRetry is a late call that is open only because the sender may have left, or nil.
 	untilRetry *Call
 }
 
-// retries has what the messages of a backend share.
+// retries rations the turns and trials among all messages of a backend.
 type retries struct {
 	forTurn, forTrial newestWaiter
-	// nextTrial is when the next trial is due. spare counts further trials, which quick results have earned.
+	// nextTrial is when the next regular trial is due. spareTrials counts the trials that may begin now, including
+	// those that quick results have earned.
 	nextTrial   time.Time
 	spareTrials int
 	// extended is the only call that has more than the usual overtime, or nil. A proxy that gives up on it takes its
@@ -54,15 +63,18 @@ type retries struct {
 	extended *Call
 }
 
-// newestWaiter remembers the newest message that waits for something. It goes first, because the older ones may be blocked.
+// newestWaiter remembers the newest message that waits for a turn, or for a trial. That message goes first, because
+// the older ones may be blocked for good. It loses this right if it does not ask again within minRetry.
 type newestWaiter struct{ began, asked time.Time }
 
-// take reports whether a message gets one of the free things. The last one is kept for the newest message.
+// take reports whether a message gets one of the free turns or trials. The last one is kept for the newest message,
+// which is remembered if none is free.
 func (w *newestWaiter) take(now time.Time, m *Message, free int) bool {
 	newerWaits := m.began.Before(w.began) && now.Sub(w.asked) < minRetry
 	if newerWaits {
 		return free > 1
 	}
+
 	*w = newestWaiter{}
 	if free < 1 {
 		*w = newestWaiter{m.began, now}
@@ -70,7 +82,7 @@ func (w *newestWaiter) take(now time.Time, m *Message, free int) bool {
 	return free > 0
 }
 
-// takeTrial reports whether a message gets a trial now.
+// takeTrial uses up a trial for a message, and returns false if there is none for it.
 func (r *retries) takeTrial(now time.Time, m *Message) bool {
 	if now.Sub(r.nextTrial) > Overtime {
 		r.spareTrials = 0
@@ -79,6 +91,7 @@ func (r *retries) takeTrial(now time.Time, m *Message) bool {
 		r.spareTrials = 1
 		r.nextTrial = now.Add(trialPause)
 	}
+
 	taken := r.forTrial.take(now, m, r.spareTrials)
 	if taken {
 		r.spareTrials--
@@ -100,6 +113,7 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 	if now.Before(m.restsUntil) && !outageEnded {
 		return false
 	}
+
 	isRetry := m.Open+m.failures > 0
 	if isRetry {
 		c.role = s.claimRole(now, m, c)
@@ -108,6 +122,7 @@ func (s *Scheduler) Permit(now time.Time, m *Message, c *Call) bool {
 		}
 		s.prepareRetry(m, c)
 	}
+
 	m.began = cmp.Or(m.began, now)
 	c.message = m
 	c.flight.asked = m.began
@@ -125,11 +140,15 @@ func (s *Scheduler) prepareRetry(m *Message, c *Call) {
 		c.reserved = true
 		late.reserved++
 	}
+
+	// A message that keeps failing while others succeed may just need more time.
 	doublings := min(m.failures+1-failuresBeforeRest, maxDoublings)
 	if doublings > 0 && m.slow && late.extended == nil {
 		c.Overtime <<= doublings
 		late.extended = c
 	}
+
+	// The retry becomes late sooner, so that it can be closed before others fail. Its total time stays the same.
 	c.timeoutRemainder = c.Timeout - s.patience(c.Timeout)
 	c.Timeout -= c.timeoutRemainder
 	c.Overtime += c.timeoutRemainder
@@ -141,9 +160,12 @@ func (s *Scheduler) claimRole(now time.Time, m *Message, c *Call) role {
 	late := &s.lateCalls
 	late.advance(now, s.limits.Calls)
 	recovered := m.Open == 0 && s.progressFor(s.limit.kind(c.Kind)).responded.After(m.changed)
+
+	// While late calls starve others, a retry would make that worse.
 	if s.acceptableLoss(now) != keepAll {
 		return ordinary
 	}
+
 	if m.Open == 0 {
 		// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
 		waitedLong := recovered && late.reserved == 0 && now.Sub(m.changed) > Overtime
@@ -154,6 +176,7 @@ func (s *Scheduler) claimRole(now time.Time, m *Message, c *Call) role {
 			return turn
 		}
 	}
+
 	mayBeLost := m.Open == 1 && now.Sub(m.changed) >= c.Timeout
 	wasHeldUp := recovered && !m.slow
 	maySucceedQuickly := mayBeLost || wasHeldUp
@@ -176,26 +199,32 @@ func (s *Scheduler) Finished(now time.Time, m *Message, c *Call, outcome Outcome
 	if late.extended == c {
 		late.extended = nil
 	}
+
+	// After a trial or a late call, the client does not pause by itself.
 	rest := retryAfter
 	took := now.Sub(c.flight.sent)
 	timedOutLate := outcome == TimedOut && took > c.Timeout+moment
-	if c.role == trial || timedOutLate { // its client does not pause
+	if c.role == trial || timedOutLate {
 		rest = max(rest, minRetry)
 	}
+
 	answeredTrial := c.role == trial && outcome == Answered
 	if answeredTrial && took < c.Timeout { // so that many lost calls are repaired at once
 		late.spareTrials += 3
 	}
+
 	if outcome == TimedOut || answeredTrial {
 		m.failures++
 		m.slow = s.progressFor(s.limit.kind(c.Kind)).reached.After(c.flight.sent)
 		m.changed = now
-		// The backend may have only one worker, and gets most of its time back.
+
+		// The backend may have only one worker. A rest of twice the call's duration leaves most of its time to others.
 		starvedOthers := took > Overtime && now.Before(late.waryUntil[losesWork])
 		if m.failures >= failuresBeforeRest || starvedOthers {
 			rest = max(rest, 2*took)
 		}
 	}
+
 	until := now.Add(min(rest, maxRest))
 	if rest > 0 && until.After(m.restsUntil) {
 		m.restsUntil = until

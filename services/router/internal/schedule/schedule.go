@@ -40,7 +40,8 @@ type Kind struct{ Method, Topics, Event string }
 // Channel identifies the channel of a client.
 type Channel struct{ Connection, Topic string }
 
-// Call is one call. The scheduler keeps it from Submit until it is refused, withdrawn or done.
+// Call is one call of a handler. The scheduler keeps it from Submit until it is refused, withdrawn or done, and a late
+// call until it has ended.
 type Call struct {
 	Class   turns.Class
 	Caller  turns.Caller
@@ -84,17 +85,27 @@ type Decision struct {
 	Close      bool
 }
 
-// Scheduler schedules the calls of one router to one handler.
+// Scheduler schedules the calls of one router to one handler. A submitted call is in one of three states:
+//
+//   - It waits in the queue until it is sent, refused or withdrawn. It skips an empty queue if a place is free.
+//   - It is in flight from when it is sent until [Scheduler.Done]. It takes one of the places, the concurrent calls
+//     that the backend is thought to cope with.
+//   - It is late if [Scheduler.Outlast] lets it stay open after its timeout. It then takes no place.
+//
+// The number of places is a guess, which live calls and scouts may exceed. But no call is sent while [Limits.Calls]
+// calls are in flight.
+//
+// A Scheduler is not safe for concurrent use. One lock of its caller guards it with all its parts.
 type Scheduler struct {
-	limits    Limits
+	limits    Limits // what the operator has configured
 	queue     turns.Queue[*Call]
-	limit     limit
+	limit     limit // what the scheduler has learned about the backend
 	flights   flights
 	lateCalls lateCalls
 	refusals  refusals
 	rests     rests
-	callers   turns.Census
-	decisions []Decision
+	callers   turns.Census // finds the busiest callers, for operators
+	decisions []Decision   // those that Decide has yet to return
 }
 
 // New returns a scheduler that knows nothing about its backend. seed spreads the times of retries.
@@ -124,16 +135,19 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	c.flight.asked = cmp.Or(c.flight.asked, now)
 	s.callers.Count(now, c.Caller)
 	s.advance(now)
+
 	if !s.fitsInMemory(c) {
 		s.refuse(now, c)
 		return false
 	}
+
 	sendsNow := s.queue.Len() == 0 && s.admits(now)
 	s.limit.arrive(s.limit.state, c, !sendsNow)
 	if sendsNow {
 		s.begin(now, c)
 		return true
 	}
+
 	c.entry = &turns.Entry[*Call]{
 		Value:   c,
 		Class:   c.Class,
@@ -146,6 +160,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	if c.live {
 		s.limit.liveWaiting++
 	}
+
 	for s.queue.Len() > 1 && s.queue.Bytes() > s.limits.Bytes {
 		s.endWait(now, s.dequeued(s.queue.Shed()))
 	}
@@ -172,7 +187,7 @@ func (s *Scheduler) Withdraw(c *Call) bool {
 	return queued
 }
 
-// dequeued returns the call of an entry that has left the queue.
+// dequeued must follow each removal from the queue, to keep the count of live calls right. It returns the entry's call.
 func (s *Scheduler) dequeued(e *turns.Entry[*Call]) *Call {
 	if e.Value.live {
 		s.limit.liveWaiting--
@@ -184,10 +199,12 @@ func (s *Scheduler) dequeued(e *turns.Entry[*Call]) *Call {
 // caller should try again.
 func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter time.Duration) {
 	s.advance(now)
+
 	f := &c.flight
 	hung := f.place == nil
 	lingers := outcome == Abandoned && s.flights.load() < s.limits.Calls
 	s.flights.end(c, lingers)
+
 	switch outcome {
 	case Answered:
 		took := max(now.Sub(f.sent), 1)
@@ -197,6 +214,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		s.flights.responded = now
 		f.kind.answers.inTime(now, c)
 		s.limit.typical.follow(took, max(meanWindow, f.load))
+
 		scouting := s.flights.scouts > 0
 		s.rests.answered(f, scouting)
 		if !s.limit.cached(c, took) || scouting { // any response to a scout frees the places of calls that hang
@@ -212,6 +230,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		s.rests.refused(now, c, s.queue.Len() > 0)
 	case Abandoned, Failed:
 	}
+
 	if outcome != TimedOut && outcome != Abandoned {
 		s.limit.resume()
 	}
@@ -222,6 +241,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 // method. Call it after each event, and at wake unless that is zero.
 func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 	s.advance(now)
+
 	for s.queue.Len() > 0 && s.admits(now) {
 		s.send(now, s.dequeued(s.queue.Next()))
 	}
@@ -229,22 +249,27 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 		s.endWait(now, s.dequeued(e))
 	}
 	s.reclaim(now)
+
 	if s.queue.Len() > 0 { // time alone can raise the limit
 		wake = now.Add(min(s.queue.Expiry().Sub(now), moment/4))
 	} else if len(s.lateCalls.open) > 1 && s.flights.count > 0 { // or show that calls starve
 		wake = now.Add(moment)
 	}
+
 	decisions := s.decisions
 	s.decisions = s.decisions[:0]
 	return decisions, wake
 }
 
+// advance gives the limit the current demand, and applies the time that has passed since the previous event.
 func (s *Scheduler) advance(now time.Time) {
 	s.rests.advance(now)
+
 	s.limit.load = s.flights.load()
 	s.limit.waiting = s.queue.Len()
 	s.limit.deferred = s.refusals.updateDeferred(now)
 	s.limit.silence = s.flights.silence(now)
+
 	s.limit.advance(now)
 	s.limit.calls = min(s.limit.calls, float64(s.limits.Calls))
 }
@@ -254,6 +279,7 @@ func (s *Scheduler) places() int {
 	return min(max(s.rests.usable(s.limit.allowed()), s.limits.MinCalls), s.limits.Calls)
 }
 
+// admits reports whether another call may be sent now, into a free place or as a scout.
 func (s *Scheduler) admits(now time.Time) bool {
 	if s.flights.count >= s.limits.Calls {
 		return false
@@ -273,6 +299,7 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 		s.refuse(now, c)
 		return
 	}
+
 	s.limit.noteOverrun(c.Timeout)
 	if s.limit.hopeless() {
 		s.refuse(now, c)
@@ -281,9 +308,11 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 	s.send(now, c)
 }
 
+// begin puts a call in flight. Any call beyond the places counts as a scout.
 func (s *Scheduler) begin(now time.Time, c *Call) {
 	scout := s.flights.load() >= s.places()
 	s.flights.begin(now, c, scout)
+
 	c.flight.kind = s.limit.kind(c.Kind)
 	c.flight.retry = c.Retry()
 	c.flight.kind.answers.unanswered++
