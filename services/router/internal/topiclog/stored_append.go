@@ -220,7 +220,7 @@ func (s *stored) appendGap(work *topicWork) {
 
 	work.appending = true
 	gap := []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{Topic: work.topic}}}
-	s.config.Store.Append(work.topic, keepNothing, gap, s.afterAppend(work, func(results []history.Appended, err error) {
+	done := s.afterAppend(work, func(results []history.Appended, err error) {
 		if err != nil { // Tick repeats it, and the store reports its problem
 			return
 		}
@@ -229,7 +229,8 @@ func (s *stored) appendGap(work *topicWork) {
 		if s.config.Owners.Owns(work.topic) {
 			s.config.Subscribers.Announce(work.topic, results[0].Position)
 		}
-	}))
+	})
+	s.config.Store.Append(work.topic, keepNothing, gap, done)
 }
 
 // Appends implements [Log].
