@@ -38,7 +38,7 @@ func (d *demand) steady() float64 {
 	return max(d.liveFlow.usual+d.otherFlow.usual-firstLimit/minPeriod.Seconds(), 0)
 }
 
-// idle reports whether no call is at the backend, waits at the router, or is expected back after a refusal.
+// idle reports whether no call takes a place, waits at the router, or is expected back after a refusal.
 func (d *demand) idle() bool { return d.load+d.waiting+d.deferred == 0 }
 
 // backlog reports whether calls wait for longer than one call takes.

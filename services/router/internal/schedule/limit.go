@@ -215,9 +215,9 @@ func (l *limit) stall(f *flight) {
 	if knownStall || loneCall {
 		return
 	}
+	l.timedOut = true
 
 	// A first timeout without a sign of a queue is no overload, so the limit opens again afterwards.
-	l.timedOut = true
 	l.afterStall = limited
 	outage := !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period()
 	if outage {

@@ -95,8 +95,8 @@ func (s *Scheduler) retryAfter(now time.Time, c *Call) time.Duration {
 		longest = min(maxSilence+now.Sub(s.refusals.began)/8, maxRetry)
 	}
 
-	// The caller returns before the backend has served half of the deferred ones, so that it is never idle. The jitter
-	// keeps callers from returning together.
+	// The pause aims at the time in which the backend serves half of the deferred callers, so that the backend does
+	// not run out of work. The jitter keeps callers from returning together.
 	backlog := min(float64(deferred+1)/s.rate()/2, longest.Seconds())
 	after := max(time.Duration(backlog*float64(time.Second)), minRetry)
 	after -= time.Duration(s.refusals.random.Int64N(int64(after / 2)))

@@ -88,8 +88,8 @@ type Decision struct {
 // Scheduler schedules the calls of one router to one handler. A submitted call is in one of three states:
 //
 //   - It waits in the queue until it is sent, refused or withdrawn. It skips an empty queue if a place is free.
-//   - It is in flight from when it is sent until [Scheduler.Done]. It takes one of the places, the concurrent calls
-//     that the backend is thought to cope with.
+//   - It is in flight from when it is sent until [Scheduler.Done]. Unless it hangs, it takes one of the places, the
+//     concurrent calls that the backend is thought to cope with.
 //   - It is late if [Scheduler.Outlast] lets it stay open after its timeout. It then takes no place.
 //
 // The number of places is a guess, which live calls and scouts may exceed. But no call is sent while [Limits.Calls]
