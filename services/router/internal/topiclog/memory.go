@@ -28,8 +28,8 @@ const (
 // memory implements [Log] in the memory of this router. It has the only copy of each log, and [Transfer] takes a log
 // out when its topic gets another owner.
 //
-// A log begins with a random epoch when its topic is first used. So it is always safe to remove a log: no earlier
-// cursor continues in the next one, and the subscribers refetch their state.
+// A log begins with a random epoch when its topic is first used. So removing a log hides no loss: no earlier
+// cursor continues in the next one, and the subscribers refetch their state. Its idempotency keys end with it.
 //
 // Appends may exceed [Config.MemoryBytes] until a tick evicts messages, because eviction needs all groups.
 type memory struct {

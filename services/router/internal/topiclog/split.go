@@ -21,7 +21,8 @@ import (
 //   - Its absence expires after bypassTime. The list is then dropped to bound the memory. If the router returns, it
 //     receives all groups that have had a message since it left.
 //   - It has returned when it is in the view, and its link has carried the list. That link can still break, so the
-//     list is kept until the router responds to the query of a [Transfer], which follows the list on each link.
+//     list is kept until the router responds to the query of a [Transfer], which follows the list on each link,
+//     or until the list is older than bypassTime.
 //
 // A router that restarts has no logs, and is forgotten. appended needs the lock of its group, and the other methods
 // need exclusive access.
