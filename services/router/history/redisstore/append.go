@@ -32,7 +32,7 @@ func (s *Store) AppendGathering(
 	c := appendCall(topic, limits, publishes)
 	s.enqueue(c, joined, func() {
 		if c.err != nil {
-			s.failed(topic, c.err)
+			s.noteFailure(topic, c.err)
 			done(nil, c.err)
 			return
 		}
@@ -50,7 +50,7 @@ func (s *Store) Last(topic string, limits namespace.History, done func(channel.P
 	c := appendCall(topic, limits, nil)
 	s.enqueue(c, nil, func() {
 		if c.err != nil {
-			s.failed(topic, c.err)
+			s.noteFailure(topic, c.err)
 		}
 		done(c.at, c.err)
 	})
@@ -64,27 +64,27 @@ func appendCall(topic string, limits namespace.History, publishes []*meshv1.Publ
 
 // enqueue sends an ordered call after the earlier ones of its topic, and remembers the head that it returns.
 func (s *Store) enqueue(c *scriptCall, joined func() []*meshv1.Publish, done func()) {
-	var entry *known
-	s.queues.add(&call{
+	var entry *knownHead
+	s.queues.add(&queuedCall{
 		scriptCall: c,
 		prepare: func() {
-			entry, c.known = s.heads.take(c.topic)
+			entry, c.knownHead = s.heads.entryFor(c.topic)
 			c.root = s.root(c.topic)
 			if joined != nil {
 				c.publishes = append(slices.Clip(c.publishes), joined()...)
 			}
 			if len(c.publishes) > 0 {
-				c.tail = s.tails.get(c.topic, c.since)
+				c.tail = s.tails.get(c.topic, c.waitingSince)
 			}
 			c.encode()
 		},
 		done: func() {
 			if c.err == nil && !c.skipped {
-				s.heads.set(entry, c.known, nil)
+				s.heads.set(entry, c.knownHead, nil)
 				s.expiring.add(c.conn.sharding, s.headKey(c), c.texts)
 			}
 			if c.tail != nil {
-				c.tail.follow(c)
+				c.tail.update(c)
 			}
 			done()
 		},
@@ -99,7 +99,7 @@ func (s *Store) runAll(calls []*scriptCall) {
 		if c.script == &appendScript {
 			s.enqueue(c, nil, running.Done)
 		} else {
-			s.queues.add(&call{scriptCall: c, done: running.Done})
+			s.queues.add(&queuedCall{scriptCall: c, done: running.Done})
 		}
 	}
 	running.Wait()

@@ -20,32 +20,32 @@ type scriptCall struct {
 	attempt
 	result
 
-	known       // about the history; the response updates it
-	tail  *tail // of the history; nil if the store keeps none
+	knownHead       // about the history; the response updates it
+	tail      *tail // of the history; nil if the store keeps none
 }
 
 // request is what the caller wants. It does not change after the first attempt.
 type request struct {
-	script     *script
-	topic      string
-	slot       int    // of its keys; for a mark, slot and topic are its unit
-	root       string // with which all its keys begin
-	limits     namespace.History
-	publishes  []*meshv1.Publish
-	bodies     []string
-	values     packed    // of read.lua
-	probe      bool      // it is a check, which identifies the server even if that has probably not changed
-	announces  bool      // it is a check that ends its own history, as a signal to the other routers
-	onlyIfLost bool      // it has no other purpose than to end a lost history
-	since      time.Time // when it began to wait
+	script       *script
+	topic        string
+	slot         int    // of its keys; for a mark, slot and topic are its unit
+	root         string // with which all its keys begin
+	limits       namespace.History
+	publishes    []*meshv1.Publish
+	bodies       []string
+	values       packed    // of read.lua
+	isProbe      bool      // it is a check, which identifies the server even if that has probably not changed
+	announces    bool      // it is a check that ends its own history, as a signal to the other routers
+	onlyIfLost   bool      // it has no other purpose than to end a lost history
+	waitingSince time.Time // when it began to wait
 }
 
 // corrections is what the next attempt knows from the earlier ones.
 type corrections struct {
-	attempts int
-	whole    bool   // the server does not know the script
-	declined bool   // short.lua has left the history alone
-	movedTo  string // the address of the primary that has the slot now
+	attempts   int
+	withSource bool   // the server does not know the script
+	declined   bool   // short.lua has left the history alone
+	movedTo    string // the address of the primary that has the slot now
 }
 
 // attempt describes how the call was sent last.
@@ -71,8 +71,8 @@ type result struct {
 }
 
 // parse reads the response of a script. It returns the time of the server in ms, or 0 if that is unknown.
-func (c *scriptCall) parse(r rueidis.RedisResult) (clock int64, err error) {
-	values, err := r.ToArray()
+func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err error) {
+	values, err := response.ToArray()
 	if err != nil {
 		return 0, err
 	}
@@ -81,16 +81,16 @@ func (c *scriptCall) parse(r rueidis.RedisResult) (clock int64, err error) {
 	}
 	var errs [6]error
 	var server string
-	clock, errs[0] = values[1].ToInt64()
+	serverTime, errs[0] = values[1].ToInt64()
 	server, errs[1] = values[2].ToString()
 	c.replid, c.process, _ = strings.Cut(server, " ")
 	if c.script == &verifyScript {
-		return clock, cmp.Or(errs[:]...)
+		return serverTime, cmp.Or(errs[:]...)
 	}
 	c.head, errs[2] = values[0].ToString()
 	c.parts, errs[3] = parseHead(c.head)
 	c.at.Epoch, errs[4] = strconv.ParseUint(c.parts.epoch, 10, 64)
-	c.at.Offset, c.when = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
+	c.at.Offset, c.asOf = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
 	c.offsets, c.texts = nil, nil
 	for _, v := range values[3:] {
 		if v.IsInt64() {
@@ -104,5 +104,5 @@ func (c *scriptCall) parse(r rueidis.RedisResult) (clock int64, err error) {
 	if err := cmp.Or(errs[:]...); err != nil {
 		return 0, fmt.Errorf("invalid response: %w", err)
 	}
-	return clock, nil
+	return serverTime, nil
 }

@@ -30,20 +30,20 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 			return ch.explain(err)
 		}
 	}
-	healthy, changed, err := ch.probe(ctx, replicas)
+	healthyRoots, changed, err := ch.probePrimaries(ctx, replicas)
 	if changed {
 		ch.generation.Add(1)
 	}
-	if len(healthy) == 0 {
+	if len(healthyRoots) == 0 {
 		return err
 	}
-	err = cmp.Or(err, ch.updateLayout(ctx, conn.client, healthy[0]))
+	err = cmp.Or(err, ch.updateLayout(ctx, conn.client, healthyRoots[0]))
 	if err == nil && (changed || recovering) {
 		if err = ch.checkCommands(ctx, conn.client); err != nil {
 			ch.reached = 0
 		}
 	}
-	ch.healthy = healthy
+	ch.healthyRoots = healthyRoots
 	return err
 }
 
@@ -52,8 +52,8 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 // That can help even while Redis responds. One primary of a cluster may need other certificates. And if a server is
 // full or has lost its replicas, its address may now lead to its successor.
 func (ch *checker) reconnect(ctx context.Context) error {
-	due := ch.reached == 0 || time.Since(ch.connected) >= ch.redial
-	if !ch.outdated.Swap(false) && (ch.Problem() == "" && !ch.conn.Load().guessed || !due) {
+	due := ch.reached == 0 || time.Since(ch.dialedAt) >= ch.redialInterval
+	if !ch.clientOutdated.Swap(false) && (ch.Problem() == "" && !ch.conn.Load().guessed || !due) {
 		return nil
 	}
 	err := ch.connect(ctx)
@@ -65,27 +65,27 @@ func (ch *checker) reconnect(ctx context.Context) error {
 	return nil
 }
 
-// probe calls all primaries at once, so that a dead one hides nothing about the others. It returns a key of each
+// probePrimaries calls all primaries at once, so that a dead one hides nothing about the others. It returns a key of each
 // primary that works, and whether the histories of one may have changed without a call.
 //
 // All routers of a fleet, also released ones, probe with the same histories, and read their heads again when one of
 // these has a new epoch. So this router ends them after it has ended lost histories, whose owners it may be unable
 // to reach in any other way. If Redis loses that, the owners notice the failover itself.
-func (ch *checker) probe(ctx context.Context, replicas int) (healthy []string, changed bool, err error) {
+func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoots []string, changed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	ended, previous := ch.ledger.Ended(), ch.probes
 	ch.probes = map[string]*scriptCall{}
 	var running sync.WaitGroup
-	for _, number := range ch.layout.Load().probes {
-		c := appendCall(number, namespace.History{TTL: time.Minute}, []*meshv1.Publish{{}})
-		c.root, c.probe, c.announces = ch.root(number)+":check", true, ended != ch.announced
+	for _, probeTopic := range ch.layout.Load().probeTopics {
+		c := appendCall(probeTopic, namespace.History{TTL: time.Minute}, []*meshv1.Publish{{}})
+		c.root, c.isProbe, c.announces = ch.root(probeTopic)+":check", true, ended != ch.announcedEnds
 		if before := previous[c.root]; before != nil {
-			c.known = before.known
+			c.knownHead = before.knownHead
 		}
 		c.encode()
 		ch.probes[c.root] = c
-		running.Go(func() { ch.send(ctx, replicas, c) })
+		running.Go(func() { ch.sendDirectly(ctx, replicas, c) })
 	}
 	running.Wait()
 
@@ -105,13 +105,13 @@ func (ch *checker) probe(ctx context.Context, replicas int) (healthy []string, c
 			}
 			continue
 		}
-		healthy, ch.announced = append(healthy, root), ended
+		healthyRoots, ch.announcedEnds = append(healthyRoots, root), ended
 		ch.noInfo.Store(c.replid == "0")
 		sameServer := before.err == nil && c.replid == before.replid && c.process == before.process
 		changed = changed || !sameServer || c.at.Epoch != before.at.Epoch
 	}
 	ch.witnesses.setChecked(processes)
-	return healthy, changed, err
+	return healthyRoots, changed, err
 }
 
 // updateLayout asks a primary that has just responded, because any other server may be down without harm.

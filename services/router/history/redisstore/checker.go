@@ -23,20 +23,20 @@ type checker struct {
 	verifier *verifier      // has its own goroutine until the store stops
 	running  sync.WaitGroup // the goroutines that the checker has started
 
-	attempted  func()                 // closes tried
-	connected  time.Time              // when it last tried
-	probes     map[string]*scriptCall // of the last check, by root
-	reached    int                    // probes whose problem, if any, a new connection would not solve
-	healthy    []string               // roots of the probes without a problem
-	announced  uint64                 // ended histories of which the probes have told the other routers
-	inspection inspection
+	endFirstAttempt func()                 // closes firstAttempt
+	dialedAt        time.Time              // when it last tried
+	probes          map[string]*scriptCall // of the last check, by root
+	reached         int                    // probes whose problem, if any, a new connection would not solve
+	healthyRoots    []string               // roots of the probes without a problem
+	announcedEnds   uint64                 // ended histories of which the probes have told the other routers
+	inspection      inspection
 
-	warned   string // the problem that the log has reported last
-	warnings loglimit.Allowance
+	loggedProblem string // the problem that the log has reported last
+	warnings      loglimit.Allowance
 }
 
 func newChecker(s *Store) *checker {
-	return &checker{Store: s, verifier: &verifier{Store: s}, attempted: sync.OnceFunc(func() { close(s.tried) })}
+	return &checker{Store: s, verifier: &verifier{Store: s}, endFirstAttempt: sync.OnceFunc(func() { close(s.firstAttempt) })}
 }
 
 // run checks the store, and runs its other background work, until ctx ends.
@@ -46,21 +46,21 @@ func (ch *checker) run(ctx context.Context) {
 	ch.running.Go(func() { ch.verifier.run(ctx) })
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
-	var checked time.Time
+	var checkedAt time.Time
 	var replicas int // checks wait for them from the first failed call on: they can start after the router
 	for {
 		failure := ch.failure.Swap(nil)
 		if failure != nil {
 			replicas = ch.options.Replicas
 		}
-		urgent := ch.repaired.Swap(false) || failure != nil || ch.Problem() != "" || ch.outdated.Load()
-		if urgent || time.Since(checked) >= checkInterval {
-			checked = time.Now()
+		urgent := ch.announcementDue.Swap(false) || failure != nil || ch.Problem() != "" || ch.clientOutdated.Load()
+		if urgent || time.Since(checkedAt) >= checkInterval {
+			checkedAt = time.Now()
 			err := ch.check(ctx, replicas)
 			ch.report(ctx, err, failure)
-			ch.attempted()
+			ch.endFirstAttempt()
 			if err == nil {
-				ch.inspect(ctx, ch.conn.Load().client, ch.healthy)
+				ch.inspect(ctx, ch.conn.Load().client, ch.healthyRoots)
 			}
 		}
 		if c := ch.conn.Load(); c != nil {
@@ -80,15 +80,15 @@ func (ch *checker) report(ctx context.Context, err error, failure *error) {
 	case ctx.Err() != nil:
 	case err != nil:
 		ch.problem.Store(new(err.Error()))
-		if ch.warned != err.Error() && ch.warnings.Take(time.Now(), warningInterval, warningBurst) {
-			ch.warned = err.Error()
+		if ch.loggedProblem != err.Error() && ch.warnings.Take(time.Now(), warningInterval, warningBurst) {
+			ch.loggedProblem = err.Error()
 			log.WarnContext(ctx, "history store unusable, publishes to topics with a history fail",
 				"address", ch.hosts, "err", err)
 		}
 	case before != "":
 		ch.generation.Add(1)
 		ch.problem.Store(new(""))
-		ch.warned, ch.warnings = "", loglimit.Allowance{}
+		ch.loggedProblem, ch.warnings = "", loglimit.Allowance{}
 		log.InfoContext(ctx, "connected to the history store", "address", ch.hosts, "info_allowed", !ch.noInfo.Load())
 	case failure != nil:
 		log.WarnContext(ctx, "call of the history store failed", "err", *failure)

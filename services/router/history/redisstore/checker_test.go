@@ -119,7 +119,7 @@ func TestStoreReconnectsAsOftenAsThatMayHelp(t *testing.T) {
 	})
 	for kind, response := range map[string]string{"check": "-OOM full\r\n", "WAIT": integer(0)} {
 		stage{replicas: 1}.play(t, "it responds to "+kind, func(t *testing.T, s *scene) {
-			s.store.failed("t", context.Canceled)
+			s.store.noteFailure("t", context.Canceled)
 			s.setFault(func(c *received) {
 				if c.kind == kind {
 					c.response = response
@@ -187,8 +187,8 @@ func TestOnePrimaryOfAClusterFails(t *testing.T) {
 		reached int
 	}{"TRYAGAIN moving": {"", 2}, "ASK 1 b:6379": {"", 2}, "LOADING wait": {"LOADING", 1}} {
 		stage{cluster: true, replicas: 1}.play(t, text, func(t *testing.T, s *scene) {
-			s.store.failed("t", context.Canceled) // checks now wait for replicas, so the client follows no redirection
-			failing := s.store.layout.Load().probes["b:6379"]
+			s.store.noteFailure("t", context.Canceled) // checks now wait for replicas, so the client follows no redirection
+			failing := s.store.layout.Load().probeTopics["b:6379"]
 			s.setFault(func(c *received) {
 				if c.kind == "check" && c.topic == failing {
 					c.response = "-" + text + "\r\n"
@@ -302,7 +302,7 @@ func TestForbiddenCommandsAreTriedAgainOnlyByANewClient(t *testing.T) {
 		s.wantTimes(t, "WAIT", "12 21")
 		s.wantLogged("info_allowed=false", 1)
 		s.wantLogged("cannot read maxmemory-policy", 1)
-		s.store.outdated.Store(true)
+		s.store.clientOutdated.Store(true)
 		s.watch(22.75)
 		wantFirstCheck(true)
 	})
@@ -367,7 +367,7 @@ func (s *scene) findings() (all string) {
 func TestCallsOutliveTheirClient(t *testing.T) {
 	stage{}.play(t, "it works, so a call finishes with it", func(t *testing.T, s *scene) {
 		s.slow("read", 1900*time.Millisecond)
-		s.store.outdated.Store(true)
+		s.store.clientOutdated.Store(true)
 		if o := <-s.read("t"); o.err != nil {
 			t.Error(o.err)
 		}
@@ -407,7 +407,7 @@ func TestDeadlinesAreInTheTimeOfRedis(t *testing.T) {
 		for i, step := range [][2]int64{
 			{0, 0}, {500, 500}, {0, 500}, {0, 500}, {0, 0}, {-300, 0}, {-300, 0}, {-300, 0}, {-300, -300},
 		} {
-			if c.read(time.Now().UnixMilli() + step[0]); ahead() != step[1] {
+			if c.record(time.Now().UnixMilli() + step[0]); ahead() != step[1] {
 				t.Errorf("after reading %d, deadlines are %d ms ahead, want %d", i, ahead(), step[1])
 			}
 			time.Sleep(clockPeriod / 2) // virtual time

@@ -22,7 +22,7 @@ func (s *Store) Clear(topic string, limits namespace.History, done func(channel.
 	c := &scriptCall{request: request{script: &clearScript, topic: topic, slot: slotOf(topic), limits: limits}}
 	s.enqueue(c, nil, func() {
 		if c.err != nil {
-			s.failed(topic, c.err)
+			s.noteFailure(topic, c.err)
 		}
 		done(c.at, c.err)
 	})

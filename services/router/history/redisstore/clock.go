@@ -12,9 +12,9 @@ import (
 // earlier than the caller.
 type clock struct {
 	mu        sync.Mutex // guards the fields below
-	recent    reading    // the one that is most ahead, of all servers, since began
+	recent    reading    // the one that is most ahead, of all servers, since rotatedAt
 	older     reading    // the same in the period before
-	began     time.Time
+	rotatedAt time.Time
 	forbidden bool
 }
 
@@ -33,16 +33,16 @@ func (r reading) at(t time.Time) int64 {
 	return r.server + t.Sub(r.local).Milliseconds()
 }
 
-// read records the time in a response, which is 0 if the server forbids TIME.
-func (c *clock) read(ms int64) {
+// record records the time in a response, which is 0 if the server forbids TIME.
+func (c *clock) record(ms int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.forbidden = ms == 0; c.forbidden {
 		return
 	}
 	now := time.Now()
-	if now.Sub(c.began) >= clockPeriod {
-		c.older, c.recent, c.began = c.recent, reading{}, now
+	if now.Sub(c.rotatedAt) >= clockPeriod {
+		c.older, c.recent, c.rotatedAt = c.recent, reading{}, now
 	}
 	if ms > c.recent.at(now) {
 		c.recent = reading{ms, now}
@@ -64,7 +64,7 @@ func (c *clock) deadline(ctx context.Context) int64 {
 	switch {
 	case c.forbidden:
 		return 0
-	case !limited || c.began.IsZero():
+	case !limited || c.rotatedAt.IsZero():
 		return math.MaxInt64
 	}
 	return max(c.recent.at(end), c.older.at(end))

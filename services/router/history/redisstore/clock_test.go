@@ -24,7 +24,7 @@ func TestCallAfterItsDeadlineAddsNothing(t *testing.T) {
 	defer client.Close()
 	publish := func() *scriptCall {
 		c := appendCall("t", namespace.History{Size: 9, TTL: time.Hour, Bytes: 1 << 20}, []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{}}})
-		c.root, c.whole = s.root("t"), true
+		c.root, c.withSource = s.root("t"), true
 		c.encode()
 		return c
 	}
@@ -35,11 +35,11 @@ func TestCallAfterItsDeadlineAddsNothing(t *testing.T) {
 		t.Errorf("a call that was due in 1970: %v", err)
 	}
 
-	s.clock.read(1000) // as if the clock of the server had jumped since this reading
+	s.clock.record(1000) // as if the clock of the server had jumped since this reading
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := publish()
-	if s.send(ctx, 0, c); c.err != nil || c.at.Offset != 1 {
+	if s.sendDirectly(ctx, 0, c); c.err != nil || c.at.Offset != 1 {
 		t.Errorf("the next call has the position %v: %v", c.at, c.err)
 	}
 }

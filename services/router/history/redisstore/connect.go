@@ -29,8 +29,8 @@ func (c *conn) unitOf(call *scriptCall) ledger.Unit {
 
 // acquire returns the current client, or nil if there is none yet. The caller must call Done on its pipelines.
 func (s *Store) acquire() *conn {
-	s.replacing.Lock()
-	defer s.replacing.Unlock()
+	s.connMu.Lock()
+	defer s.connMu.Unlock()
 	c := s.conn.Load()
 	if c != nil {
 		c.pipelines.Add(1)
@@ -44,15 +44,15 @@ func (s *Store) awaitFirstAttempt() {
 		return
 	}
 	select {
-	case <-s.tried:
+	case <-s.firstAttempt:
 	case <-time.After(firstConnectTime):
 	}
 }
 
 // replace makes a client the current one. It returns the previous one, which gets no further pipelines.
 func (s *Store) replace(next *conn) *conn {
-	s.replacing.Lock()
-	defer s.replacing.Unlock()
+	s.connMu.Lock()
+	defer s.connMu.Unlock()
 	return s.conn.Swap(next)
 }
 
@@ -75,7 +75,7 @@ func (s *Store) dial(ctx context.Context, adjust func(*rueidis.ClientOption)) (r
 
 // connect replaces the client.
 func (ch *checker) connect(ctx context.Context) error {
-	ch.connected = time.Now()
+	ch.dialedAt = time.Now()
 	client, err := ch.dial(ctx, nil)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (ch *checker) connect(ctx context.Context) error {
 	ch.noInfo.Store(false)
 	ch.inspection = inspection{}
 	ch.clock.reset()
-	ch.attempted()
+	ch.endFirstAttempt()
 	return nil
 }
 

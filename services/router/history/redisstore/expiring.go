@@ -11,14 +11,14 @@ import (
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// expiring has the idempotency keys of messages that were removed before their time. The
+// expiringRecords has the idempotency keys of messages that were removed before their time. The
 // script cannot shorten their lives, because it may only use keys that its caller names.
-type expiring struct {
+type expiringRecords struct {
 	mu   sync.Mutex
 	keys []string
 }
 
-func (e *expiring) add(sh sharding, head string, keys []string) {
+func (e *expiringRecords) add(sh sharding, head string, keys []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, key := range keys {
@@ -27,7 +27,7 @@ func (e *expiring) add(sh sharding, head string, keys []string) {
 }
 
 // flush lets the keys expire after [history.KeyTime]. After an error, they keep their ttl.
-func (e *expiring) flush(ctx context.Context, client rueidis.Client) error {
+func (e *expiringRecords) flush(ctx context.Context, client rueidis.Client) error {
 	e.mu.Lock()
 	all := e.keys
 	e.keys = nil

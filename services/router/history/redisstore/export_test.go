@@ -25,19 +25,19 @@ func (s *Store) EndLostHistories() error { return s.endHistories(s.ledger.Lost()
 func (s *Store) MarkScope() string { return []string{"topic", "slot", "server"}[s.conn.Load().scope] }
 
 // RefusedBytes returns the bytes that give the record of an idempotency key another name.
-func (s *Store) RefusedBytes() string { return s.conn.Load().refused }
+func (s *Store) RefusedBytes() string { return s.conn.Load().refusedBytes }
 
 // CheckInterval is the time between two checks of a store that works.
 const CheckInterval = checkInterval
 
 // Doubts returns how often all marks had to be verified, apart from a new generation.
-func (s *Store) Doubts() uint64 { return s.doubts.Load() }
+func (s *Store) Doubts() uint64 { return s.possibleLosses.Load() }
 
 // SlotOf returns the hash slot of a topic.
 func SlotOf(topic string) int { return slotOf(topic) }
 
 // RedialSoon shortens the time between two new connections of a store that does not run yet.
-func (s *Store) RedialSoon() { s.redial = time.Second }
+func (s *Store) RedialSoon() { s.redialInterval = time.Second }
 
 // AppendElsewhere appends to a topic on another server than the client of the store knows.
 func (s *Store) AppendElsewhere(ctx context.Context, address, topic string) error {
@@ -47,7 +47,7 @@ func (s *Store) AppendElsewhere(ctx context.Context, address, topic string) erro
 	}
 	defer client.Close()
 	c := appendCall(topic, namespace.History{Size: 1, TTL: time.Hour, Bytes: 1 << 20}, []*meshv1.Publish{{}})
-	c.root, c.whole = s.root(topic), true
+	c.root, c.withSource = s.root(topic), true
 	c.encode()
 	r := &s.invocations(&conn{client: client, sharding: sharding{scope: oneSlot}}, []*scriptCall{c})[0]
 	s.settle(r, client.Do(ctx, s.command(client, r, 0)), nil, time.Now())

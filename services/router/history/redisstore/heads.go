@@ -10,12 +10,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
-// known is the result of the latest call for a history.
-type known struct {
-	head  string           // proves after a failover that the new server has the latest messages
-	at    channel.Position // of head
-	named bool             // the keys contain the name of the cluster
-	when  moment           // at which the call was sent
+// knownHead is the result of the latest call for a history.
+type knownHead struct {
+	head           string           // proves after a failover that the new server has the latest messages
+	at             channel.Position // of head
+	hasClusterName bool             // the keys contain the name of the cluster
+	asOf           moment           // at which the call was sent
 }
 
 // moment says for how long the result of a call stays true.
@@ -31,34 +31,34 @@ type moment struct {
 // So a call takes the entry of its topic when it begins, and stores its result in that entry. If the topic moves
 // meanwhile, or has moved before, the entry is not in the maps, and nobody reads the result.
 type heads struct {
-	mu            sync.Mutex // guards the fields below, and the entries
-	recent, older map[string]*known
-	since         time.Time               // when recent began
-	foreign       func(topic string) bool // reports whether another router owns a topic; nil if none does
+	mu             sync.Mutex // guards the fields below, and the entries
+	recent, older  map[string]*knownHead
+	rotatedAt      time.Time               // when recent began
+	ownedElsewhere func(topic string) bool // reports whether another router owns a topic; nil if none does
 }
 
-// take returns the entry of a topic, and its content.
-func (h *heads) take(topic string) (*known, known) {
+// entryFor returns the entry of a topic, and its content.
+func (h *heads) entryFor(topic string) (*knownHead, knownHead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.recent == nil || time.Since(h.since) > history.PositionTTL {
-		h.older, h.recent, h.since = h.recent, map[string]*known{}, time.Now()
+	if h.recent == nil || time.Since(h.rotatedAt) > history.PositionTTL {
+		h.older, h.recent, h.rotatedAt = h.recent, map[string]*knownHead{}, time.Now()
 	}
 	entry := h.recent[topic]
 	if entry != nil {
 		return entry, *entry
 	}
 	if entry = h.older[topic]; entry == nil {
-		entry = &known{}
+		entry = &knownHead{}
 	}
-	if h.foreign == nil || !h.foreign(topic) {
+	if h.ownedElsewhere == nil || !h.ownedElsewhere(topic) {
 		h.recent[topic] = entry
 	}
 	return entry, *entry
 }
 
 // set stores k. With before, it does so only if no other call has changed that head.
-func (h *heads) set(entry *known, k known, before *known) {
+func (h *heads) set(entry *knownHead, k knownHead, before *knownHead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if before == nil || entry.head == before.head {
@@ -72,8 +72,8 @@ func (s *Store) Forget(match func(topic string) bool) {
 	h := &s.heads
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.foreign = match
-	for _, m := range []map[string]*known{h.recent, h.older} {
-		maps.DeleteFunc(m, func(topic string, _ *known) bool { return match(topic) })
+	h.ownedElsewhere = match
+	for _, m := range []map[string]*knownHead{h.recent, h.older} {
+		maps.DeleteFunc(m, func(topic string, _ *knownHead) bool { return match(topic) })
 	}
 }

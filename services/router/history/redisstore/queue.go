@@ -24,20 +24,20 @@ const (
 	overlapCalls = 64                   // without a response, from which it waits nevertheless
 )
 
-// call is a call of a script that waits in a queue.
-type call struct {
+// queuedCall is a call of a script that waits in a queue.
+type queuedCall struct {
 	*scriptCall
 	prepare func() // completes scriptCall when its turn has come, or is nil
 	done    func()
 
 	// The mutex of [queues] guards these.
-	queue   *queue // that lists it; nil before its turn, and while it is being sent
-	sending bool
-	follows bool // another call of the topic, for which it has to wait
+	queue       *queue // that lists it; nil before its turn, and while it is being sent
+	sending     bool
+	behindTopic bool // another call of the topic, for which it has to wait
 }
 
 // ordered reports whether the call must wait for the earlier ones of its topic.
-func (c *call) ordered() bool { return c.script == &appendScript || c.script == &clearScript }
+func (c *queuedCall) ordered() bool { return c.script == &appendScript || c.script == &clearScript }
 
 // queues has one queue for each primary, so that a primary that is slow or dead delays no other.
 //
@@ -49,7 +49,7 @@ type queues struct {
 	mu      sync.Mutex // guards the fields below, and those of each queue
 	layout  layout     // with the corrections of Redis since it was read
 	running map[queueID]*queue
-	topics  map[string][]*call // the unfinished ordered calls, in their order
+	topics  map[string][]*queuedCall // the unfinished ordered calls, in their order
 }
 
 // queueID names a queue. Reads have their own, because their responses can be large.
@@ -61,7 +61,7 @@ type queueID struct {
 // queue sends its calls in batches. It exists while it has calls.
 type queue struct {
 	id               queueID
-	appends, queries []*call
+	appends, queries []*queuedCall
 
 	batches int    // that have not finished
 	calls   int    // of these batches
@@ -74,7 +74,7 @@ type queue struct {
 
 // batch has the calls of one pipeline.
 type batch struct {
-	calls []*call
+	calls []*queuedCall
 
 	// The mutex of [queues] guards these.
 	overdue, answered bool
@@ -91,28 +91,28 @@ func (qs *queues) setLayout(l layout) {
 	qs.layout.primaries = slices.Clone(l.primaries)
 }
 
-func (qs *queues) add(c *call) {
-	c.since = time.Now()
+func (qs *queues) add(c *queuedCall) {
+	c.waitingSince = time.Now()
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if !c.ordered() {
-		qs.list(c, false)
+		qs.place(c, false)
 		return
 	}
 	qs.topics[c.topic] = append(qs.topics[c.topic], c)
 	calls := qs.topics[c.topic]
 	first := calls[0]
-	c.follows = len(calls) > 2 || len(calls) == 2 && !first.sending
+	c.behindTopic = len(calls) > 2 || len(calls) == 2 && !first.sending
 	switch {
 	case first == c:
-		qs.list(c, false)
+		qs.place(c, false)
 	case first.queue != nil && len(first.publishes) == 0 && len(c.publishes) > 0: // the publish takes the query along
 		first.queue.appends = append(first.queue.appends, first)
 	}
 }
 
-// list adds a call to the queue of its primary. An urgent one has waited already.
-func (qs *queues) list(c *call, urgent bool) {
+// place adds a call to the queue of its primary. An urgent one has waited already.
+func (qs *queues) place(c *queuedCall, urgent bool) {
 	id := queueID{qs.layout.primaryOf(c.slot), c.script == &readScript}
 	q := qs.running[id]
 	if q == nil {
@@ -138,14 +138,14 @@ func (qs *queues) dispatch(q *queue) {
 	go qs.run(q, q.latest)
 }
 
-// again lists a call that Redis has not executed.
-func (qs *queues) again(c *call) {
+// requeue lists a call that Redis has not executed.
+func (qs *queues) requeue(c *queuedCall) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if c.movedTo != "" && qs.layout.primaries != nil && c.slot >= 0 {
 		qs.layout.primaries[c.slot] = c.movedTo
 	}
-	qs.list(c, true)
+	qs.place(c, true)
 }
 
 // run sends a batch, and completes its calls or lists them again.
@@ -164,16 +164,16 @@ func (qs *queues) run(q *queue, b *batch) {
 	if len(calls) > 0 {
 		qs.send(q, b, calls)
 	}
-	finished := make([]*call, 0, len(b.calls))
+	finished := make([]*queuedCall, 0, len(b.calls))
 	for _, c := range b.calls {
-		switch pause, again := qs.store.retry(c.scriptCall); {
+		switch pause, again := qs.store.prepareRetry(c.scriptCall); {
 		case !again:
 			c.done()
 			finished = append(finished, c)
 		case pause > 0:
-			time.AfterFunc(pause, func() { qs.again(c) })
+			time.AfterFunc(pause, func() { qs.requeue(c) })
 		default:
-			qs.again(c)
+			qs.requeue(c)
 		}
 	}
 	qs.finish(q, b, finished)
@@ -183,7 +183,7 @@ func (qs *queues) run(q *queue, b *batch) {
 func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	take := func(calls []*call, limit int) []*call {
+	take := func(calls []*queuedCall, limit int) []*queuedCall {
 		for ; len(calls) > 0 && limit > 0; calls = calls[1:] {
 			if c := calls[0]; c.queue == q { // a query that a publish has taken along is listed twice
 				c.queue, c.sending = nil, true
@@ -199,7 +199,7 @@ func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 }
 
 // finish ends a batch, and lets the successors of its finished calls enter their queues. It removes an empty queue.
-func (qs *queues) finish(q *queue, b *batch, finished []*call) {
+func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	for _, c := range finished {
@@ -213,7 +213,7 @@ func (qs *queues) finish(q *queue, b *batch, finished []*call) {
 			continue
 		}
 		qs.topics[c.topic] = calls[1:]
-		qs.list(calls[1], true)
+		qs.place(calls[1], true)
 	}
 	q.batches, q.calls = q.batches-1, q.calls-len(b.calls)
 	qs.dispatch(q)
@@ -223,11 +223,11 @@ func (qs *queues) finish(q *queue, b *batch, finished []*call) {
 }
 
 // admit prepares a call for sending, or fails it if it has waited for too long.
-func (qs *queues) admit(c *call, now time.Time, stalled error) bool {
-	switch waited := now.Sub(c.since); {
+func (qs *queues) admit(c *queuedCall, now time.Time, stalled error) bool {
+	switch waited := now.Sub(c.waitingSince); {
 	case stalled != nil && waited > callTimeout/2:
 		c.err = refusedError{stalled}
-	case len(c.publishes) > 0 && !c.follows && waited > maxWait:
+	case len(c.publishes) > 0 && !c.behindTopic && waited > maxWait:
 		c.err = refusedError{qs.store.explain(errors.New("too many publishes wait"))}
 	case c.script == &readScript && waited > readTimeout: // its caller has given up
 		c.err = refusedError{qs.store.explain(context.DeadlineExceeded)}
@@ -249,9 +249,9 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	// With WAIT, each batch would need its own connection, and these keep no order. If a batch does overtake
 	// another, the marks make Redis refuse one of them, which is then sent again.
 	if s.options.Replicas == 0 && len(calls) < overlapCalls {
-		defer time.AfterFunc(overlapTime, func() { qs.markOverdue(q, b) }).Stop()
+		defer time.AfterFunc(overlapTime, func() { qs.setOverdue(q, b) }).Stop()
 	}
-	s.exchange(ctx, s.options.Replicas, calls)
+	s.roundTrip(ctx, s.options.Replicas, calls)
 
 	var stalled error
 	if end, _ := ctx.Deadline(); time.Until(end) <= 0 {
@@ -265,7 +265,7 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	b.answered, q.failed, q.stalled = true, q.failed || failed, stalled
 }
 
-func (qs *queues) markOverdue(q *queue, b *batch) {
+func (qs *queues) setOverdue(q *queue, b *batch) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if !b.answered {

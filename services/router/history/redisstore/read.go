@@ -23,7 +23,7 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 	s.awaitFirstAttempt()
 	c, before, err := s.read(ctx, topic, limits, req)
 	if err != nil && ctx.Err() == nil {
-		s.failed(topic, err)
+		s.noteFailure(topic, err)
 	}
 	switch {
 	case errors.Is(err, errReplicas) && covers(before.at, c.at, req):
@@ -64,7 +64,7 @@ func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool
 // read runs read.lua, after it has ended the history if that is lost. It also returns the head that was known before.
 func (s *Store) read(
 	ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest,
-) (c *scriptCall, before known, err error) {
+) (c *scriptCall, before knownHead, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	values := packed{}.text(strconv.FormatUint(req.GetEpoch(), 10))
@@ -73,15 +73,15 @@ func (s *Store) read(
 	r := request{script: &readScript, topic: topic, slot: slotOf(topic), root: s.root(topic), limits: limits}
 	r.values = values
 	for {
-		entry, before := s.heads.take(topic)
-		c = &scriptCall{request: r, known: before}
+		entry, before := s.heads.entryFor(topic)
+		c = &scriptCall{request: r, knownHead: before}
 		if s.options.Replicas == 0 {
-			s.send(ctx, 0, c)
-		} else if !await(ctx, func(done func()) { s.queues.add(&call{scriptCall: c, done: done}) }) { // they share a WAIT
+			s.sendDirectly(ctx, 0, c)
+		} else if !await(ctx, func(done func()) { s.queues.add(&queuedCall{scriptCall: c, done: done}) }) { // they share a WAIT
 			return nil, before, s.explain(ctx.Err())
 		}
 		if c.err == nil {
-			s.heads.set(entry, c.known, &before) // an append may have overtaken the read
+			s.heads.set(entry, c.knownHead, &before) // an append may have overtaken the read
 		}
 		if !errors.Is(c.err, errLost) {
 			return c, before, c.err
@@ -92,7 +92,7 @@ func (s *Store) read(
 			return nil, before, s.explain(ctx.Err())
 		}
 		if end.err != nil {
-			return end, known{}, end.err
+			return end, knownHead{}, end.err
 		}
 	}
 }

@@ -36,31 +36,31 @@ var (
 
 // keepRegistered registers this router as a writer, and logs strangers, until ctx ends.
 func (s *Store) keepRegistered(ctx context.Context) {
-	log, list := s.options.Log, s.options.Writers
+	log, writers := s.options.Log, s.options.Writers
 	var latest string // id of the previous registration
 	var failed bool
 	var logged []string
 	ticker := time.NewTicker(historystore.RegisterInterval)
 	defer ticker.Stop()
-	for skipped := idleTicks; ; {
+	for ticks := idleTicks; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			skipped++
-		case <-list.Began:
-			skipped = idleTicks
+			ticks++
+		case <-writers.Began:
+			ticks = idleTicks
 		}
-		due := s.appended.Swap(false) || skipped >= idleTicks || failed || list.Era() == historystore.Contested
-		if self, writes := list.Self(); due && writes && s.conn.Load() != nil {
-			skipped = 0
+		due := s.appended.Swap(false) || ticks >= idleTicks || failed || writers.Era() == historystore.Contested
+		if self, writes := writers.Self(); due && writes && s.conn.Load() != nil {
+			ticks = 0
 			id, err := s.register(ctx, self, latest)
 			if err != nil && !failed && ctx.Err() == nil && s.Problem() == "" { // Run logs its problem
 				log.WarnContext(ctx, "call of the history store failed", "err", s.explain(err))
 			}
 			latest, failed = cmp.Or(id, latest), err != nil
 		}
-		strangers := list.Strangers()
+		strangers := writers.Strangers()
 		if slices.ContainsFunc(strangers, func(id string) bool { return !slices.Contains(logged, id) }) {
 			log.WarnContext(ctx, "routers outside this fleet write to the same histories; "+
 				"give each fleet its own redis-fleet, or repair the network between the routers",
@@ -76,7 +76,7 @@ func (s *Store) register(ctx context.Context, self historystore.Writer, previous
 	defer cancel()
 	keys := []string{s.root("0") + ":writers:" + s.options.Cluster}
 	values, err := registerScript.Exec(ctx, s.conn.Load().client, keys, []string{
-		maxRegistrations, decimal(history.PositionTTL), previous, decimal(historystore.Lease),
+		maxRegistrations, millisecondsText(history.PositionTTL), previous, millisecondsText(historystore.Lease),
 		"id", self.ID, "incarnation", strconv.FormatUint(self.Incarnation, 10), "site", self.Site,
 	}).ToArray()
 	if err != nil {

@@ -42,13 +42,13 @@ var (
 
 type script struct {
 	text, sha1 string
-	retry      bool // after the connection broke
+	retryable  bool // after the connection broke
 }
 
-func newScript(body string, retry bool) script {
+func newScript(body string, retryable bool) script {
 	text := guardText + body
 	sum := sha1.Sum([]byte(text)) //nolint:gosec // see the import
-	return script{text, hex.EncodeToString(sum[:]), retry}
+	return script{text, hex.EncodeToString(sum[:]), retryable}
 }
 
 // keyPrefix begins the hash tag of all keys, so that the tag is never empty.
@@ -63,7 +63,7 @@ func (s *Store) root(topic string) string {
 }
 
 func (s *Store) headKey(c *scriptCall) string {
-	if c.named {
+	if c.hasClusterName {
 		return c.root + ":cluster:" + s.options.Cluster
 	}
 	return c.root
@@ -113,21 +113,21 @@ const (
 
 // proof returns what the known head of a call proves.
 func (s *Store) proof(c *scriptCall) string {
-	contested := c.when.era != c.sent.era || c.sent.era == historystore.Contested
+	contested := c.asOf.era != c.sent.era || c.sent.era == historystore.Contested
 	switch {
 	case s.options.Replicas == 0 && (contested || s.options.Shared):
 		return provesOwn
 	case contested:
 		return provesReplicated
-	case c.when.generation == c.sent.generation && !c.probe:
+	case c.asOf.generation == c.sent.generation && !c.isProbe:
 		return provesServer
 	}
 	return provesMessages
 }
 
 // guard returns the values that guard.lua unpacks, with room for some more bytes.
-func guard(t ledger.Ticket, deadline int64, room int) packed {
-	expect, mark := int64(t.Expect), int64(t.Mark) //nolint:gosec // they count calls
+func guard(ticket ledger.Ticket, deadline int64, room int) packed {
+	expect, mark := int64(ticket.Expect), int64(ticket.Mark) //nolint:gosec // they count calls
 	p := make(packed, 0, 128+room).number(deadline).number(expect).number(mark)
 	return p.decimal(mark).decimal(markTTL.Milliseconds())
 }
@@ -149,18 +149,18 @@ func (s *Store) header(p packed, c *scriptCall) packed {
 	headTTL := milliseconds(ttl + history.PositionTTL)
 	p = p.number(now).decimal(now).number(milliseconds(ttl)).number(headTTL).decimal(headTTL)
 	p = p.text(s.options.Cluster).text(info).text(strconv.FormatUint(history.NewEpoch(), 10)).text(s.proof(c))
-	p = p.number(now - c.when.micros).number(lossAge)
+	p = p.number(now - c.asOf.micros).number(lossAge)
 	h, _ := parseHead(c.head) // it is valid or empty
 	return p.text(c.head).text(h.epoch).number(h.offset).decimal(h.micros).text(h.server).number(h.bytes)
 }
 
 // command returns the command of an invocation.
-func (s *Store) command(client rueidis.Client, r *invocation, deadline int64) rueidis.Completed {
-	if r.publishes > 0 {
-		return s.shortCommand(client, r, deadline)
+func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) rueidis.Completed {
+	if inv.publishes > 0 {
+		return s.shortCommand(client, inv, deadline)
 	}
-	c := r.calls[0]
-	values := guard(r.ticket, deadline, 256+32*len(c.publishes))
+	c := inv.calls[0]
+	values := guard(inv.ticket, deadline, 256+32*len(c.publishes))
 	keys := append(make([]string, 0, 4+len(c.publishes)), c.root+":meta") // some proxies look only at the first one
 	if c.script != &verifyScript {
 		head := s.headKey(c)
@@ -170,22 +170,24 @@ func (s *Store) command(client rueidis.Client, r *invocation, deadline int64) ru
 			keys, values = c.appendArguments(c.conn.sharding, head, keys, values)
 		}
 	}
-	if r.ticket.Mark > 0 || r.ticket.Expect > 0 || c.script == &verifyScript {
-		keys = append(keys, s.markKey(r.ticket.Unit))
+	if inv.ticket.Mark > 0 || inv.ticket.Expect > 0 || c.script == &verifyScript {
+		keys = append(keys, s.markKey(inv.ticket.Unit))
 	}
-	return c.script.command(client, c.whole, keys, values, c.bodies)
+	return c.script.command(client, c.withSource, keys, values, c.bodies)
 }
 
-// command returns a call of the script. whole sends its text.
-func (s *script) command(b rueidis.Client, whole bool, keys []string, values packed, args []string) rueidis.Completed {
+// command returns a call of the script. withSource sends its text.
+func (s *script) command(
+	client rueidis.Client, withSource bool, keys []string, values packed, args []string,
+) rueidis.Completed {
 	first, n := rueidis.BinaryString(values), int64(len(keys))
 	var command rueidis.Completed
-	if whole {
-		command = b.B().Eval().Script(s.text).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
+	if withSource {
+		command = client.B().Eval().Script(s.text).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
 	} else {
-		command = b.B().Evalsha().Sha1(s.sha1).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
+		command = client.B().Evalsha().Sha1(s.sha1).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
 	}
-	if s.retry {
+	if s.retryable {
 		return command.ToRetryable()
 	}
 	return command
@@ -193,8 +195,8 @@ func (s *script) command(b rueidis.Client, whole bool, keys []string, values pac
 
 func milliseconds(d time.Duration) int64 { return max(d.Milliseconds(), 1) }
 
-// decimal returns a duration as an argument of Redis, in ms.
-func decimal(d time.Duration) string { return strconv.FormatInt(milliseconds(d), 10) }
+// millisecondsText returns a duration as an argument of Redis, in ms.
+func millisecondsText(d time.Duration) string { return strconv.FormatInt(milliseconds(d), 10) }
 
 // headParts are the parts of a stored head.
 type headParts struct {

@@ -50,19 +50,19 @@ type invocation struct {
 	ticket    ledger.Ticket
 }
 
-func (r *invocation) parse(response rueidis.RedisResult) (clock int64, err error) {
-	if r.publishes > 0 {
-		return parseShort(r, response)
+func (inv *invocation) parse(response rueidis.RedisResult) (serverTime int64, err error) {
+	if inv.publishes > 0 {
+		return parseShort(inv, response)
 	}
-	return r.calls[0].parse(response)
+	return inv.calls[0].parse(response)
 }
 
-// send runs a call that needs no order, without a queue.
-func (s *Store) send(ctx context.Context, replicas int, c *scriptCall) {
-	c.since = time.Now()
+// sendDirectly runs a call that needs no order, without a queue.
+func (s *Store) sendDirectly(ctx context.Context, replicas int, c *scriptCall) {
+	c.waitingSince = time.Now()
 	for {
-		s.exchange(ctx, replicas, []*scriptCall{c})
-		pause, again := s.retry(c)
+		s.roundTrip(ctx, replicas, []*scriptCall{c})
+		pause, again := s.prepareRetry(c)
 		if !again {
 			return
 		}
@@ -73,11 +73,11 @@ func (s *Store) send(ctx context.Context, replicas int, c *scriptCall) {
 	}
 }
 
-// exchange sends calls for one primary as one pipeline, which ends with one WAIT if replicas must confirm them.
-func (s *Store) exchange(ctx context.Context, replicas int, calls []*scriptCall) {
+// roundTrip sends calls for one primary as one pipeline, which ends with one WAIT if replicas must confirm them.
+func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall) {
 	conn := s.acquire()
 	if conn == nil {
-		fail(calls, refusedError{errors.New(s.Problem())})
+		failAll(calls, refusedError{errors.New(s.Problem())})
 		return
 	}
 	defer conn.pipelines.Done()
@@ -112,7 +112,7 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	for i, c := range calls {
 		c.attempt = attempt{conn: conn, sent: now, lost: c.announces}
 		c.attempts++
-		if !c.probe && c.script != &verifyScript {
+		if !c.isProbe && c.script != &verifyScript {
 			c.lostBefore, c.lost = s.ledger.IsLost(c.topic)
 		}
 		switch {
@@ -120,22 +120,22 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 			c.err = errLost
 		case c.onlyIfLost && !c.lost:
 			c.skipped = true
-		case s.isUsual(c):
+		case s.canUseShort(c):
 			group := shortGroup{conn.unitOf(c), c.limits.TTL}
 			n, found := short[group]
 			if !found || invocations[n].publishes >= maxShort {
 				n, invocations = len(invocations), append(invocations, invocation{})
 				short[group] = n
 			}
-			r := &invocations[n]
-			r.calls, r.publishes, c.short = append(r.calls, c), r.publishes+len(c.publishes), true
+			inv := &invocations[n]
+			inv.calls, inv.publishes, c.short = append(inv.calls, c), inv.publishes+len(c.publishes), true
 		default:
 			invocations = append(invocations, invocation{calls: calls[i : i+1 : i+1]})
 		}
 	}
 	for i := range invocations {
 		c := invocations[i].calls[0]
-		if !c.probe && (len(c.publishes) > 0 || c.lost || c.script == &clearScript) {
+		if !c.isProbe && (len(c.publishes) > 0 || c.lost || c.script == &clearScript) {
 			invocations[i].ticket = s.ledger.Write(conn.unitOf(c))
 		} else {
 			invocations[i].ticket = s.ledger.Check(conn.unitOf(c))
@@ -163,14 +163,14 @@ func replicate(
 		sender = dedicated
 	}
 	results := sender.DoMulti(ctx, commands...)
-	return results, explainWait(confirmed(results[len(results)-1], replicas))
+	return results, explainWait(checkConfirmations(results[len(results)-1], replicas))
 }
 
 func explainWait(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case isUnknown(err):
+	case isUnknownCommand(err):
 		return fmt.Errorf("history-wait: %w; the server lacks WAIT, so set history-wait to 0", err)
 	}
 	return fmt.Errorf("history-wait: %w", err)
@@ -180,8 +180,8 @@ func waitCommand(client rueidis.Client, replicas int) rueidis.Completed {
 	return client.B().Wait().Numreplicas(int64(replicas)).Timeout(replicaTime.Milliseconds()).Build()
 }
 
-// confirmed returns an error unless the response to WAIT has enough replicas.
-func confirmed(response rueidis.RedisResult, replicas int) error {
+// checkConfirmations returns an error unless the response to WAIT has enough replicas.
+func checkConfirmations(response rueidis.RedisResult, replicas int) error {
 	n, err := response.AsInt64()
 	if err == nil && n < int64(replicas) {
 		return fmt.Errorf("%w: %d of %d", errReplicas, n, replicas)
@@ -191,40 +191,40 @@ func confirmed(response rueidis.RedisResult, replicas int) error {
 
 // settle passes the result of an invocation to its calls. The ledger learns of each write before its caller does, so
 // the router never acknowledges a publish that the ledger lacks.
-func (s *Store) settle(r *invocation, response rueidis.RedisResult, unconfirmed error, now time.Time) {
-	if r.ticket.Mark > 0 {
-		defer s.ledger.Finish(r.ticket)
+func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirmed error, now time.Time) {
+	if inv.ticket.Mark > 0 {
+		defer s.ledger.Finish(inv.ticket)
 	}
-	clock, err := r.parse(response)
+	serverTime, err := inv.parse(response)
 	code := errorCode(err)
 	switch {
 	case err == nil:
-		s.clock.read(clock)
+		s.clock.record(serverTime)
 	case code == "EXPIRED":
-		s.clock.read(numberIn(err))
-	case code == "MARK" && s.ledger.Refused(r.ticket, uint64(numberIn(err))): //nolint:gosec // never negative
-		s.doubts.Add(1) // the server has probably lost writes of other units too
+		s.clock.record(numberIn(err))
+	case code == "MARK" && s.ledger.Refused(inv.ticket, uint64(numberIn(err))): //nolint:gosec // never negative
+		s.possibleLosses.Add(1) // the server has probably lost writes of other units too
 	}
-	for _, c := range r.calls {
+	for _, c := range inv.calls {
 		c.err = cmp.Or(err, c.err, unconfirmed)
 		unreadable := c.lost && (code == "FORMAT" || code == "WRONGTYPE") // no client can resume from it either
-		if r.ticket.Mark > 0 && (c.err == nil || unreadable) {
-			s.ledger.Acknowledge(r.ticket, c.topic, c.lostBefore, now)
+		if inv.ticket.Mark > 0 && (c.err == nil || unreadable) {
+			s.ledger.Acknowledge(inv.ticket, c.topic, c.lostBefore, now)
 		}
 	}
 	// This comes last, so that a verification which it causes expects the new mark.
-	first := r.calls[0]
-	relied := r.ticket.Mark > 0 || first.script == &verifyScript
-	if err == nil && relied && r.ticket.Unit != ledger.Server { // each check verifies that mark itself
-		s.witnesses.add(first.process, r.ticket.Unit)
+	first := inv.calls[0]
+	relied := inv.ticket.Mark > 0 || first.script == &verifyScript
+	if err == nil && relied && inv.ticket.Unit != ledger.Server { // each check verifies that mark itself
+		s.witnesses.add(first.process, inv.ticket.Unit)
 	}
 }
 
-// retry reports whether a call must be sent again, and prepares it for that. Only calls that had no effect are.
+// prepareRetry reports whether a call must be sent again, and prepares it for that. Only calls that had no effect are.
 // Otherwise it explains their error.
-func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
-	if c.whole {
-		s.loading.Delete(s.layout.Load().primaryOf(c.slot))
+func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
+	if c.withSource {
+		s.loadingScript.Delete(s.layout.Load().primaryOf(c.slot))
 	}
 	if c.err == nil || errors.Is(c.err, errLost) || errors.As(c.err, new(refusedError)) {
 		return 0, false
@@ -234,28 +234,28 @@ func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
 	switch cluster := c.conn.client.Mode() == rueidis.ClientModeCluster; {
 	case errors.Is(c.err, errDeclined):
 		c.declined = true
-	case c.code == "NOSCRIPT" && s.anotherReadLoads(c):
+	case c.code == "NOSCRIPT" && s.shareScriptLoad(c):
 		pause = retryPause
 	case c.code == "NOSCRIPT":
-		c.whole = true
+		c.withSource = true
 	case c.code == "EXPIRED": // the clock of the server has jumped, or it is another server
 	case c.code == "MARK": // the ledger has noted any loss, or an earlier call of the pipeline has failed
 	case c.code == "ELSEWHERE":
-		c.known = known{named: !c.named}
+		c.knownHead = knownHead{hasClusterName: !c.hasClusterName}
 	case cluster && c.code == "MOVED":
 		c.movedTo, pause = c.err.Error()[strings.LastIndex(c.err.Error(), " ")+1:], retryPause
 	case cluster && (c.code == "TRYAGAIN" || c.code == "ASK"):
 		pause = retryPause
 	case strings.Contains(c.err.Error(), "CROSSSLOT"): // the provider has changed the sharding behind the address
-		s.outdated.Store(true)
+		s.clientOutdated.Store(true)
 		again = false
 	default:
-		again = c.script.retry && !errors.Is(c.err, errReplicas) && s.conn.Load() != c.conn // there is a new client
+		again = c.script.retryable && !errors.Is(c.err, errReplicas) && s.conn.Load() != c.conn // there is a new client
 	}
 	if c.attempts >= quickAttempts {
 		pause = retryPause
 	}
-	if !again || time.Since(c.since) > retryTime && c.attempts >= quickAttempts {
+	if !again || time.Since(c.waitingSince) > retryTime && c.attempts >= quickAttempts {
 		c.err = s.explain(c.err)
 		return 0, false
 	}
@@ -263,18 +263,18 @@ func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
 	return pause, true
 }
 
-// anotherReadLoads reports whether a read can leave it to another one to send the script. Hundreds begin at once, and
+// shareScriptLoad reports whether a read can leave it to another one to send the script. Hundreds begin at once, and
 // the megabytes of their texts would make the appends behind them time out. A read relies on that only once, because
 // a proxy can hide several servers.
-func (s *Store) anotherReadLoads(c *scriptCall) bool {
+func (s *Store) shareScriptLoad(c *scriptCall) bool {
 	if c.script != &readScript || c.attempts > 1 {
 		return false
 	}
-	_, loading := s.loading.LoadOrStore(s.layout.Load().primaryOf(c.slot), true)
+	_, loading := s.loadingScript.LoadOrStore(s.layout.Load().primaryOf(c.slot), true)
 	return loading
 }
 
-func fail(calls []*scriptCall, err error) {
+func failAll(calls []*scriptCall, err error) {
 	for _, c := range calls {
 		c.err = err
 	}

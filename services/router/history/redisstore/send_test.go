@@ -311,7 +311,7 @@ func TestCallsDoNotWaitForEver(t *testing.T) {
 			t.Errorf("got %+v and %+v, want a success and a timeout", a, b)
 		}
 		s.forget()
-		stale := &call{scriptCall: &scriptCall{request: request{script: &readScript, since: time.Now()}}}
+		stale := &queuedCall{scriptCall: &scriptCall{request: request{script: &readScript, waitingSince: time.Now()}}}
 		if s.store.queues.admit(stale, time.Now().Add(readTimeout+1), nil) || !isRefused(stale.err) {
 			t.Errorf("a read that has waited for too long has the error %v", stale.err)
 		}
@@ -409,17 +409,17 @@ func TestHeadsExpireAndKeepTheLatest(t *testing.T) {
 		s.stop()
 		var h heads
 		for _, topic := range []string{"used", "idle"} {
-			entry, before := h.take(topic)
-			h.set(entry, known{head: "appended"}, nil)
-			h.set(entry, known{head: "read earlier"}, &before)
+			entry, before := h.entryFor(topic)
+			h.set(entry, knownHead{head: "appended"}, nil)
+			h.set(entry, knownHead{head: "read earlier"}, &before)
 		}
 		for range 2 {
 			time.Sleep(history.PositionTTL + 1) // virtual time
-			if _, got := h.take("used"); got.head != "appended" {
+			if _, got := h.entryFor("used"); got.head != "appended" {
 				t.Errorf("got the head %q, want that of the append", got.head)
 			}
 		}
-		if _, got := h.take("idle"); got.head != "" {
+		if _, got := h.entryFor("idle"); got.head != "" {
 			t.Errorf("an idle topic still has the head %q", got.head)
 		}
 	})
@@ -430,7 +430,7 @@ func TestProofs(t *testing.T) {
 	contest := moment{generation: 2, era: historystore.Contested}
 	for _, c := range []struct {
 		options    Options
-		when, sent moment
+		asOf, sent moment
 		want       string
 	}{
 		{Options{}, now, now, provesServer},
@@ -441,7 +441,7 @@ func TestProofs(t *testing.T) {
 		{Options{Replicas: 1}, contest, contest, provesReplicated},
 		{Options{Replicas: 1, Shared: true}, now, now, provesServer},
 	} {
-		call := &scriptCall{known: known{when: c.when}, attempt: attempt{sent: c.sent}}
+		call := &scriptCall{knownHead: knownHead{asOf: c.asOf}, attempt: attempt{sent: c.sent}}
 		if got := (&Store{options: c.options}).proof(call); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}

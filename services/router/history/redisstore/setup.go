@@ -25,7 +25,7 @@ const (
 type inspection struct {
 	setup                       historystore.Setup
 	noMemoryInfo, noReplicaInfo bool
-	counted                     time.Time // by WAIT
+	countedAt                   time.Time // by WAIT
 	noWait                      bool
 	workingWait                 int // the highest history_wait that has been tried with success
 }
@@ -40,15 +40,15 @@ func (ch *checker) inspect(ctx context.Context, client rueidis.Client, keys []st
 }
 
 func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, keys []string) {
-	in, log := &ch.inspection, ch.options.Log
-	if in.noMemoryInfo {
+	learned, log := &ch.inspection, ch.options.Log
+	if learned.noMemoryInfo {
 		return
 	}
 	var unsafe string
 	for _, key := range keys {
 		policy, err := infoField(ctx, client, key, "memory", "maxmemory_policy")
 		if err != nil {
-			in.noMemoryInfo = isRefusal(err)
+			learned.noMemoryInfo = isPermanent(err)
 			log.InfoContext(ctx, "cannot read maxmemory-policy, make sure that it is noeviction",
 				"address", ch.hosts, "err", err)
 			return
@@ -57,55 +57,55 @@ func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, k
 			unsafe = max(unsafe, policy)
 		}
 	}
-	if unsafe != "" && unsafe != in.setup.Eviction {
+	if unsafe != "" && unsafe != learned.setup.Eviction {
 		log.WarnContext(ctx, "redis can remove histories when its memory is full, set maxmemory-policy to noeviction",
 			"address", ch.hosts, "policy", unsafe)
 	}
-	in.setup.Eviction = unsafe
+	learned.setup.Eviction = unsafe
 }
 
 // inspectReplicas warns if a primary can acknowledge a publish that no majority of its servers has. If that primary
 // is lost together with the router, no process knows of the message.
 func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, keys []string) {
-	in, log := &ch.inspection, ch.options.Log
-	if in.setup.Uncounted != "" || in.noReplicaInfo && time.Since(in.counted) < countInterval {
+	learned, log := &ch.inspection, ch.options.Log
+	if learned.setup.Uncounted != "" || learned.noReplicaInfo && time.Since(learned.countedAt) < countInterval {
 		return
 	}
 	most, err := ch.countReplicas(ctx, client)
 	if err != nil {
-		if isRefusal(err) {
-			in.setup.Uncounted, in.setup.LacksWait = err.Error(), isUnknown(err)
+		if isPermanent(err) {
+			learned.setup.Uncounted, learned.setup.LacksWait = err.Error(), isUnknownCommand(err)
 		}
 		log.InfoContext(ctx, "cannot count the replicas of redis, make sure that history-wait is half of its servers",
 			"address", ch.hosts, "err", err)
 		return
 	}
-	in.setup.Replicas = most
-	needed := in.setup.NeededWait()
-	if needed <= max(ch.options.Replicas, in.workingWait) {
-		in.setup.WaitFails = ""
+	learned.setup.Replicas = most
+	needed := learned.setup.NeededWait()
+	if needed <= max(ch.options.Replicas, learned.workingWait) {
+		learned.setup.WaitFails = ""
 		return
 	}
-	if in.noWait {
+	if learned.noWait {
 		return
 	}
 	log = log.With("address", ch.hosts, "replicas", most, "history_wait", ch.options.Replicas, "needed", needed)
 	if err := tryWait(ctx, client, keys, needed); err != nil {
-		if in.setup.WaitFails == "" {
+		if learned.setup.WaitFails == "" {
 			log.WarnContext(ctx, "a failover of redis can lose messages unnoticed, and history-wait would fail",
 				"err", err)
 		}
-		in.setup.WaitFails, in.setup.LacksWait, in.noWait = err.Error(), isUnknown(err), isRefusal(err)
+		learned.setup.WaitFails, learned.setup.LacksWait, learned.noWait = err.Error(), isUnknownCommand(err), isPermanent(err)
 		return
 	}
-	in.setup.WaitFails, in.workingWait = "", needed
+	learned.setup.WaitFails, learned.workingWait = "", needed
 	log.WarnContext(ctx, "a failover of redis can lose messages unnoticed, raise history-wait")
 }
 
 // tryWait returns the error that publishes would have with a history_wait, on the primaries of some keys.
 func tryWait(ctx context.Context, client rueidis.Client, keys []string, replicas int) error {
 	for _, key := range keys {
-		if err := confirmed(client.Do(ctx, waitCommand(client, replicas).SetSlot(key)), replicas); err != nil {
+		if err := checkConfirmations(client.Do(ctx, waitCommand(client, replicas).SetSlot(key)), replicas); err != nil {
 			return err
 		}
 	}
@@ -117,19 +117,19 @@ func (ch *checker) countReplicas(ctx context.Context, client rueidis.Client) (in
 	if client.Mode() == rueidis.ClientModeCluster {
 		return ch.layout.Load().replicas, nil
 	}
-	in := &ch.inspection
-	if !in.noReplicaInfo {
+	learned := &ch.inspection
+	if !learned.noReplicaInfo {
 		text, err := infoField(ctx, client, keyPrefix, "replication", "connected_slaves")
 		if err == nil {
 			return strconv.Atoi(text)
 		}
-		if !isRefusal(err) {
+		if !isPermanent(err) {
 			return 0, err
 		}
-		in.noReplicaInfo = true
+		learned.noReplicaInfo = true
 	}
 	// The usual ACLs forbid INFO and ROLE. A WAIT for more replicas than anybody has returns their number.
-	in.counted = time.Now()
+	learned.countedAt = time.Now()
 	wait := client.B().Wait().Numreplicas(1000).Timeout(countTime.Milliseconds()).Build()
 	replicas, err := client.Do(ctx, wait).AsInt64()
 	return int(replicas), err
@@ -148,13 +148,13 @@ func infoField(ctx context.Context, client rueidis.Client, key, section, field s
 	return value, nil
 }
 
-// isRefusal reports whether the server would respond in the same way again.
-func isRefusal(err error) bool {
-	return isUnknown(err) || errorCode(err) == "NOPERM" || errors.Is(err, errNoField)
+// isPermanent reports whether the server would respond in the same way again.
+func isPermanent(err error) bool {
+	return isUnknownCommand(err) || errorCode(err) == "NOPERM" || errors.Is(err, errNoField)
 }
 
-// isUnknown reports whether the server does not have a command. Providers use different texts.
-func isUnknown(err error) bool {
+// isUnknownCommand reports whether the server does not have a command. Providers use different texts.
+func isUnknownCommand(err error) bool {
 	code, text := errorCode(err), strings.ToLower(err.Error())
 	return code != "" && code != "NOPERM" && (strings.Contains(text, "command") || strings.Contains(text, "support"))
 }

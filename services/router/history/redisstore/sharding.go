@@ -17,9 +17,9 @@ import (
 // sharding says which keys one script may use. A proxy can hide several servers behind one address, and have its own
 // hash and its own rule for hash tags. No command reveals these, so each new connection tries them out.
 type sharding struct {
-	scope   scope
-	refused string // bytes that would separate a key from the others of its topic
-	guessed bool   // some servers have not answered, so a later connection may find out more
+	scope        scope
+	refusedBytes string // bytes that would separate a key from the others of its topic
+	guessed      bool   // some servers have not answered, so a later connection may find out more
 }
 
 // scope is the largest group of keys that is known to stay on one server.
@@ -47,7 +47,7 @@ func (sh sharding) unitOf(topic string, slot int) ledger.Unit {
 // accepts its bytes, so they recognize each other's retries. With other bytes, the publishes of earlier releases fail,
 // unless a proxy compares only shards and the name happens to stay in its own. A retry of those is a duplicate.
 func (sh sharding) recordKey(head string, key []byte) string {
-	if bytes.ContainsAny(key, sh.refused) {
+	if bytes.ContainsAny(key, sh.refusedBytes) {
 		return head + ":hex:" + hex.EncodeToString(key)
 	}
 	return head + ":log:" + string(key)
@@ -91,19 +91,19 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 	}
 	sh := sharding{scope: oneTopic, guessed: guessed}
 	if i := slices.IndexFunc(found, placement.isKnown); i >= 0 {
-		sh.refused, err = refusedBytes(ctx, client, sameSlot[i][1])
+		sh.refusedBytes, err = findRefusedBytes(ctx, client, sameSlot[i][1])
 		sh.guessed = guessed || err != nil
 	}
 	return sh, nil
 }
 
-// refusedBytes returns the special bytes that a script must not append to a key, and the reason if it may have missed
+// findRefusedBytes returns the special bytes that a script must not append to a key, and the reason if it may have missed
 // one. All routers must find the same bytes, so nothing is left to chance:
 //
 //   - A name that has lost its hash tag can still be near the key, so a trial has many names. They differ in length,
 //     because names of the same length share their fate under a CRC.
 //   - A passing error looks like a refusal, so each trial runs twice.
-func refusedBytes(ctx context.Context, client rueidis.Client, key string) (string, error) {
+func findRefusedBytes(ctx context.Context, client rueidis.Client, key string) (string, error) {
 	var trials [][]string
 	for i := range len(specialBytes) {
 		keys := []string{key}

@@ -39,9 +39,9 @@ type shortGroup struct {
 	ttl  time.Duration
 }
 
-// isUsual reports whether short.lua can replace append.lua for a call. That is so if the latter would trust the head
+// canUseShort reports whether short.lua can replace append.lua for a call. That is so if the latter would trust the head
 // without looking at the server, and would have nothing to decide but which messages to remove.
-func (s *Store) isUsual(c *scriptCall) bool {
+func (s *Store) canUseShort(c *scriptCall) bool {
 	t := c.tail
 	if t == nil || c.declined || c.lost || c.limits.Size == 0 || len(c.publishes) == 0 {
 		return false
@@ -51,7 +51,7 @@ func (s *Store) isUsual(c *scriptCall) bool {
 			return false
 		}
 	}
-	current := t.head == c.head && t.ttl == c.limits.TTL && c.sent.micros-t.checked < tailTime.Microseconds()
+	current := t.head == c.head && t.ttl == c.limits.TTL && c.sent.micros-t.checkedMicros < tailTime.Microseconds()
 	return current && t.complete() && s.proof(c) == provesServer
 }
 
@@ -85,17 +85,17 @@ func planAppend(c *scriptCall) plan {
 }
 
 // shortCommand returns a call of short.lua.
-func (s *Store) shortCommand(client rueidis.Client, r *invocation, deadline int64) rueidis.Completed {
-	first := r.calls[0]
+func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline int64) rueidis.Completed {
+	first := inv.calls[0]
 	ttl := milliseconds(first.limits.TTL)
-	values := guard(r.ticket, deadline, 128*len(r.calls)+48*r.publishes).text(s.options.Cluster)
-	values = values.number(int64(len(r.calls))).decimal(ttl)
+	values := guard(inv.ticket, deadline, 128*len(inv.calls)+48*inv.publishes).text(s.options.Cluster)
+	values = values.number(int64(len(inv.calls))).decimal(ttl)
 	values = values.decimal(milliseconds(first.limits.TTL + history.PositionTTL))
 	values = values.decimal(ttl + milliseconds(history.KeyTime))
-	keys, args := make([]string, 0, 3*len(r.calls)+r.publishes+1), make([]string, 0, 3*r.publishes)
-	whole := false
-	for _, c := range r.calls {
-		c.plan, whole = planAppend(c), whole || c.whole
+	keys, args := make([]string, 0, 3*len(inv.calls)+inv.publishes+1), make([]string, 0, 3*inv.publishes)
+	withSource := false
+	for _, c := range inv.calls {
+		c.plan, withSource = planAppend(c), withSource || c.withSource
 		head, records := s.headKey(c), 0
 		keys = append(keys, c.root+":meta", head, head+":log")
 		for _, p := range c.publishes {
@@ -116,12 +116,12 @@ func (s *Store) shortCommand(client rueidis.Client, r *invocation, deadline int6
 			}
 		}
 	}
-	return shortScript.command(client, whole, append(keys, s.markKey(r.ticket.Unit)), values, args)
+	return shortScript.command(client, withSource, append(keys, s.markKey(inv.ticket.Unit)), values, args)
 }
 
 // parseShort reads the response of short.lua, and gives each call the result of its plan or errDeclined. It returns
 // the time of the server like [scriptCall.parse].
-func parseShort(r *invocation, response rueidis.RedisResult) (clock int64, err error) {
+func parseShort(inv *invocation, response rueidis.RedisResult) (serverTime int64, err error) {
 	values, err := response.ToArray()
 	if err != nil {
 		return 0, err
@@ -129,30 +129,30 @@ func parseShort(r *invocation, response rueidis.RedisResult) (clock int64, err e
 	if len(values) < 2 {
 		return 0, fmt.Errorf("invalid response with %d values", len(values))
 	}
-	clock, badClock := values[0].ToInt64()
+	serverTime, badClock := values[0].ToInt64()
 	process, badProcess := values[1].ToString()
 	if err := cmp.Or(badClock, badProcess); err != nil {
 		return 0, fmt.Errorf("invalid response: %w", err)
 	}
-	r.calls[0].process = process
+	inv.calls[0].process = process
 	for _, value := range values[2:] {
 		number, err := value.ToInt64()
-		if err != nil || number < 1 || number > int64(len(r.calls)) {
-			return 0, fmt.Errorf("invalid response about history %s of %d", value.String(), len(r.calls))
+		if err != nil || number < 1 || number > int64(len(inv.calls)) {
+			return 0, fmt.Errorf("invalid response about history %s of %d", value.String(), len(inv.calls))
 		}
-		r.calls[number-1].err = errDeclined
+		inv.calls[number-1].err = errDeclined
 	}
-	for _, c := range r.calls {
+	for _, c := range inv.calls {
 		if c.err != nil {
 			continue
 		}
 		var buffer [96]byte
 		c.head, c.parts, c.texts = string(c.plan.head.appendTo(buffer[:0])), c.plan.head, c.plan.removed
-		c.at.Offset, c.when = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
+		c.at.Offset, c.asOf = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
 		c.offsets = make([]int64, len(c.publishes))
 		for i := range c.offsets {
 			c.offsets[i] = c.tail.parts.offset + 1 + int64(i)
 		}
 	}
-	return clock, nil
+	return serverTime, nil
 }

@@ -220,7 +220,7 @@ func TestShortAppendThatFailsHalfwayIsAnError(t *testing.T) {
 	appendTwo()
 	secondFails := strings.Replace(shortText, "'MAXLEN', keep_text", "'MAXLEN', 'x'", 1)
 	c := appendCall("t", limits, []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{}}, {Broadcast: &meshv1.Broadcast{}}})
-	_, c.known = s.heads.take("t")
+	_, c.knownHead = s.heads.entryFor("t")
 	c.root, c.tail = s.root("t"), s.tails.get("t", time.Now())
 	c.encode()
 	command := s.command(client, &s.invocations(s.conn.Load(), []*scriptCall{c})[0], 0)
@@ -250,29 +250,29 @@ func TestChecksAndVerificationsOfMarksWrite(t *testing.T) {
 	s, _ := connected(t, server)
 	appendOne(t, s, "a")
 	appendOne(t, s, "b")
-	for _, mark := range []string{server.Do(t, "GET "+s.serverMark), "1"} { // the second one is a loss
-		server.Do(t, "SET "+s.serverMark+" "+mark+" EX 100")
+	for _, mark := range []string{server.Do(t, "GET "+s.serverMarkKey), "1"} { // the second one is a loss
+		server.Do(t, "SET "+s.serverMarkKey+" "+mark+" EX 100")
 		s.runAll([]*scriptCall{s.verifyCall(ledger.Server)})
-		if seconds, _ := strconv.Atoi(server.Do(t, "TTL "+s.serverMark)); seconds < 80_000 {
+		if seconds, _ := strconv.Atoi(server.Do(t, "TTL "+s.serverMarkKey)); seconds < 80_000 {
 			t.Errorf("the mark %s expires in %d s, want a day", mark, seconds)
 		}
 	}
-	server.Do(t, "SET "+s.serverMark+" 0")
+	server.Do(t, "SET "+s.serverMarkKey+" 0")
 	server.Do(t, "REPLICAOF "+server.Host+" 1")
 	for _, lacking := range []string{"a lower mark", "no mark"} {
 		c := s.verifyCall(ledger.Server)
 		if s.runAll([]*scriptCall{c}); c.err == nil || s.ledger.Check(ledger.Server).Expect != 1 {
 			t.Errorf("a replica with %s: got the error %v, want one, and no loss", lacking, c.err)
 		}
-		s.serverMark += "-missing"
+		s.serverMarkKey += "-missing"
 	}
 }
 
 func TestTailMustMatchTheCall(t *testing.T) {
 	usual := func() *scriptCall {
 		c := appendCall("t", namespace.History{Size: 1, TTL: time.Hour}, []*meshv1.Publish{{}})
-		c.head, c.tail, c.when = "head", &tail{head: "head", ttl: time.Hour}, moment{era: 1}
-		c.sent = c.when
+		c.head, c.tail, c.asOf = "head", &tail{head: "head", ttl: time.Hour}, moment{era: 1}
+		c.sent = c.asOf
 		return c
 	}
 	for name, change := range map[string]func(*scriptCall){
@@ -289,7 +289,7 @@ func TestTailMustMatchTheCall(t *testing.T) {
 		"a content":             func(c *scriptCall) { c.publishes[0].Content = []byte("x") },
 	} {
 		c := usual()
-		if change(c); new(Store).isUsual(c) != (name == "") {
+		if change(c); new(Store).canUseShort(c) != (name == "") {
 			t.Errorf("a call with %q: got usual=%v", name, name != "")
 		}
 	}
@@ -315,7 +315,7 @@ func TestTailHasOnlyMessagesInARow(t *testing.T) {
 			call := appendCall("t", namespace.History{}, []*meshv1.Publish{{Content: []byte(content)}})
 			call.bodies, call.offsets = []string{""}, []int64{offset}
 			call.parts = headParts{epoch: epoch, offset: head, bytes: int64(stored) * messageOverhead}
-			known.follow(call)
+			known.update(call)
 		}
 		follow("1", 1, 1, "", 1)
 		follow("1", 2, 2, "", 2)
@@ -338,7 +338,7 @@ func TestShortScriptsHaveOneUnitOneTTLAndALimit(t *testing.T) {
 		publishes int
 	}{{"a", 1, maxShort - 1}, {"b", 1, 1}, {"a}", 2, 1}, {"a}}", 1, 1}, {"a}}}", 1, 1}} {
 		call := appendCall(c.topic, namespace.History{Size: 1, TTL: c.ttl}, make([]*meshv1.Publish, c.publishes))
-		call.tail, call.when = &tail{ttl: c.ttl, checked: time.Now().UnixMicro()}, moment{era: 1}
+		call.tail, call.asOf = &tail{ttl: c.ttl, checkedMicros: time.Now().UnixMicro()}, moment{era: 1}
 		calls = append(calls, call)
 	}
 	var sizes []int

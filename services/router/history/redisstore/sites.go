@@ -34,8 +34,8 @@ func (s *Store) Invalidate(ctx context.Context, match func(topic string) bool) e
 	if s.conn.Load() == nil {
 		return errors.New(s.Problem())
 	}
-	for _, number := range s.layout.Load().probes {
-		if err := s.scan(ctx, number, func(topics []string) error { return s.skipOffsets(topics, match) }); err != nil {
+	for _, probeTopic := range s.layout.Load().probeTopics {
+		if err := s.scan(ctx, probeTopic, func(topics []string) error { return s.skipOffsets(topics, match) }); err != nil {
 			return err
 		}
 	}
@@ -60,8 +60,8 @@ func (s *Store) skipOffsets(topics []string, match func(topic string) bool) erro
 	return nil
 }
 
-// scan passes the topics on one primary to visit, in pages. number is the probe of that primary in the [layout].
-func (s *Store) scan(ctx context.Context, number string, visit func(topics []string) error) error {
+// scan passes the topics on one primary to visit, in pages. probeTopic is the probe of that primary in the [layout].
+func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics []string) error) error {
 	// A cursor is only valid in one process, and the usual client would continue with another one after a failover.
 	client, release := s.conn.Load().client.Dedicate()
 	defer release()
@@ -70,7 +70,7 @@ func (s *Store) scan(ctx context.Context, number string, visit func(topics []str
 		limited, cancel := context.WithTimeout(ctx, maxWait)
 		command := client.B().Scan().Cursor(page.Cursor).Match(s.root("*") + "*").Count(500).Build()
 		var err error
-		page, err = client.Do(limited, command.SetSlot(s.root(number))).AsScanEntry()
+		page, err = client.Do(limited, command.SetSlot(s.root(probeTopic))).AsScanEntry()
 		cancel()
 		if err != nil {
 			return s.explain(err)

@@ -44,10 +44,10 @@ var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals // a c
 // go. So an outdated layout does no harm: Redis refuses a call for a slot that it does not have.
 type layout struct {
 	primaries []string // the address for each slot; nil without a cluster
-	// probes has a number for each primary whose keys, as a topic, are on that primary. All routers must choose the
+	// probeTopics has a number for each primary whose keys, as a topic, are on that primary. All routers must choose the
 	// same numbers as the released ones, because they notify each other through the histories of the checks.
-	probes   map[string]string
-	replicas int // of the primary that has the most
+	probeTopics map[string]string
+	replicas    int // of the primary that has the most
 }
 
 // primaryOf returns the address of the primary of a slot, which is "" without a cluster.
@@ -61,7 +61,7 @@ func (l *layout) primaryOf(slot int) string {
 // readLayout asks the primary of a key for the layout, or any server if the key is "".
 func readLayout(ctx context.Context, client rueidis.Client, key string) (layout, error) {
 	if client.Mode() != rueidis.ClientModeCluster {
-		return layout{probes: map[string]string{"": "0"}}, nil
+		return layout{probeTopics: map[string]string{"": "0"}}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
@@ -73,7 +73,7 @@ func readLayout(ctx context.Context, client rueidis.Client, key string) (layout,
 	if err != nil {
 		return layout{}, err
 	}
-	l := layout{primaries: make([]string, slotCount), probes: map[string]string{}}
+	l := layout{primaries: make([]string, slotCount), probeTopics: map[string]string{}}
 	for _, row := range rows {
 		fields, _ := row.ToArray() // otherwise it has too few fields
 		first, last, address, ok := parseSlots(fields)
@@ -84,9 +84,9 @@ func readLayout(ctx context.Context, client rueidis.Client, key string) (layout,
 		for slot := first; slot <= last; slot++ {
 			l.primaries[slot], lowest = address, min(lowest, slotNumbers()[slot])
 		}
-		l.probes[address], l.replicas = strconv.Itoa(lowest), max(l.replicas, len(fields)-3)
+		l.probeTopics[address], l.replicas = strconv.Itoa(lowest), max(l.replicas, len(fields)-3)
 	}
-	if len(l.probes) == 0 {
+	if len(l.probeTopics) == 0 {
 		return layout{}, errors.New("no server of the cluster has slots")
 	}
 	return l, nil

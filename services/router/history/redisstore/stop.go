@@ -46,19 +46,19 @@ func (ch *checker) verifyLast(ctx context.Context) error {
 	if len(ch.ledger.Units()) == 0 {
 		return nil
 	}
-	var unreached error
+	var connectErr error
 	if ch.conn.Load().client.Mode() == rueidis.ClientModeStandalone { // see verifyAddress
 		if err := ch.connect(ctx); err != nil {
-			unreached = ch.explain(err)
+			connectErr = ch.explain(err)
 		}
 	}
-	ch.doubts.Add(1)
+	ch.possibleLosses.Add(1)
 	err := ch.verifier.verify(ctx)
-	if ch.ledger.Ended() != ch.announced {
-		_, _, unannounced := ch.probe(ctx, 0)
-		err = errors.Join(err, unannounced)
+	if ch.ledger.Ended() != ch.announcedEnds {
+		_, _, announceErr := ch.probePrimaries(ctx, 0)
+		err = errors.Join(err, announceErr)
 	}
-	return errors.Join(unreached, err)
+	return errors.Join(connectErr, err)
 }
 
 // deleteMarks saves a cluster from keeping thousands of keys for a day, for each router that has stopped. The client

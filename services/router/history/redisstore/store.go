@@ -70,38 +70,38 @@ type Options struct {
 
 // Store implements [history.Store].
 type Store struct {
-	options Options
-	server  *redis.Server
-	hosts   string
-	now     func() time.Time // for the times of messages
-	redial  time.Duration    // redialInterval, except in tests
-	// process is random. It names the marks of this store, of which serverMark is the one of [ledger.Server].
-	process, serverMark string
+	options        Options
+	server         *redis.Server
+	hosts          string
+	now            func() time.Time // for the times of messages
+	redialInterval time.Duration    // redialInterval, except in tests
+	// markID is random. It names the marks of this store, of which serverMarkKey is the one of [ledger.Server].
+	markID, serverMarkKey string
 
-	queues    queues
-	heads     heads
-	tails     tails
-	ledger    *ledger.Ledger
-	witnesses witnesses
-	expiring  expiring
-	clock     clock
-	failure   atomic.Pointer[error] // of a call since the last check
-	appended  atomic.Bool           // a publish, since the last registration
-	doubts    atomic.Uint64         // how often all marks had to be verified, apart from a new generation
-	outdated  atomic.Bool           // the client must be replaced, although it works
-	repaired  atomic.Bool           // lost histories have ended, which the next check tells the other routers
-	loading   sync.Map              // the primaries to which a read is sending its script
-	replacing sync.Mutex            // keeps conn unchanged while a pipeline acquires it
+	queues          queues
+	heads           heads
+	tails           tails
+	ledger          *ledger.Ledger
+	witnesses       witnesses
+	expiring        expiringRecords
+	clock           clock
+	failure         atomic.Pointer[error] // of a call since the last check
+	appended        atomic.Bool           // a publish, since the last registration
+	possibleLosses  atomic.Uint64         // how often all marks had to be verified, apart from a new generation
+	clientOutdated  atomic.Bool           // the client must be replaced, although it works
+	announcementDue atomic.Bool           // lost histories have ended, which the next check tells the other routers
+	loadingScript   sync.Map              // the primaries to which a read is sending its script
+	connMu          sync.Mutex            // keeps conn unchanged while a pipeline acquires it
 
 	// Only the checker changes these.
-	conn       atomic.Pointer[conn] // nil until Run has connected
-	tried      chan struct{}        // closed when its first attempt has ended
-	health     *historystore.Health
-	layout     atomic.Pointer[layout]
-	problem    atomic.Pointer[string]
-	identity   atomic.Pointer[string]
-	generation atomic.Uint64
-	noInfo     atomic.Bool // scripts must not call INFO
+	conn         atomic.Pointer[conn] // nil until Run has connected
+	firstAttempt chan struct{}        // closed when its first attempt has ended
+	health       *historystore.Health
+	layout       atomic.Pointer[layout]
+	problem      atomic.Pointer[string]
+	identity     atomic.Pointer[string]
+	generation   atomic.Uint64
+	noInfo       atomic.Bool // scripts must not call INFO
 }
 
 // Open returns a store. It connects when Run is called.
@@ -112,16 +112,16 @@ func Open(o Options) (*Store, error) {
 	}
 	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
 	o.Writers = cmp.Or(o.Writers, historystore.NewWriters(""))
-	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), process: rand.Text()}
-	s.serverMark, s.ledger = s.root("0")+":mark:"+s.process+":all", ledger.New(ledgerTopics)
-	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*call{}}
+	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), markID: rand.Text()}
+	s.serverMarkKey, s.ledger = s.root("0")+":mark:"+s.markID+":all", ledger.New(ledgerTopics)
+	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*queuedCall{}}
 	s.health = new(historystore.Health)
 	if o.Link != nil {
 		s.health, o.Link.Append = &o.Link.Health, s.AppendGathering
 	}
-	s.tried = make(chan struct{})
+	s.firstAttempt = make(chan struct{})
 	s.layout.Store(&layout{})
-	s.now, s.redial = time.Now, redialInterval
+	s.now, s.redialInterval = time.Now, redialInterval
 	s.problem.Store(new(s.explain(errors.New(historystore.NotConnectedYet)).Error()))
 	s.identity.Store(new(""))
 	return s, nil
@@ -143,8 +143,8 @@ func (s *Store) SetupFindings() []*adminv1.Finding { return s.health.Findings(s.
 // restart, a failover or a loss of all data.
 func (s *Store) Generation() uint64 { return s.generation.Load() }
 
-// failed requests a check.
-func (s *Store) failed(topic string, err error) {
+// noteFailure requests a check.
+func (s *Store) noteFailure(topic string, err error) {
 	s.failure.Store(new(fmt.Errorf("topic %q: %w", topic, err)))
 }
 

@@ -21,14 +21,14 @@ const (
 // tail describes the latest messages of a history, as far as this router has appended them in a row. Once it has all
 // stored messages, the router knows which of them an append removes.
 type tail struct {
-	head     string    // that the history had after these messages
-	parts    headParts // of head
-	ttl      time.Duration
-	checked  int64  // when append.lua last ran, in µs
-	messages []byte // the encoding of each [message], the oldest first
-	count    int
-	bytes    int64 // that they count towards the limit
-	memory   int   // that [tails] has counted for it
+	head          string    // that the history had after these messages
+	parts         headParts // of head
+	ttl           time.Duration
+	checkedMicros int64  // when append.lua last ran, in µs
+	messages      []byte // the encoding of each [message], the oldest first
+	count         int
+	bytes         int64 // that they count towards the limit
+	memory        int   // that [tails] has counted for it
 }
 
 // message is what a tail knows about one.
@@ -57,14 +57,14 @@ func firstMessage(b []byte) (m message, rest []byte) {
 // complete reports whether t has all stored messages. It has the latest ones, so equal sizes prove that.
 func (t *tail) complete() bool { return t.bytes == t.parts.bytes }
 
-// follow updates t with the result of a call.
-func (t *tail) follow(c *scriptCall) {
+// update updates t with the result of a call.
+func (t *tail) update(c *scriptCall) {
 	if c.err != nil {
-		t.checked = 0 // append.lua gives the better error, and shows what has become of the call
+		t.checkedMicros = 0 // append.lua gives the better error, and shows what has become of the call
 		return
 	}
 	if !c.short {
-		t.ttl, t.checked = c.limits.TTL, c.sent.micros
+		t.ttl, t.checkedMicros = c.limits.TTL, c.sent.micros
 	}
 	added := int64(0)
 	for i, offset := range c.offsets {
@@ -98,15 +98,15 @@ type tails struct {
 	mu                      sync.Mutex // guards the fields below
 	recent, older           map[string]*tail
 	recentBytes, olderBytes int
-	since                   time.Time // when recent began
+	rotatedAt               time.Time // when recent began
 }
 
 // get returns the tail of a topic, or nil if there is no room for one.
 func (ts *tails) get(topic string, now time.Time) *tail {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if ts.recent == nil || now.Sub(ts.since) > tailTime/2 {
-		ts.older, ts.recent, ts.since = ts.recent, map[string]*tail{}, now
+	if ts.recent == nil || now.Sub(ts.rotatedAt) > tailTime/2 {
+		ts.older, ts.recent, ts.rotatedAt = ts.recent, map[string]*tail{}, now
 		ts.olderBytes, ts.recentBytes = ts.recentBytes, 0
 	}
 	t := ts.recent[topic]

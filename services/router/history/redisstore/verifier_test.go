@@ -37,8 +37,8 @@ func TestMarksAreVerifiedOnlyForAReason(t *testing.T) {
 	})
 	stage{}.play(t, "an hour has passed", func(t *testing.T, s *scene) {
 		s.write("t")
-		v := &verifier{Store: s.store, generation: s.store.Generation()}
-		v.renewed = time.Now().Add(time.Second - renewInterval)
+		v := &verifier{Store: s.store, seenGeneration: s.store.Generation()}
+		v.verifiedAt = time.Now().Add(time.Second - renewInterval)
 		for _, second := range []float64{1.75, 2.3, 2.75} {
 			if s.until(second); v.verifyMarks() != nil {
 				t.Error("the verification has failed")
@@ -56,12 +56,12 @@ func TestFailedVerificationsBackOff(t *testing.T) {
 				c.response = "-ERR broken\r\n"
 			}
 		})
-		s.store.doubts.Add(1)
+		s.store.possibleLosses.Add(1)
 		s.watch(11.25)
 		s.wantTimes(t, "verify", "1.5 2.5 4.5 7.5 10.5")
 		s.wantCount("verify", 4+4*2)
 		s.wantLogged("cannot verify", 1)
-		s.store.doubts.Add(1)
+		s.store.possibleLosses.Add(1)
 		s.watch(20.25)
 		s.wantTimes(t, "verify", "11.5")
 	})
@@ -69,7 +69,7 @@ func TestFailedVerificationsBackOff(t *testing.T) {
 		s.write("t")
 		s.refuse("check", "READONLY replica")
 		s.until(3.25)
-		s.store.doubts.Add(1)
+		s.store.possibleLosses.Add(1)
 		s.watch(10.25)
 		s.wantCount("verify", 0)
 	})
@@ -121,7 +121,7 @@ func TestHistoriesThatCannotEnd(t *testing.T) {
 				return
 			}
 			if c.response = "-" + text + "\r\n"; text != "OOM full" { // these errors follow the guard
-				s.marks[s.store.serverMark] = uint64(c.unpack().mark)
+				s.marks[s.store.serverMarkKey] = uint64(c.unpack().mark)
 			}
 		})
 		s.loseMarks()
@@ -195,7 +195,7 @@ func TestUnknownLossTakesOneSuccessfulScan(t *testing.T) {
 			}
 			s.refuse("SCAN", "ERR broken")
 			s.loseMarks()
-			s.store.doubts.Add(1)
+			s.store.possibleLosses.Add(1)
 			s.watch(1.75)
 			s.wantLogged("broken", 1)
 			s.setFault(nil)

@@ -45,11 +45,11 @@ func (s *Store) markRoot(u ledger.Unit) string {
 func (s *Store) markKey(u ledger.Unit) string {
 	switch {
 	case u.Topic != "":
-		return s.markRoot(u) + ":mark:" + s.process + ":topic"
+		return s.markRoot(u) + ":mark:" + s.markID + ":topic"
 	case u == ledger.Server:
-		return s.serverMark
+		return s.serverMarkKey
 	}
-	return s.markRoot(u) + ":mark:" + s.process
+	return s.markRoot(u) + ":mark:" + s.markID
 }
 
 // verifyCall returns a call that compares the mark of a unit with the ledger.
@@ -61,18 +61,18 @@ func (s *Store) verifyCall(u ledger.Unit) *scriptCall {
 // does that too, but a topic may never have another call, as when it is quiet or has another owner now.
 type verifier struct {
 	*Store
-	generation, doubts uint64 // at the latest verification
-	renewed            time.Time
-	unverified         []ledger.Unit
-	visited            time.Time // a witness
-	dialed             time.Time
-	dialedMark         uint64
-	logged             uint64 // ended histories that the log has reported
+	seenGeneration, seenPossibleLosses uint64 // at the latest verification
+	verifiedAt                         time.Time
+	unverified                         []ledger.Unit
+	visitedAt                          time.Time // a witness
+	dialedAt                           time.Time
+	dialedMark                         uint64
+	loggedEnds                         uint64 // ended histories that the log has reported
 }
 
 // run verifies until ctx ends.
 func (v *verifier) run(ctx context.Context) {
-	v.renewed, v.dialed = time.Now(), time.Now()
+	v.verifiedAt, v.dialedAt = time.Now(), time.Now()
 	pause := retryInterval
 	for wait.Sleep(ctx, pause) {
 		if reached, _ := v.health.Reach(); reached == 0 {
@@ -93,13 +93,13 @@ func (v *verifier) run(ctx context.Context) {
 // verify looks for losses, and ends the histories that they affect.
 func (v *verifier) verify(ctx context.Context) error {
 	err := errors.Join(v.verifyMarks(), v.endHistories(v.ledger.Lost()), v.resolveUnknownLosses(ctx))
-	if ended := v.ledger.Ended(); ended != v.logged {
+	if ended := v.ledger.Ended(); ended != v.loggedEnds {
 		v.options.Log.WarnContext(ctx, "redis has lost acknowledged messages, clients of their topics must refetch",
-			"address", v.hosts, "topics", ended-v.logged)
-		v.logged = ended
-		v.repaired.Store(true)
+			"address", v.hosts, "topics", ended-v.loggedEnds)
+		v.loggedEnds = ended
+		v.announcementDue.Store(true)
 		if v.conn.Load().client.Mode() == rueidis.ClientModeStandalone {
-			v.outdated.Store(true) // a new shard behind a proxy looks like a loss, until the sharding is learned again
+			v.clientOutdated.Store(true) // a new shard behind a proxy looks like a loss, until the sharding is learned again
 		}
 	}
 	return err
@@ -107,10 +107,10 @@ func (v *verifier) verify(ctx context.Context) error {
 
 // visitWitness has all marks verified if a process that the health check does not reach has been replaced.
 func (v *verifier) visitWitness() error {
-	if time.Since(v.visited) < checkInterval {
+	if time.Since(v.visitedAt) < checkInterval {
 		return nil
 	}
-	v.visited = time.Now()
+	v.visitedAt = time.Now()
 	w, found := v.witnesses.next()
 	if !found {
 		return nil
@@ -118,16 +118,16 @@ func (v *verifier) visitWitness() error {
 	c := v.verifyCall(w.unit)
 	v.runAll([]*scriptCall{c})
 	if c.err == nil && c.process != w.process {
-		v.Store.doubts.Add(1)
+		v.possibleLosses.Add(1)
 	}
 	return c.err
 }
 
 // verifyMarks checks the marks of all units whenever a server may have changed.
 func (v *verifier) verifyMarks() (err error) {
-	generation, doubts := v.Generation(), v.Store.doubts.Load()
-	if generation != v.generation || doubts != v.doubts || time.Since(v.renewed) >= renewInterval {
-		v.generation, v.doubts, v.renewed = generation, doubts, time.Now()
+	generation, possibleLosses := v.Generation(), v.possibleLosses.Load()
+	if generation != v.seenGeneration || possibleLosses != v.seenPossibleLosses || time.Since(v.verifiedAt) >= renewInterval {
+		v.seenGeneration, v.seenPossibleLosses, v.verifiedAt = generation, possibleLosses, time.Now()
 		v.witnesses.clear()
 		v.unverified = v.ledger.Units()
 	}
@@ -201,7 +201,7 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 		byPrimary[primary][loss.Unit] = loss
 	}
 	for primary, losses := range byPrimary {
-		failure := v.scan(ctx, l.probes[primary], func(topics []string) error {
+		failure := v.scan(ctx, l.probeTopics[primary], func(topics []string) error {
 			for _, topic := range topics {
 				for _, u := range []ledger.Unit{ledger.Server, {Slot: slotOf(topic)}} {
 					if loss, found := losses[u]; found {
@@ -225,21 +225,21 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 // and leave the old one running, so that the open connection never fails. Sentinel and clusters announce the new one.
 func (v *verifier) verifyAddress(ctx context.Context) {
 	unit := v.ledger.Latest()
-	expected, interval := v.ledger.Check(unit).Expect, v.redial
+	expected, interval := v.ledger.Check(unit).Expect, v.redialInterval
 	if expected == v.dialedMark {
 		interval *= 4 // all writes are verified
 	}
 	standalone := v.conn.Load().client.Mode() == rueidis.ClientModeStandalone
-	if !standalone || expected == 0 || time.Since(v.dialed) < interval {
+	if !standalone || expected == 0 || time.Since(v.dialedAt) < interval {
 		return
 	}
-	v.dialed = time.Now()
+	v.dialedAt = time.Now()
 	switch found, err := v.markAtAddress(ctx, unit); {
 	case err != nil && ctx.Err() == nil:
 		v.options.Log.InfoContext(ctx, "cannot connect to the history store again, keeping the present connections",
 			"err", v.explain(err))
 	case err == nil && found < expected:
-		v.outdated.Store(true) // the calls of the next client find the loss
+		v.clientOutdated.Store(true) // the calls of the next client find the loss
 	case err == nil:
 		v.dialedMark = expected
 	}

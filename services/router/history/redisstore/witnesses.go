@@ -26,7 +26,7 @@ type witness struct {
 func (w *witnesses) add(process string, u ledger.Unit) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if i := slices.IndexFunc(w.all, func(known witness) bool { return known.process == process }); i >= 0 {
+	if i := slices.IndexFunc(w.all, func(other witness) bool { return other.process == process }); i >= 0 {
 		w.all[i].unit = u
 	} else {
 		w.all = append(w.all, witness{process, u})
@@ -50,7 +50,7 @@ func (w *witnesses) setChecked(processes []string) {
 func (w *witnesses) next() (next witness, found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	i := slices.IndexFunc(w.all, func(known witness) bool { return !slices.Contains(w.checked, known.process) })
+	i := slices.IndexFunc(w.all, func(other witness) bool { return !slices.Contains(w.checked, other.process) })
 	if i < 0 {
 		return witness{}, false
 	}
