@@ -38,7 +38,8 @@ func (s *Store) AppendGathering(
 		}
 		appended := make([]history.Appended, len(c.offsets))
 		for i, offset := range c.offsets {
-			at := channel.Position{Epoch: c.at.Epoch, Offset: uint64(max(offset, -offset))} //nolint:gosec // never negative
+			absolute := uint64(max(offset, -offset)) //nolint:gosec // never negative
+			at := channel.Position{Epoch: c.at.Epoch, Offset: absolute}
 			appended[i] = history.Appended{Position: at, Repeated: offset < 0, Overtaken: offset == 0}
 		}
 		done(appended, nil)

@@ -90,7 +90,8 @@ func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err 
 	c.head, errs[2] = values[0].ToString()
 	c.parts, errs[3] = parseHead(c.head)
 	c.at.Epoch, errs[4] = strconv.ParseUint(c.parts.epoch, 10, 64)
-	c.at.Offset, c.asOf = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
+	c.at.Offset = uint64(c.parts.offset) //nolint:gosec // never negative
+	c.asOf = c.sent
 	c.offsets, c.texts = nil, nil
 	for _, v := range values[3:] {
 		if v.IsInt64() {
@@ -99,7 +100,8 @@ func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err 
 			continue
 		}
 		text, err := v.ToString()
-		c.texts, errs[5] = append(c.texts, text), cmp.Or(errs[5], err)
+		c.texts = append(c.texts, text)
+		errs[5] = cmp.Or(errs[5], err)
 	}
 	if err := cmp.Or(errs[:]...); err != nil {
 		return 0, fmt.Errorf("invalid response: %w", err)

@@ -25,7 +25,8 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 	}
 	conn := ch.conn.Load()
 	recovering := ch.Problem() != ""
-	if recovering && ch.reached == 0 && conn.client.Mode() != rueidis.ClientModeCluster {
+	mayBeNewServer := recovering && ch.reached == 0
+	if mayBeNewServer && conn.client.Mode() != rueidis.ClientModeCluster {
 		if err := ch.checkSlots(ctx, conn.client); err != nil {
 			return ch.explain(err)
 		}
@@ -38,8 +39,10 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 		return err
 	}
 	err = cmp.Or(err, ch.updateLayout(ctx, conn.client, healthyRoots[0]))
-	if err == nil && (changed || recovering) {
-		if err = ch.checkCommands(ctx, conn.client); err != nil {
+	commandsUnchecked := changed || recovering
+	if err == nil && commandsUnchecked {
+		err = ch.checkCommands(ctx, conn.client)
+		if err != nil {
 			ch.reached = 0
 		}
 	}
@@ -53,8 +56,12 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 // full or has lost its replicas, its address may now lead to its successor.
 func (ch *checker) reconnect(ctx context.Context) error {
 	due := ch.reached == 0 || time.Since(ch.dialedAt) >= ch.redialInterval
-	if !ch.clientOutdated.Swap(false) && (ch.Problem() == "" && !ch.conn.Load().guessed || !due) {
-		return nil
+	outdated := ch.clientOutdated.Swap(false)
+	if !outdated {
+		mayHelp := ch.Problem() != "" || ch.conn.Load().guessed
+		if !mayHelp || !due {
+			return nil
+		}
 	}
 	err := ch.connect(ctx)
 	if err == nil || ch.reached == 0 {
@@ -74,12 +81,15 @@ func (ch *checker) reconnect(ctx context.Context) error {
 func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoots []string, changed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
-	ended, previous := ch.ledger.Ended(), ch.probes
+	ended := ch.ledger.Ended()
+	previous := ch.probes
 	ch.probes = map[string]*scriptCall{}
 	var running sync.WaitGroup
 	for _, probeTopic := range ch.layout.Load().probeTopics {
 		c := appendCall(probeTopic, namespace.History{TTL: time.Minute}, []*meshv1.Publish{{}})
-		c.root, c.isProbe, c.announces = ch.root(probeTopic)+":check", true, ended != ch.announcedEnds
+		c.root = ch.root(probeTopic) + ":check"
+		c.isProbe = true
+		c.announces = ended != ch.announcedEnds
 		if before := previous[c.root]; before != nil {
 			c.knownHead = before.knownHead
 		}
@@ -92,11 +102,13 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 	ch.reached = 0
 	var processes []string
 	for _, root := range slices.Sorted(maps.Keys(ch.probes)) {
-		c, before := ch.probes[root], cmp.Or(previous[root], &scriptCall{})
+		c := ch.probes[root]
+		before := cmp.Or(previous[root], &scriptCall{})
 		c.process = cmp.Or(c.process, before.process) // a primary that fails has not been replaced yet
 		processes = append(processes, c.process)
-		moving := c.code == "TRYAGAIN" || c.code == "ASK" // only this slot is affected
-		if c.err == nil || moving || c.code == "OOM" || errors.Is(c.err, errReplicas) {
+		moving := c.slotIsMoving() // only this slot is affected
+		reached := c.err == nil || moving || c.code == "OOM" || errors.Is(c.err, errReplicas)
+		if reached {
 			ch.reached++
 		}
 		if c.err != nil {
@@ -105,7 +117,8 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 			}
 			continue
 		}
-		healthyRoots, ch.announcedEnds = append(healthyRoots, root), ended
+		healthyRoots = append(healthyRoots, root)
+		ch.announcedEnds = ended
 		ch.noInfo.Store(c.replid == "0")
 		sameServer := before.err == nil && c.replid == before.replid && c.process == before.process
 		changed = changed || !sameServer || c.at.Epoch != before.at.Epoch

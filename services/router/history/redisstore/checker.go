@@ -36,7 +36,11 @@ type checker struct {
 }
 
 func newChecker(s *Store) *checker {
-	return &checker{Store: s, verifier: &verifier{Store: s}, endFirstAttempt: sync.OnceFunc(func() { close(s.firstAttempt) })}
+	return &checker{
+		Store:           s,
+		verifier:        &verifier{Store: s},
+		endFirstAttempt: sync.OnceFunc(func() { close(s.firstAttempt) }),
+	}
 }
 
 // run checks the store, and runs its other background work, until ctx ends.
@@ -53,7 +57,8 @@ func (ch *checker) run(ctx context.Context) {
 		if failure != nil {
 			replicas = ch.options.Replicas
 		}
-		urgent := ch.announcementDue.Swap(false) || failure != nil || ch.Problem() != "" || ch.clientOutdated.Load()
+		mustAnnounce := ch.announcementDue.Swap(false)
+		urgent := mustAnnounce || failure != nil || ch.Problem() != "" || ch.clientOutdated.Load()
 		if urgent || time.Since(checkedAt) >= checkInterval {
 			checkedAt = time.Now()
 			err := ch.check(ctx, replicas)
@@ -76,19 +81,26 @@ func (ch *checker) run(ctx context.Context) {
 
 // report publishes the result of a check.
 func (ch *checker) report(ctx context.Context, err error, failure *error) {
-	switch log, before := ch.options.Log, ch.Problem(); {
+	log := ch.options.Log
+	hadProblem := ch.Problem() != ""
+	switch {
 	case ctx.Err() != nil:
 	case err != nil:
 		ch.problem.Store(new(err.Error()))
-		if ch.loggedProblem != err.Error() && ch.warnings.Take(time.Now(), warningInterval, warningBurst) {
+		if ch.loggedProblem == err.Error() {
+			return
+		}
+		allowed := ch.warnings.Take(time.Now(), warningInterval, warningBurst)
+		if allowed {
 			ch.loggedProblem = err.Error()
 			log.WarnContext(ctx, "history store unusable, publishes to topics with a history fail",
 				"address", ch.hosts, "err", err)
 		}
-	case before != "":
+	case hadProblem:
 		ch.generation.Add(1)
 		ch.problem.Store(new(""))
-		ch.loggedProblem, ch.warnings = "", loglimit.Allowance{}
+		ch.loggedProblem = ""
+		ch.warnings = loglimit.Allowance{}
 		log.InfoContext(ctx, "connected to the history store", "address", ch.hosts, "info_allowed", !ch.noInfo.Load())
 	case failure != nil:
 		log.WarnContext(ctx, "call of the history store failed", "err", *failure)

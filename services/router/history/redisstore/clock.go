@@ -37,12 +37,14 @@ func (r reading) at(t time.Time) int64 {
 func (c *clock) record(ms int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.forbidden = ms == 0; c.forbidden {
+	c.forbidden = ms == 0
+	if c.forbidden {
 		return
 	}
 	now := time.Now()
 	if now.Sub(c.rotatedAt) >= clockPeriod {
-		c.older, c.recent, c.rotatedAt = c.recent, reading{}, now
+		c.older, c.recent = c.recent, reading{}
+		c.rotatedAt = now
 	}
 	if ms > c.recent.at(now) {
 		c.recent = reading{ms, now}

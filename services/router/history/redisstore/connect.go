@@ -90,7 +90,8 @@ func (ch *checker) connect(ctx context.Context) error {
 		return err
 	}
 	ch.setLayout(l)
-	switch previous := ch.replace(next); {
+	previous := ch.replace(next)
+	switch {
 	case previous == nil:
 	case ch.reached == 0: // reads that wait for it can then try the new client
 		previous.client.Close()

@@ -42,13 +42,15 @@ func (h *heads) entryFor(topic string) (*knownHead, knownHead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.recent == nil || time.Since(h.rotatedAt) > history.PositionTTL {
-		h.older, h.recent, h.rotatedAt = h.recent, map[string]*knownHead{}, time.Now()
+		h.older, h.recent = h.recent, map[string]*knownHead{}
+		h.rotatedAt = time.Now()
 	}
 	entry := h.recent[topic]
 	if entry != nil {
 		return entry, *entry
 	}
-	if entry = h.older[topic]; entry == nil {
+	entry = h.older[topic]
+	if entry == nil {
 		entry = &knownHead{}
 	}
 	if h.ownedElsewhere == nil || !h.ownedElsewhere(topic) {

@@ -60,8 +60,9 @@ type queueID struct {
 
 // queue sends its calls in batches. It exists while it has calls.
 type queue struct {
-	id               queueID
-	appends, queries []*queuedCall
+	id      queueID
+	appends []*queuedCall
+	queries []*queuedCall
 
 	batches int    // that have not finished
 	calls   int    // of these batches
@@ -77,7 +78,8 @@ type batch struct {
 	calls []*queuedCall
 
 	// The mutex of [queues] guards these.
-	overdue, answered bool
+	overdue  bool
+	answered bool
 }
 
 // mayOverlap reports whether another batch can begin before the running ones have finished.
@@ -102,25 +104,33 @@ func (qs *queues) add(c *queuedCall) {
 	qs.topics[c.topic] = append(qs.topics[c.topic], c)
 	calls := qs.topics[c.topic]
 	first := calls[0]
-	c.behindTopic = len(calls) > 2 || len(calls) == 2 && !first.sending
-	switch {
-	case first == c:
+	waitingAhead := len(calls) - 1
+	if first.sending {
+		waitingAhead--
+	}
+	c.behindTopic = waitingAhead > 0
+	if first == c {
 		qs.place(c, false)
-	case first.queue != nil && len(first.publishes) == 0 && len(c.publishes) > 0: // the publish takes the query along
+		return
+	}
+	behindQuery := first.queue != nil && len(first.publishes) == 0
+	if behindQuery && len(c.publishes) > 0 {
 		first.queue.appends = append(first.queue.appends, first)
 	}
 }
 
 // place adds a call to the queue of its primary. An urgent one has waited already.
 func (qs *queues) place(c *queuedCall, urgent bool) {
-	id := queueID{qs.layout.primaryOf(c.slot), c.script == &readScript}
+	id := queueID{primary: qs.layout.primaryOf(c.slot), reads: c.script == &readScript}
 	q := qs.running[id]
 	if q == nil {
 		q = &queue{id: id}
 		qs.running[id] = q
 	}
-	c.queue, c.sending = q, false
-	if len(c.publishes) > 0 || urgent && !id.reads {
+	c.queue = q
+	c.sending = false
+	promoted := urgent && !id.reads
+	if len(c.publishes) > 0 || promoted {
 		q.appends = append(q.appends, c)
 	} else {
 		q.queries = append(q.queries, c)
@@ -131,10 +141,15 @@ func (qs *queues) place(c *queuedCall, urgent bool) {
 // dispatch begins the next batch of q if its turn has come. The batch takes its calls a moment later, so that those
 // of a burst stay together.
 func (qs *queues) dispatch(q *queue) {
-	if len(q.appends)+len(q.queries) == 0 || q.batches > 0 && !q.mayOverlap() {
+	if len(q.appends)+len(q.queries) == 0 {
 		return
 	}
-	q.batches, q.latest, q.failed = q.batches+1, &batch{}, false
+	if q.batches > 0 && !q.mayOverlap() {
+		return
+	}
+	q.batches++
+	q.latest = &batch{}
+	q.failed = false
 	go qs.run(q, q.latest)
 }
 
@@ -166,7 +181,8 @@ func (qs *queues) run(q *queue, b *batch) {
 	}
 	finished := make([]*queuedCall, 0, len(b.calls))
 	for _, c := range b.calls {
-		switch pause, again := qs.store.prepareRetry(c.scriptCall); {
+		pause, again := qs.store.prepareRetry(c.scriptCall)
+		switch {
 		case !again:
 			c.done()
 			finished = append(finished, c)
@@ -184,16 +200,20 @@ func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	take := func(calls []*queuedCall, limit int) []*queuedCall {
-		for ; len(calls) > 0 && limit > 0; calls = calls[1:] {
-			if c := calls[0]; c.queue == q { // a query that a publish has taken along is listed twice
-				c.queue, c.sending = nil, true
+		for len(calls) > 0 && limit > 0 {
+			c := calls[0]
+			calls = calls[1:]
+			if c.queue == q { // a query that a publish has promoted is listed twice
+				c.queue = nil
+				c.sending = true
 				b.calls = append(b.calls, c)
 				limit--
 			}
 		}
 		return calls
 	}
-	q.appends, q.queries = take(q.appends, maxAppends), take(q.queries, maxQueries)
+	q.appends = take(q.appends, maxAppends)
+	q.queries = take(q.queries, maxQueries)
 	q.calls += len(b.calls)
 	return q.stalled
 }
@@ -215,7 +235,8 @@ func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 		qs.topics[c.topic] = calls[1:]
 		qs.place(calls[1], true)
 	}
-	q.batches, q.calls = q.batches-1, q.calls-len(b.calls)
+	q.batches--
+	q.calls -= len(b.calls)
 	qs.dispatch(q)
 	if q.batches == 0 {
 		delete(qs.running, q.id)
@@ -224,7 +245,8 @@ func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 
 // admit prepares a call for sending, or fails it if it has waited for too long.
 func (qs *queues) admit(c *queuedCall, now time.Time, stalled error) bool {
-	switch waited := now.Sub(c.waitingSince); {
+	waited := now.Sub(c.waitingSince)
+	switch {
 	case stalled != nil && waited > callTimeout/2:
 		c.err = refusedError{stalled}
 	case len(c.publishes) > 0 && !c.behindTopic && waited > maxWait:
@@ -240,7 +262,8 @@ func (qs *queues) admit(c *queuedCall, now time.Time, stalled error) bool {
 
 // send sends the admitted calls of a batch, and waits for their results.
 func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
-	s, timeout := qs.store, callTimeout
+	s := qs.store
+	timeout := callTimeout
 	if q.id.reads {
 		timeout = readTimeout
 	}
@@ -249,7 +272,8 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	// With WAIT, each batch would need its own connection, and these keep no order. If a batch does overtake
 	// another, the marks make Redis refuse one of them, which is then sent again.
 	if s.options.Replicas == 0 && len(calls) < overlapCalls {
-		defer time.AfterFunc(overlapTime, func() { qs.setOverdue(q, b) }).Stop()
+		overdue := time.AfterFunc(overlapTime, func() { qs.setOverdue(q, b) })
+		defer overdue.Stop()
 	}
 	s.roundTrip(ctx, s.options.Replicas, calls)
 
@@ -262,7 +286,9 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	})
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	b.answered, q.failed, q.stalled = true, q.failed || failed, stalled
+	b.answered = true
+	q.failed = q.failed || failed
+	q.stalled = stalled
 }
 
 func (qs *queues) setOverdue(q *queue, b *batch) {

@@ -19,7 +19,9 @@ import (
 
 // Read implements [history.Store]. After a failover, it begins a new epoch unless this store
 // knows the latest position. So only the owner of the topic should call it.
-func (s *Store) Read(ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+func (s *Store) Read(
+	ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest,
+) (*meshv1.ReadHistoryResponse, error) {
 	s.awaitFirstAttempt()
 	c, before, err := s.read(ctx, topic, limits, req)
 	if err != nil && ctx.Err() == nil {
@@ -38,7 +40,8 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 		if err := proto.Unmarshal([]byte(c.texts[i]), b); err != nil {
 			return nil, s.explain(fmt.Errorf("message %d has an unknown format: %w", offset, err))
 		}
-		b.Topic, b.Epoch, b.Offset = topic, c.at.Epoch, uint64(offset) //nolint:gosec // never negative
+		b.Topic = topic
+		b.Epoch, b.Offset = c.at.Epoch, uint64(offset) //nolint:gosec // never negative
 		if b.GetOffset() <= c.at.Offset {
 			page.Messages = append(page.Messages, b)
 		}
@@ -58,7 +61,10 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 
 // covers reports whether a read that found head also answers req for an earlier head.
 func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool {
-	return earlier == head || earlier.Epoch == head.Epoch && req.GetLatest() == 0 && req.GetOffset() <= earlier.Offset
+	if earlier == head {
+		return true
+	}
+	return earlier.Epoch == head.Epoch && req.GetLatest() == 0 && req.GetOffset() <= earlier.Offset
 }
 
 // read runs read.lua, after it has ended the history if that is lost. It also returns the head that was known before.
@@ -77,8 +83,11 @@ func (s *Store) read(
 		c = &scriptCall{request: r, knownHead: before}
 		if s.options.Replicas == 0 {
 			s.sendDirectly(ctx, 0, c)
-		} else if !await(ctx, func(done func()) { s.queues.add(&queuedCall{scriptCall: c, done: done}) }) { // they share a WAIT
-			return nil, before, s.explain(ctx.Err())
+		} else {
+			finished := await(ctx, func(done func()) { s.queues.add(&queuedCall{scriptCall: c, done: done}) })
+			if !finished {
+				return nil, before, s.explain(ctx.Err())
+			}
 		}
 		if c.err == nil {
 			s.heads.set(entry, c.knownHead, &before) // an append may have overtaken the read
@@ -88,7 +97,8 @@ func (s *Store) read(
 		}
 		end := appendCall(topic, limits, nil)
 		end.onlyIfLost = true
-		if !await(ctx, func(done func()) { s.enqueue(end, nil, done) }) {
+		finished := await(ctx, func(done func()) { s.enqueue(end, nil, done) })
+		if !finished {
 			return nil, before, s.explain(ctx.Err())
 		}
 		if end.err != nil {

@@ -42,7 +42,8 @@ func (s *Store) keepRegistered(ctx context.Context) {
 	var logged []string
 	ticker := time.NewTicker(historystore.RegisterInterval)
 	defer ticker.Stop()
-	for ticks := idleTicks; ; {
+	ticks := idleTicks
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -51,17 +52,22 @@ func (s *Store) keepRegistered(ctx context.Context) {
 		case <-writers.Began:
 			ticks = idleTicks
 		}
-		due := s.appended.Swap(false) || ticks >= idleTicks || failed || writers.Era() == historystore.Contested
-		if self, writes := writers.Self(); due && writes && s.conn.Load() != nil {
+		appended := s.appended.Swap(false)
+		due := appended || ticks >= idleTicks || failed || writers.Era() == historystore.Contested
+		self, writes := writers.Self()
+		if due && writes && s.conn.Load() != nil {
 			ticks = 0
 			id, err := s.register(ctx, self, latest)
-			if err != nil && !failed && ctx.Err() == nil && s.Problem() == "" { // Run logs its problem
+			firstFailure := err != nil && !failed
+			if firstFailure && ctx.Err() == nil && s.Problem() == "" { // the checker logs an outage itself
 				log.WarnContext(ctx, "call of the history store failed", "err", s.explain(err))
 			}
-			latest, failed = cmp.Or(id, latest), err != nil
+			latest = cmp.Or(id, latest)
+			failed = err != nil
 		}
 		strangers := writers.Strangers()
-		if slices.ContainsFunc(strangers, func(id string) bool { return !slices.Contains(logged, id) }) {
+		hasNewStranger := slices.ContainsFunc(strangers, func(id string) bool { return !slices.Contains(logged, id) })
+		if hasNewStranger {
 			log.WarnContext(ctx, "routers outside this fleet write to the same histories; "+
 				"give each fleet its own redis-fleet, or repair the network between the routers",
 				"routers", strangers, "address", s.hosts)

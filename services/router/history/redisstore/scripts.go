@@ -114,8 +114,9 @@ const (
 // proof returns what the known head of a call proves.
 func (s *Store) proof(c *scriptCall) string {
 	contested := c.asOf.era != c.sent.era || c.sent.era == historystore.Contested
+	othersMayHaveAppended := contested || s.options.Shared
 	switch {
-	case s.options.Replicas == 0 && (contested || s.options.Shared):
+	case s.options.Replicas == 0 && othersMayHaveAppended:
 		return provesOwn
 	case contested:
 		return provesReplicated
@@ -170,7 +171,8 @@ func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) 
 			keys, values = c.appendArguments(c.conn.sharding, head, keys, values)
 		}
 	}
-	if inv.ticket.Mark > 0 || inv.ticket.Expect > 0 || c.script == &verifyScript {
+	usesMark := inv.ticket.Mark > 0 || inv.ticket.Expect > 0 || c.script == &verifyScript
+	if usesMark {
 		keys = append(keys, s.markKey(inv.ticket.Unit))
 	}
 	return c.script.command(client, c.withSource, keys, values, c.bodies)
@@ -180,7 +182,8 @@ func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) 
 func (s *script) command(
 	client rueidis.Client, withSource bool, keys []string, values packed, args []string,
 ) rueidis.Completed {
-	first, n := rueidis.BinaryString(values), int64(len(keys))
+	first := rueidis.BinaryString(values)
+	n := int64(len(keys))
 	var command rueidis.Completed
 	if withSource {
 		command = client.B().Eval().Script(s.text).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
@@ -215,7 +218,8 @@ func parseHead(text string) (h headParts, err error) {
 	offset, badOffset := strconv.ParseInt(parts[1], 10, 64)
 	micros, badTime := strconv.ParseInt(parts[2], 10, 64)
 	bytes, badBytes := strconv.ParseInt(parts[4], 10, 64)
-	return headParts{parts[0], parts[3], offset, micros, bytes}, cmp.Or(badOffset, badTime, badBytes)
+	h = headParts{epoch: parts[0], offset: offset, micros: micros, server: parts[3], bytes: bytes}
+	return h, cmp.Or(badOffset, badTime, badBytes)
 }
 
 // appendTo appends the head as Redis stores it.

@@ -107,7 +107,7 @@ func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall
 // invocations returns the commands for some calls, in the order of their tickets.
 func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	invocations := make([]invocation, 0, len(calls))
-	now := moment{s.Generation(), s.options.Writers.Era(), s.now().UnixMicro()}
+	now := moment{generation: s.Generation(), era: s.options.Writers.Era(), micros: s.now().UnixMicro()}
 	short := map[shortGroup]int{} // the index of the invocation that takes further calls
 	for i, c := range calls {
 		c.attempt = attempt{conn: conn, sent: now, lost: c.announces}
@@ -124,18 +124,22 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 			group := shortGroup{conn.unitOf(c), c.limits.TTL}
 			n, found := short[group]
 			if !found || invocations[n].publishes >= maxShort {
-				n, invocations = len(invocations), append(invocations, invocation{})
+				n = len(invocations)
+				invocations = append(invocations, invocation{})
 				short[group] = n
 			}
 			inv := &invocations[n]
-			inv.calls, inv.publishes, c.short = append(inv.calls, c), inv.publishes+len(c.publishes), true
+			inv.calls = append(inv.calls, c)
+			inv.publishes += len(c.publishes)
+			c.short = true
 		default:
 			invocations = append(invocations, invocation{calls: calls[i : i+1 : i+1]})
 		}
 	}
 	for i := range invocations {
 		c := invocations[i].calls[0]
-		if !c.isProbe && (len(c.publishes) > 0 || c.lost || c.script == &clearScript) {
+		changesHistory := len(c.publishes) > 0 || c.lost || c.script == &clearScript
+		if changesHistory && !c.isProbe {
 			invocations[i].ticket = s.ledger.Write(conn.unitOf(c))
 		} else {
 			invocations[i].ticket = s.ledger.Check(conn.unitOf(c))
@@ -192,7 +196,8 @@ func checkConfirmations(response rueidis.RedisResult, replicas int) error {
 // settle passes the result of an invocation to its calls. The ledger learns of each write before its caller does, so
 // the router never acknowledges a publish that the ledger lacks.
 func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirmed error, now time.Time) {
-	if inv.ticket.Mark > 0 {
+	isWrite := inv.ticket.Mark > 0
+	if isWrite {
 		defer s.ledger.Finish(inv.ticket)
 	}
 	serverTime, err := inv.parse(response)
@@ -202,20 +207,25 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 		s.clock.record(serverTime)
 	case code == "EXPIRED":
 		s.clock.record(numberIn(err))
-	case code == "MARK" && s.ledger.Refused(inv.ticket, uint64(numberIn(err))): //nolint:gosec // never negative
-		s.possibleLosses.Add(1) // the server has probably lost writes of other units too
+	case code == "MARK":
+		showsLoss := s.ledger.Refused(inv.ticket, uint64(numberIn(err))) //nolint:gosec // never negative
+		if showsLoss {
+			s.possibleLosses.Add(1) // the server has probably lost writes of other units too
+		}
 	}
+	unreadable := code == "FORMAT" || code == "WRONGTYPE"
 	for _, c := range inv.calls {
 		c.err = cmp.Or(err, c.err, unconfirmed)
-		unreadable := c.lost && (code == "FORMAT" || code == "WRONGTYPE") // no client can resume from it either
-		if inv.ticket.Mark > 0 && (c.err == nil || unreadable) {
+		asGoodAsEnded := c.lost && unreadable // no client can resume from such a history either
+		succeeded := c.err == nil || asGoodAsEnded
+		if isWrite && succeeded {
 			s.ledger.Acknowledge(inv.ticket, c.topic, c.lostBefore, now)
 		}
 	}
 	// This comes last, so that a verification which it causes expects the new mark.
 	first := inv.calls[0]
-	relied := inv.ticket.Mark > 0 || first.script == &verifyScript
-	if err == nil && relied && inv.ticket.Unit != ledger.Server { // each check verifies that mark itself
+	witnessed := isWrite || first.script == &verifyScript
+	if err == nil && witnessed && inv.ticket.Unit != ledger.Server { // each check verifies that mark itself
 		s.witnesses.add(first.process, inv.ticket.Unit)
 	}
 }
@@ -229,33 +239,41 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 	if c.err == nil || errors.Is(c.err, errLost) || errors.As(c.err, new(refusedError)) {
 		return 0, false
 	}
-	c.code, c.movedTo = errorCode(c.err), ""
+	c.code = errorCode(c.err)
+	c.movedTo = ""
 	again = true
-	switch cluster := c.conn.client.Mode() == rueidis.ClientModeCluster; {
+	cluster := c.conn.client.Mode() == rueidis.ClientModeCluster
+	switch {
 	case errors.Is(c.err, errDeclined):
 		c.declined = true
-	case c.code == "NOSCRIPT" && s.shareScriptLoad(c):
-		pause = retryPause
 	case c.code == "NOSCRIPT":
-		c.withSource = true
+		anotherLoads := s.shareScriptLoad(c)
+		if anotherLoads {
+			pause = retryPause
+		} else {
+			c.withSource = true
+		}
 	case c.code == "EXPIRED": // the clock of the server has jumped, or it is another server
 	case c.code == "MARK": // the ledger has noted any loss, or an earlier call of the pipeline has failed
 	case c.code == "ELSEWHERE":
 		c.knownHead = knownHead{hasClusterName: !c.hasClusterName}
 	case cluster && c.code == "MOVED":
-		c.movedTo, pause = c.err.Error()[strings.LastIndex(c.err.Error(), " ")+1:], retryPause
-	case cluster && (c.code == "TRYAGAIN" || c.code == "ASK"):
+		reply := c.err.Error()
+		c.movedTo = reply[strings.LastIndex(reply, " ")+1:]
+		pause = retryPause
+	case cluster && c.slotIsMoving():
 		pause = retryPause
 	case strings.Contains(c.err.Error(), "CROSSSLOT"): // the provider has changed the sharding behind the address
 		s.clientOutdated.Store(true)
 		again = false
 	default:
-		again = c.script.retryable && !errors.Is(c.err, errReplicas) && s.conn.Load() != c.conn // there is a new client
+		repeatable := c.script.retryable && !errors.Is(c.err, errReplicas)
+		again = repeatable && s.conn.Load() != c.conn // only a new client can do better
 	}
 	if c.attempts >= quickAttempts {
 		pause = retryPause
 	}
-	if !again || time.Since(c.waitingSince) > retryTime && c.attempts >= quickAttempts {
+	if !again || c.outOfAttempts() {
 		c.err = s.explain(c.err)
 		return 0, false
 	}
@@ -263,10 +281,19 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 	return pause, true
 }
 
+// slotIsMoving reports whether the call has failed because a cluster is migrating its slot.
+func (c *scriptCall) slotIsMoving() bool { return c.code == "TRYAGAIN" || c.code == "ASK" }
+
+// outOfAttempts reports whether the call must not be retried any more. It always gets its quick attempts, because it
+// may have spent all of retryTime in a queue.
+func (c *scriptCall) outOfAttempts() bool {
+	return time.Since(c.waitingSince) > retryTime && c.attempts >= quickAttempts
+}
+
 // shareScriptLoad reports whether a read can leave it to another one to send the script. Hundreds begin at once, and
 // the megabytes of their texts would make the appends behind them time out. A read relies on that only once, because
 // a proxy can hide several servers.
-func (s *Store) shareScriptLoad(c *scriptCall) bool {
+func (s *Store) shareScriptLoad(c *scriptCall) (anotherLoads bool) {
 	if c.script != &readScript || c.attempts > 1 {
 		return false
 	}

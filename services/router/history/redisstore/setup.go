@@ -68,13 +68,18 @@ func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, k
 // is lost together with the router, no process knows of the message.
 func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, keys []string) {
 	learned, log := &ch.inspection, ch.options.Log
-	if learned.setup.Uncounted != "" || learned.noReplicaInfo && time.Since(learned.countedAt) < countInterval {
+	if learned.setup.Uncounted != "" {
+		return
+	}
+	countedRecently := learned.noReplicaInfo && time.Since(learned.countedAt) < countInterval
+	if countedRecently {
 		return
 	}
 	most, err := ch.countReplicas(ctx, client)
 	if err != nil {
 		if isPermanent(err) {
-			learned.setup.Uncounted, learned.setup.LacksWait = err.Error(), isUnknownCommand(err)
+			learned.setup.Uncounted = err.Error()
+			learned.setup.LacksWait = isUnknownCommand(err)
 		}
 		log.InfoContext(ctx, "cannot count the replicas of redis, make sure that history-wait is half of its servers",
 			"address", ch.hosts, "err", err)
@@ -95,17 +100,21 @@ func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, k
 			log.WarnContext(ctx, "a failover of redis can lose messages unnoticed, and history-wait would fail",
 				"err", err)
 		}
-		learned.setup.WaitFails, learned.setup.LacksWait, learned.noWait = err.Error(), isUnknownCommand(err), isPermanent(err)
+		learned.setup.WaitFails = err.Error()
+		learned.setup.LacksWait = isUnknownCommand(err)
+		learned.noWait = isPermanent(err)
 		return
 	}
-	learned.setup.WaitFails, learned.workingWait = "", needed
+	learned.setup.WaitFails = ""
+	learned.workingWait = needed
 	log.WarnContext(ctx, "a failover of redis can lose messages unnoticed, raise history-wait")
 }
 
 // tryWait returns the error that publishes would have with a history_wait, on the primaries of some keys.
 func tryWait(ctx context.Context, client rueidis.Client, keys []string, replicas int) error {
 	for _, key := range keys {
-		if err := checkConfirmations(client.Do(ctx, waitCommand(client, replicas).SetSlot(key)), replicas); err != nil {
+		response := client.Do(ctx, waitCommand(client, replicas).SetSlot(key))
+		if err := checkConfirmations(response, replicas); err != nil {
 			return err
 		}
 	}
@@ -156,5 +165,8 @@ func isPermanent(err error) bool {
 // isUnknownCommand reports whether the server does not have a command. Providers use different texts.
 func isUnknownCommand(err error) bool {
 	code, text := errorCode(err), strings.ToLower(err.Error())
-	return code != "" && code != "NOPERM" && (strings.Contains(text, "command") || strings.Contains(text, "support"))
+	if code == "" || code == "NOPERM" {
+		return false
+	}
+	return strings.Contains(text, "command") || strings.Contains(text, "support")
 }

@@ -69,16 +69,18 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 		topic := "{" + number + "}" + number // its slot also depends on the rule for hash tags
 		sameSlot = append(sameSlot, []string{s.root(topic), s.markKey(ledger.Unit{Slot: slotOf(topic)})})
 	}
-	cluster, guessed := client.Mode() == rueidis.ClientModeCluster, false
+	cluster := client.Mode() == rueidis.ClientModeCluster
+	guessed := false
 	if !cluster {
 		found, err := locate(ctx, client, neighbors)
 		if !slices.ContainsFunc(found, placement.isKnown) {
 			return sharding{}, err
 		}
 		if !slices.ContainsFunc(found, placement.isSplit) {
-			if guessed = err != nil; !guessed {
+			if err == nil {
 				return sharding{scope: oneServer}, nil
 			}
+			guessed = true
 		}
 	}
 	found, err := locate(ctx, client, sameSlot)
@@ -152,11 +154,14 @@ func locate(ctx context.Context, client rueidis.Client, groups [][]string) (foun
 	for results := range slices.Chunk(client.DoMulti(ctx, commands...), 3) {
 		first, badFirst := results[0].ToString()
 		second, badSecond := results[2].ToString()
-		switch failure := cmp.Or(badFirst, badSecond, results[1].NonRedisError()); {
+		failure := cmp.Or(badFirst, badSecond, results[1].NonRedisError())
+		switch {
 		case failure != nil:
-			found, err = append(found, unknown), failure
+			found = append(found, unknown)
+			err = failure
 		case errorCode(results[1].Error()) == "TRYAGAIN": // a cluster is moving their slot
-			found, err = append(found, unknown), results[1].Error()
+			found = append(found, unknown)
+			err = results[1].Error()
 		case results[1].Error() != nil:
 			found = append(found, refused)
 		case first != second:

@@ -64,7 +64,9 @@ func planAppend(c *scriptCall) plan {
 	for _, body := range c.bodies {
 		p.head.bytes += int64(len(body)) + messageOverhead
 	}
-	for stored, added := t.messages, 0; p.keep > 0; p.keep-- {
+	stored := t.messages
+	added := 0
+	for p.keep > 0 {
 		var oldest message
 		if len(stored) > 0 {
 			oldest, stored = firstMessage(stored)
@@ -73,9 +75,11 @@ func planAppend(c *scriptCall) plan {
 			added++
 		}
 		fresh := now-oldest.micros < milliseconds(c.limits.TTL)*1000
-		if fresh && p.keep <= c.limits.Size && (p.head.bytes <= int64(c.limits.Bytes) || p.keep == 1) {
+		bytesFit := p.head.bytes <= int64(c.limits.Bytes) || p.keep == 1
+		if fresh && p.keep <= c.limits.Size && bytesFit {
 			break
 		}
+		p.keep--
 		p.head.bytes -= oldest.bytes
 		if len(oldest.key) > 0 {
 			p.removed = append(p.removed, string(oldest.key))
@@ -92,19 +96,24 @@ func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline in
 	values = values.number(int64(len(inv.calls))).decimal(ttl)
 	values = values.decimal(milliseconds(first.limits.TTL + history.PositionTTL))
 	values = values.decimal(ttl + milliseconds(history.KeyTime))
-	keys, args := make([]string, 0, 3*len(inv.calls)+inv.publishes+1), make([]string, 0, 3*inv.publishes)
+	keys := make([]string, 0, 3*len(inv.calls)+inv.publishes+1)
+	args := make([]string, 0, 3*inv.publishes)
 	withSource := false
 	for _, c := range inv.calls {
-		c.plan, withSource = planAppend(c), withSource || c.withSource
-		head, records := s.headKey(c), 0
+		c.plan = planAppend(c)
+		withSource = withSource || c.withSource
+		head := s.headKey(c)
 		keys = append(keys, c.root+":meta", head, head+":log")
+		records := 0
 		for _, p := range c.publishes {
 			if len(p.GetKey()) > 0 {
-				keys, records = append(keys, c.conn.recordKey(head, p.GetKey())), records+1
+				keys = append(keys, c.conn.recordKey(head, p.GetKey()))
+				records++
 			}
 		}
 		values = append(c.plan.head.appendTo(values.text(c.head)), 0).decimal(int64(c.plan.keep))
-		values = values.flag(c.plan.keep > len(c.publishes)).count(len(c.publishes)).count(records)
+		keepsEarlier := c.plan.keep > len(c.publishes)
+		values = values.flag(keepsEarlier).count(len(c.publishes)).count(records)
 		for i, p := range c.publishes {
 			offset := c.tail.parts.offset + 1 + int64(i)
 			var buffer [40]byte
@@ -116,7 +125,8 @@ func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline in
 			}
 		}
 	}
-	return shortScript.command(client, withSource, append(keys, s.markKey(inv.ticket.Unit)), values, args)
+	keys = append(keys, s.markKey(inv.ticket.Unit))
+	return shortScript.command(client, withSource, keys, values, args)
 }
 
 // parseShort reads the response of short.lua, and gives each call the result of its plan or errDeclined. It returns
@@ -147,8 +157,11 @@ func parseShort(inv *invocation, response rueidis.RedisResult) (serverTime int64
 			continue
 		}
 		var buffer [96]byte
-		c.head, c.parts, c.texts = string(c.plan.head.appendTo(buffer[:0])), c.plan.head, c.plan.removed
-		c.at.Offset, c.asOf = uint64(c.parts.offset), c.sent //nolint:gosec // never negative
+		c.head = string(c.plan.head.appendTo(buffer[:0]))
+		c.parts = c.plan.head
+		c.texts = c.plan.removed
+		c.at.Offset = uint64(c.parts.offset) //nolint:gosec // never negative
+		c.asOf = c.sent
 		c.offsets = make([]int64, len(c.publishes))
 		for i := range c.offsets {
 			c.offsets[i] = c.tail.parts.offset + 1 + int64(i)

@@ -20,7 +20,8 @@ func (s *Store) Identity() string { return *s.identity.Load() }
 // identify reads the identity. If Redis has lost it, the previous one stays.
 func (s *Store) identify(ctx context.Context, client rueidis.Client) error {
 	proposed := cmp.Or(s.Identity(), rand.Text())
-	stored, err := client.Do(ctx, client.B().Set().Key(s.root("0")+":id:"+s.options.Cluster).Value(proposed).Nx().Get().Build()).ToString()
+	key := s.root("0") + ":id:" + s.options.Cluster
+	stored, err := client.Do(ctx, client.B().Set().Key(key).Value(proposed).Nx().Get().Build()).ToString()
 	if err != nil && !rueidis.IsRedisNil(err) {
 		return err
 	}
@@ -35,7 +36,8 @@ func (s *Store) Invalidate(ctx context.Context, match func(topic string) bool) e
 		return errors.New(s.Problem())
 	}
 	for _, probeTopic := range s.layout.Load().probeTopics {
-		if err := s.scan(ctx, probeTopic, func(topics []string) error { return s.skipOffsets(topics, match) }); err != nil {
+		err := s.scan(ctx, probeTopic, func(topics []string) error { return s.skipOffsets(topics, match) })
+		if err != nil {
 			return err
 		}
 	}
@@ -66,11 +68,11 @@ func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics [
 	client, release := s.conn.Load().client.Dedicate()
 	defer release()
 	suffix := strings.TrimPrefix(s.root(""), keyPrefix)
-	for page, more := (rueidis.ScanEntry{}), true; more; more = page.Cursor != 0 {
+	var cursor uint64
+	for {
 		limited, cancel := context.WithTimeout(ctx, maxWait)
-		command := client.B().Scan().Cursor(page.Cursor).Match(s.root("*") + "*").Count(500).Build()
-		var err error
-		page, err = client.Do(limited, command.SetSlot(s.root(probeTopic))).AsScanEntry()
+		command := client.B().Scan().Cursor(cursor).Match(s.root("*") + "*").Count(500).Build()
+		page, err := client.Do(limited, command.SetSlot(s.root(probeTopic))).AsScanEntry()
 		cancel()
 		if err != nil {
 			return s.explain(err)
@@ -85,8 +87,11 @@ func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics [
 		if err := visit(topics); err != nil {
 			return err
 		}
+		cursor = page.Cursor
+		if cursor == 0 {
+			return nil
+		}
 	}
-	return nil
 }
 
 var _ history.Identified = (*Store)(nil)

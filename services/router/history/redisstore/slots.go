@@ -31,9 +31,11 @@ func slotOf(topic string) int {
 var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals // a constant table
 	numbers := make([]int, slotCount)
 	found := make([]bool, slotCount)
-	for n, missing := 0, slotCount; missing > 0; n++ {
+	missing := slotCount
+	for n := 0; missing > 0; n++ {
 		if slot := slotOf(strconv.Itoa(n)); !found[slot] {
-			numbers[slot], found[slot] = n, true
+			numbers[slot] = n
+			found[slot] = true
 			missing--
 		}
 	}
@@ -82,9 +84,11 @@ func readLayout(ctx context.Context, client rueidis.Client, key string) (layout,
 		}
 		lowest := slotNumbers()[first]
 		for slot := first; slot <= last; slot++ {
-			l.primaries[slot], lowest = address, min(lowest, slotNumbers()[slot])
+			l.primaries[slot] = address
+			lowest = min(lowest, slotNumbers()[slot])
 		}
-		l.probeTopics[address], l.replicas = strconv.Itoa(lowest), max(l.replicas, len(fields)-3)
+		l.probeTopics[address] = strconv.Itoa(lowest)
+		l.replicas = max(l.replicas, len(fields)-3)
 	}
 	if len(l.probeTopics) == 0 {
 		return layout{}, errors.New("no server of the cluster has slots")

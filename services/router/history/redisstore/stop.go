@@ -33,7 +33,8 @@ func (ch *checker) stop(ctx context.Context) {
 	if err := ch.verifyLast(limited); err != nil {
 		ch.options.Log.WarnContext(ctx, "stopping without verifying acknowledged messages in redis", "err", err)
 	}
-	if !preventAbort() {
+	prevented := preventAbort()
+	if !prevented {
 		<-aborted // a concurrent Close would wait for a lock in the client, which stops virtual time
 	}
 	ch.conn.Load().client.Close()

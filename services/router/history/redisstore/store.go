@@ -110,18 +110,22 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
+	o.Fleet = url.QueryEscape(o.Fleet)
+	o.Cluster = url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
 	o.Writers = cmp.Or(o.Writers, historystore.NewWriters(""))
 	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), markID: rand.Text()}
-	s.serverMarkKey, s.ledger = s.root("0")+":mark:"+s.markID+":all", ledger.New(ledgerTopics)
+	s.serverMarkKey = s.root("0") + ":mark:" + s.markID + ":all"
+	s.ledger = ledger.New(ledgerTopics)
 	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*queuedCall{}}
 	s.health = new(historystore.Health)
 	if o.Link != nil {
-		s.health, o.Link.Append = &o.Link.Health, s.AppendGathering
+		s.health = &o.Link.Health
+		o.Link.Append = s.AppendGathering
 	}
 	s.firstAttempt = make(chan struct{})
 	s.layout.Store(&layout{})
-	s.now, s.redialInterval = time.Now, redialInterval
+	s.now = time.Now
+	s.redialInterval = redialInterval
 	s.problem.Store(new(s.explain(errors.New(historystore.NotConnectedYet)).Error()))
 	s.identity.Store(new(""))
 	return s, nil

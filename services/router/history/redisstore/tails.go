@@ -51,7 +51,7 @@ func firstMessage(b []byte) (m message, rest []byte) {
 		numbers[i], n = binary.Varint(b)
 		b = b[n:]
 	}
-	return message{numbers[0], numbers[1], b[:numbers[2]]}, b[numbers[2]:]
+	return message{bytes: numbers[0], micros: numbers[1], key: b[:numbers[2]]}, b[numbers[2]:]
 }
 
 // complete reports whether t has all stored messages. It has the latest ones, so equal sizes prove that.
@@ -64,28 +64,34 @@ func (t *tail) update(c *scriptCall) {
 		return
 	}
 	if !c.short {
-		t.ttl, t.checkedMicros = c.limits.TTL, c.sent.micros
+		t.ttl = c.limits.TTL
+		t.checkedMicros = c.sent.micros
 	}
 	added := int64(0)
 	for i, offset := range c.offsets {
+		inSequence := offset == c.parts.offset-int64(len(c.offsets)-1-i)
 		// A response does not say under which key a publish with a content is stored.
-		if offset != c.parts.offset-int64(len(c.offsets)-1-i) || len(c.publishes[i].GetContent()) > 0 {
+		if !inSequence || len(c.publishes[i].GetContent()) > 0 {
 			added = -1
 			break
 		}
 		added++
 	}
-	if added < 0 || c.parts.epoch != t.parts.epoch || c.parts.offset-added != t.parts.offset {
+	continues := added >= 0 && c.parts.epoch == t.parts.epoch && c.parts.offset-added == t.parts.offset
+	if !continues {
 		t.messages, t.count, t.bytes = nil, 0, 0
 	}
 	for i := range max(added, 0) {
 		m := message{int64(len(c.bodies[i])) + messageOverhead, c.parts.micros, c.publishes[i].GetKey()}
-		t.messages, t.count, t.bytes = m.appendTo(t.messages), t.count+1, t.bytes+m.bytes
+		t.messages = m.appendTo(t.messages)
+		t.count++
+		t.bytes += m.bytes
 	}
 	for t.bytes > c.parts.bytes { // the script has removed these
 		var oldest message
 		oldest, t.messages = firstMessage(t.messages)
-		t.count, t.bytes = t.count-1, t.bytes-oldest.bytes
+		t.count--
+		t.bytes -= oldest.bytes
 	}
 	t.head, t.parts = c.head, c.parts
 }
@@ -106,16 +112,19 @@ func (ts *tails) get(topic string, now time.Time) *tail {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if ts.recent == nil || now.Sub(ts.rotatedAt) > tailTime/2 {
-		ts.older, ts.recent, ts.rotatedAt = ts.recent, map[string]*tail{}, now
+		ts.older, ts.recent = ts.recent, map[string]*tail{}
 		ts.olderBytes, ts.recentBytes = ts.recentBytes, 0
+		ts.rotatedAt = now
 	}
 	t := ts.recent[topic]
 	if t == nil {
-		if t = ts.older[topic]; t == nil {
+		t = ts.older[topic]
+		if t == nil {
 			t = &tail{}
 		}
 		delete(ts.older, topic)
-		ts.olderBytes, t.memory = ts.olderBytes-t.memory, 0
+		ts.olderBytes -= t.memory
+		t.memory = 0
 	}
 	// The latest append has changed the size. The slice does not show what was removed from its beginning.
 	memory := tailOverhead + 2*len(t.messages)
@@ -127,6 +136,7 @@ func (ts *tails) get(topic string, now time.Time) *tail {
 	if t.memory == 0 {
 		ts.recent[topic] = t
 	}
-	ts.recentBytes, t.memory = ts.recentBytes+memory, memory
+	ts.recentBytes += memory
+	t.memory = memory
 	return t
 }

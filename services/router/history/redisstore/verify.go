@@ -72,14 +72,16 @@ type verifier struct {
 
 // run verifies until ctx ends.
 func (v *verifier) run(ctx context.Context) {
-	v.verifiedAt, v.dialedAt = time.Now(), time.Now()
+	v.verifiedAt = time.Now()
+	v.dialedAt = time.Now()
 	pause := retryInterval
 	for wait.Sleep(ctx, pause) {
 		if reached, _ := v.health.Reach(); reached == 0 {
 			continue
 		}
 		err := errors.Join(v.visitWitness(), v.verify(ctx))
-		if err != nil && pause == retryInterval && ctx.Err() == nil {
+		firstFailure := err != nil && pause == retryInterval
+		if firstFailure && ctx.Err() == nil {
 			v.options.Log.WarnContext(ctx, "cannot verify acknowledged messages in redis, retrying", "err", err)
 		}
 		pause = min(2*pause, checkInterval)
@@ -92,7 +94,10 @@ func (v *verifier) run(ctx context.Context) {
 
 // verify looks for losses, and ends the histories that they affect.
 func (v *verifier) verify(ctx context.Context) error {
-	err := errors.Join(v.verifyMarks(), v.endHistories(v.ledger.Lost()), v.resolveUnknownLosses(ctx))
+	marksErr := v.verifyMarks()
+	endErr := v.endHistories(v.ledger.Lost())
+	scanErr := v.resolveUnknownLosses(ctx)
+	err := errors.Join(marksErr, endErr, scanErr)
 	if ended := v.ledger.Ended(); ended != v.loggedEnds {
 		v.options.Log.WarnContext(ctx, "redis has lost acknowledged messages, clients of their topics must refetch",
 			"address", v.hosts, "topics", ended-v.loggedEnds)
@@ -125,9 +130,13 @@ func (v *verifier) visitWitness() error {
 
 // verifyMarks checks the marks of all units whenever a server may have changed.
 func (v *verifier) verifyMarks() (err error) {
-	generation, possibleLosses := v.Generation(), v.possibleLosses.Load()
-	if generation != v.seenGeneration || possibleLosses != v.seenPossibleLosses || time.Since(v.verifiedAt) >= renewInterval {
-		v.seenGeneration, v.seenPossibleLosses, v.verifiedAt = generation, possibleLosses, time.Now()
+	generation := v.Generation()
+	possibleLosses := v.possibleLosses.Load()
+	mayHaveLost := generation != v.seenGeneration || possibleLosses != v.seenPossibleLosses
+	if mayHaveLost || time.Since(v.verifiedAt) >= renewInterval {
+		v.seenGeneration = generation
+		v.seenPossibleLosses = possibleLosses
+		v.verifiedAt = time.Now()
 		v.witnesses.clear()
 		v.unverified = v.ledger.Units()
 	}
@@ -139,7 +148,8 @@ func (v *verifier) verifyMarks() (err error) {
 	var failed []ledger.Unit
 	for i, c := range calls {
 		if c.err != nil {
-			failed, err = append(failed, v.unverified[i]), c.err
+			failed = append(failed, v.unverified[i])
+			err = c.err
 		}
 	}
 	v.unverified = failed
@@ -148,7 +158,8 @@ func (v *verifier) verifyMarks() (err error) {
 
 // endHistories ends the histories of those topics that are still lost when their turn comes.
 func (s *Store) endHistories(topics []string) error {
-	l, byPrimary := s.layout.Load(), map[string][]string{}
+	l := s.layout.Load()
+	byPrimary := map[string][]string{}
 	for _, topic := range topics {
 		primary := l.primaryOf(slotOf(topic))
 		byPrimary[primary] = append(byPrimary[primary], topic)
@@ -212,7 +223,8 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 			return v.endHistories(topics)
 		})
 		for u, loss := range losses {
-			if failure == nil && v.layout.Load().primaryOf(u.Slot) == primary { // otherwise the scan may have missed keys
+			fullyScanned := failure == nil && v.layout.Load().primaryOf(u.Slot) == primary
+			if fullyScanned {
 				v.ledger.Resolve(loss)
 			}
 		}
@@ -225,7 +237,8 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 // and leave the old one running, so that the open connection never fails. Sentinel and clusters announce the new one.
 func (v *verifier) verifyAddress(ctx context.Context) {
 	unit := v.ledger.Latest()
-	expected, interval := v.ledger.Check(unit).Expect, v.redialInterval
+	expected := v.ledger.Check(unit).Expect
+	interval := v.redialInterval
 	if expected == v.dialedMark {
 		interval *= 4 // all writes are verified
 	}
@@ -234,7 +247,8 @@ func (v *verifier) verifyAddress(ctx context.Context) {
 		return
 	}
 	v.dialedAt = time.Now()
-	switch found, err := v.markAtAddress(ctx, unit); {
+	found, err := v.markAtAddress(ctx, unit)
+	switch {
 	case err != nil && ctx.Err() == nil:
 		v.options.Log.InfoContext(ctx, "cannot connect to the history store again, keeping the present connections",
 			"err", v.explain(err))

@@ -26,7 +26,8 @@ type witness struct {
 func (w *witnesses) add(process string, u ledger.Unit) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if i := slices.IndexFunc(w.all, func(other witness) bool { return other.process == process }); i >= 0 {
+	i := slices.IndexFunc(w.all, func(other witness) bool { return other.process == process })
+	if i >= 0 {
 		w.all[i].unit = u
 	} else {
 		w.all = append(w.all, witness{process, u})
