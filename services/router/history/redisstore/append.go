@@ -36,6 +36,7 @@ func (s *Store) AppendGathering(
 			done(nil, c.err)
 			return
 		}
+
 		appended := make([]history.Appended, len(c.offsets))
 		for i, offset := range c.offsets {
 			absolute := uint64(max(offset, -offset)) //nolint:gosec // never negative
@@ -64,6 +65,8 @@ func appendCall(topic string, limits namespace.History, publishes []*meshv1.Publ
 }
 
 // enqueue sends an ordered call after the earlier ones of its topic, and remembers the head that it returns.
+//
+// The call looks up the head and the tail only when its turn has come, because the calls before it change both.
 func (s *Store) enqueue(c *scriptCall, joined func() []*meshv1.Publish, done func()) {
 	var entry *knownHead
 	s.queues.add(&queuedCall{
@@ -106,7 +109,7 @@ func (s *Store) runAll(calls []*scriptCall) {
 	running.Wait()
 }
 
-// encode sets the bodies of the publishes.
+// encode sets the bodies of the publishes. If one cannot be encoded, the whole call fails before it is sent.
 func (c *scriptCall) encode() {
 	c.bodies = make([]string, len(c.publishes))
 	for i, p := range c.publishes {
@@ -120,11 +123,12 @@ func (c *scriptCall) encode() {
 	}
 }
 
-// appendArguments adds the keys and the values of append.lua.
+// appendArguments adds the keys and the values of append.lua, in the order in which that script reads them.
 func (c *scriptCall) appendArguments(sh sharding, head string, keys []string, values packed) ([]string, packed) {
 	ttl := milliseconds(c.limits.TTL)
 	values = values.number(int64(c.limits.Size)).number(int64(c.limits.Bytes))
 	values = values.decimal(ttl).decimal(ttl + milliseconds(history.KeyTime))
+
 	for _, p := range c.publishes {
 		if len(p.GetKey()) > 0 {
 			keys = append(keys, sh.recordKey(head, p.GetKey()))
@@ -132,6 +136,8 @@ func (c *scriptCall) appendArguments(sh sharding, head string, keys []string, va
 		if len(p.GetContent()) > 0 {
 			keys = append(keys, sh.recordKey(head, slices.Concat(p.GetKey(), p.GetContent())))
 		}
+
+		// The origin lets the script recognize a publish of another site that it has already, or that comes too late.
 		var origin []byte
 		if p.GetSite() != "" {
 			b := p.GetBroadcast()

@@ -13,38 +13,45 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// scriptCall is one call of a script for one history, or for one mark.
+// scriptCall is one call of a script for one history, or for one mark. It lives through all its attempts:
+//
+//  1. The caller fills in the request.
+//  2. [Store.invocations] begins an attempt, and [Store.settle] stores its result.
+//  3. [Store.prepareRetry] either makes that result final, or notes corrections and clears the error for step 2.
+//
+// A call has no lock, because one goroutine works on it at a time. A caller that has queued it must not use it again
+// before it is done.
 type scriptCall struct {
 	request
 	corrections
 	attempt
 	result
 
-	knownHead       // about the history; the response updates it
-	tail      *tail // of the history; nil if the store keeps none
+	knownHead       // what the store knew before the call; the response updates it
+	tail      *tail // nil without publishes, or if the store keeps no tail for the topic
 }
 
 // request is what the caller wants. It does not change after the first attempt.
 type request struct {
 	script       *script
 	topic        string
-	slot         int    // of its keys; for a mark, slot and topic are its unit
-	root         string // with which all its keys begin
+	slot         int    // the hash slot of the keys; for verify.lua, slot and topic name the unit
+	root         string // the prefix of all keys of the call
 	limits       namespace.History
 	publishes    []*meshv1.Publish
-	bodies       []string
-	values       packed    // of read.lua
-	isProbe      bool      // it is a check, which identifies the server even if that has probably not changed
-	announces    bool      // it is a check that ends its own history, as a signal to the other routers
-	onlyIfLost   bool      // it has no other purpose than to end a lost history
-	waitingSince time.Time // when it began to wait
+	bodies       []string  // the encoded publishes
+	values       packed    // the arguments of read.lua
+	isProbe      bool      // the call is a health check, which always identifies the server
+	announces    bool      // the probe ends its own history, as a signal to the other routers
+	onlyIfLost   bool      // the call only ends a lost history, and is skipped if there is none
+	waitingSince time.Time // when the call was queued or first sent; a retry does not reset it
 }
 
 // corrections is what the next attempt knows from the earlier ones.
 type corrections struct {
 	attempts   int
-	withSource bool   // the server does not know the script
-	declined   bool   // short.lua has left the history alone
+	withSource bool   // the server lacks the script, so its hash does not suffice
+	declined   bool   // short.lua has left the history alone, so append.lua must decide
 	movedTo    string // the address of the primary that has the slot now
 }
 
@@ -52,22 +59,25 @@ type corrections struct {
 type attempt struct {
 	conn       *conn
 	sent       moment
-	short      bool      // with short.lua
-	plan       plan      // for short.lua
+	short      bool      // short.lua was sent instead of append.lua
+	plan       plan      // the result that short.lua is to store
 	lost       bool      // the history must end
-	lostBefore time.Time // unless it has begun after this time
+	lostBefore time.Time // a history that has begun after this time lacks nothing, and may continue
 }
 
 // result is the outcome of the latest attempt.
 type result struct {
 	err     error
-	code    string    // of an error reply
+	code    string    // the first word of an error reply
 	skipped bool      // the call was not needed, and has no response
 	replid  string    // the replication id of the server: "0" without INFO, and "" if the call has not read it
-	process string    // of the server
-	parts   headParts // of the head
+	process string    // identifies the Redis process that has responded
+	parts   headParts // the parsed head
+	// offsets has the offset of each message of a read, or of each publish of an append. For a publish, it is negative
+	// if the publish is a duplicate, and 0 if a later publish of its site has overtaken it.
 	offsets []int64
-	texts   []string
+	// texts has the bodies of a read, or the idempotency keys of the messages that an append has removed.
+	texts []string
 }
 
 // parse reads the response of a script. It returns the time of the server in ms, or 0 if that is unknown.
@@ -79,6 +89,8 @@ func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err 
 	if len(values) < 3 {
 		return 0, fmt.Errorf("invalid response with %d values", len(values))
 	}
+
+	// Each response begins with the head, the time and the server. verify.lua leaves the head empty.
 	var errs [6]error
 	var server string
 	serverTime, errs[0] = values[1].ToInt64()
@@ -87,11 +99,14 @@ func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err 
 	if c.script == &verifyScript {
 		return serverTime, cmp.Or(errs[:]...)
 	}
+
 	c.head, errs[2] = values[0].ToString()
 	c.parts, errs[3] = parseHead(c.head)
 	c.at.Epoch, errs[4] = strconv.ParseUint(c.parts.epoch, 10, 64)
 	c.at.Offset = uint64(c.parts.offset) //nolint:gosec // never negative
 	c.asOf = c.sent
+
+	// Only their types distinguish the remaining values.
 	c.offsets, c.texts = nil, nil
 	for _, v := range values[3:] {
 		if v.IsInt64() {
@@ -103,6 +118,7 @@ func (c *scriptCall) parse(response rueidis.RedisResult) (serverTime int64, err 
 		c.texts = append(c.texts, text)
 		errs[5] = cmp.Or(errs[5], err)
 	}
+
 	if err := cmp.Or(errs[:]...); err != nil {
 		return 0, fmt.Errorf("invalid response: %w", err)
 	}

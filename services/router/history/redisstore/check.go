@@ -20,9 +20,12 @@ import (
 // check appends to a history on each primary, as a publish does. After a problem, it connects again.
 func (ch *checker) check(ctx context.Context, replicas int) error {
 	defer func() { ch.health.SetReach(ch.reached, len(ch.probes)) }()
+
 	if err := ch.reconnect(ctx); err != nil {
 		return ch.explain(err)
 	}
+
+	// A probe uses only one key, so it could succeed on a node of a cluster that lacks most of the others.
 	conn := ch.conn.Load()
 	recovering := ch.Problem() != ""
 	mayBeNewServer := recovering && ch.reached == 0
@@ -31,6 +34,7 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 			return ch.explain(err)
 		}
 	}
+
 	healthyRoots, changed, err := ch.probePrimaries(ctx, replicas)
 	if changed {
 		ch.generation.Add(1)
@@ -38,12 +42,13 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 	if len(healthyRoots) == 0 {
 		return err
 	}
+
 	err = cmp.Or(err, ch.updateLayout(ctx, conn.client, healthyRoots[0]))
 	commandsUnchecked := changed || recovering
 	if err == nil && commandsUnchecked {
 		err = ch.checkCommands(ctx, conn.client)
 		if err != nil {
-			ch.reached = 0
+			ch.reached = 0 // the next check then connects again
 		}
 	}
 	ch.healthyRoots = healthyRoots
@@ -63,6 +68,7 @@ func (ch *checker) reconnect(ctx context.Context) error {
 			return nil
 		}
 	}
+
 	err := ch.connect(ctx)
 	if err == nil || ch.reached == 0 {
 		return err
@@ -72,15 +78,18 @@ func (ch *checker) reconnect(ctx context.Context) error {
 	return nil
 }
 
-// probePrimaries calls all primaries at once, so that a dead one hides nothing about the others. It returns a key of each
-// primary that works, and whether the histories of one may have changed without a call.
+// probePrimaries sends a probe, which is an append to a history without clients, to each primary. It calls all at once,
+// so that a dead one hides nothing about the others. It returns a key of each primary that works, and whether the
+// histories of one may have changed without a call.
 //
-// All routers of a fleet, also released ones, probe with the same histories, and read their heads again when one of
-// these has a new epoch. So this router ends them after it has ended lost histories, whose owners it may be unable
-// to reach in any other way. If Redis loses that, the owners notice the failover itself.
+// Probes also carry a signal. All routers of a fleet, also those of earlier releases, probe with the same histories,
+// and read their heads again when one of these has a new epoch. So this router ends the probes' histories after it has
+// ended lost histories, whose owners it may be unable to reach in any other way. If Redis loses that signal, the owners
+// notice the failover itself.
 func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoots []string, changed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
+
 	ended := ch.ledger.Ended()
 	previous := ch.probes
 	ch.probes = map[string]*scriptCall{}
@@ -106,6 +115,7 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 		before := cmp.Or(previous[root], &scriptCall{})
 		c.process = cmp.Or(c.process, before.process) // a primary that fails has not been replaced yet
 		processes = append(processes, c.process)
+
 		moving := c.slotIsMoving() // only this slot is affected
 		reached := c.err == nil || moving || c.code == "OOM" || errors.Is(c.err, errReplicas)
 		if reached {
@@ -117,6 +127,7 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 			}
 			continue
 		}
+
 		healthyRoots = append(healthyRoots, root)
 		ch.announcedEnds = ended
 		ch.noInfo.Store(c.replid == "0")
@@ -141,6 +152,7 @@ func (ch *checker) updateLayout(ctx context.Context, client rueidis.Client, key 
 func (ch *checker) checkSlots(ctx context.Context, client rueidis.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
+
 	commands := make(rueidis.Commands, 16)
 	for i := range commands {
 		commands[i] = client.B().Pttl().Key(ch.root(strconv.Itoa(i))).Build()
@@ -152,6 +164,7 @@ func (ch *checker) checkSlots(ctx context.Context, client rueidis.Client) error 
 func (ch *checker) checkCommands(ctx context.Context, client rueidis.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
+
 	err := ch.identify(ctx, client)
 	if ch.options.Replicas > 0 {
 		err = errors.Join(err, explainWait(tryWait(ctx, client, []string{keyPrefix}, 0)))

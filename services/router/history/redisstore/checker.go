@@ -17,18 +17,23 @@ const (
 )
 
 // checker connects a store, checks that it works, and stops it. Only the goroutine of [Store.Run] uses it.
+//
+// While the store has no problem, a check runs every checkInterval, or at the next tick if a failed call or the
+// verifier requests it. A failed check sets the problem, and checks then run at every tick, with a new client if that
+// may help. The first check that succeeds clears the problem and begins a new generation, because histories may have
+// changed during the outage. A new store has a problem too, so its first check connects.
 type checker struct {
 	*Store
 
 	verifier *verifier      // has its own goroutine until the store stops
 	running  sync.WaitGroup // the goroutines that the checker has started
 
-	endFirstAttempt func()                 // closes firstAttempt
-	dialedAt        time.Time              // when it last tried
-	probes          map[string]*scriptCall // of the last check, by root
-	reached         int                    // probes whose problem, if any, a new connection would not solve
-	healthyRoots    []string               // roots of the probes without a problem
-	announcedEnds   uint64                 // ended histories of which the probes have told the other routers
+	endFirstAttempt func()                 // closes firstAttempt; further calls do nothing
+	dialedAt        time.Time              // when the checker last tried to connect
+	probes          map[string]*scriptCall // the probes of the last check, by the root of their keys
+	reached         int                    // how many of them had no problem that a new connection could solve
+	healthyRoots    []string               // the roots of the probes that succeeded
+	announcedEnds   uint64                 // how many ended histories the probes have signalled to other routers
 	inspection      inspection
 
 	loggedProblem string // the problem that the log has reported last
@@ -48,15 +53,18 @@ func (ch *checker) run(ctx context.Context) {
 	defer ch.stop(ctx)
 	ch.running.Go(func() { ch.keepRegistered(ctx) })
 	ch.running.Go(func() { ch.verifier.run(ctx) })
+
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
 	var checkedAt time.Time
-	var replicas int // checks wait for them from the first failed call on: they can start after the router
+	// Replicas can start later than the router, so checks wait for them only once a call has failed.
+	var replicas int
 	for {
 		failure := ch.failure.Swap(nil)
 		if failure != nil {
 			replicas = ch.options.Replicas
 		}
+
 		mustAnnounce := ch.announcementDue.Swap(false)
 		urgent := mustAnnounce || failure != nil || ch.Problem() != "" || ch.clientOutdated.Load()
 		if urgent || time.Since(checkedAt) >= checkInterval {
@@ -68,23 +76,26 @@ func (ch *checker) run(ctx context.Context) {
 				ch.inspect(ctx, ch.conn.Load().client, ch.healthyRoots)
 			}
 		}
+
 		if c := ch.conn.Load(); c != nil {
 			if err := ch.expiring.flush(ctx, c.client); err != nil {
 				ch.failure.Store(new(ch.explain(err)))
 			}
 		}
+
 		if !wait.For(ctx, ticker.C) {
 			return
 		}
 	}
 }
 
-// report publishes the result of a check.
+// report makes err, the result of a check, the problem of the store, and logs changes. failure is the error of the call
+// that requested the check, if any. It is logged only if no outage explains it.
 func (ch *checker) report(ctx context.Context, err error, failure *error) {
 	log := ch.options.Log
 	hadProblem := ch.Problem() != ""
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil: // an interrupted check says nothing about Redis
 	case err != nil:
 		ch.problem.Store(new(err.Error()))
 		if ch.loggedProblem == err.Error() {

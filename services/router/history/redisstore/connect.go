@@ -11,12 +11,15 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/ledger"
 )
 
-// conn is a client of Redis.
+// conn is a client of Redis, together with the sharding that was found through it. Neither changes once the conn is in
+// use: the checker replaces it as a whole, so a pipeline never combines one client with the sharding of another.
 type conn struct {
 	sharding
 
-	client    rueidis.Client
-	pipelines sync.WaitGroup // that use the client; a lock would stop the clock of tests in virtual time
+	client rueidis.Client
+	// pipelines counts the users of the client, so that a replaced client can be closed after the last one. Waiting for
+	// a lock instead would stop the clock of tests in virtual time.
+	pipelines sync.WaitGroup
 }
 
 // unitOf returns the unit whose mark a call uses.
@@ -38,7 +41,8 @@ func (s *Store) acquire() *conn {
 	return c
 }
 
-// awaitFirstAttempt lets the calls of a router that has just started succeed. Later ones fail at once without a client.
+// awaitFirstAttempt waits for the first attempt to connect, so that the calls of a router that has just started
+// succeed. After that attempt, calls fail at once if there is no client.
 func (s *Store) awaitFirstAttempt() {
 	if s.conn.Load() != nil {
 		return
@@ -63,6 +67,7 @@ func (s *Store) dial(ctx context.Context, adjust func(*rueidis.ClientOption)) (r
 	if err != nil {
 		return nil, err
 	}
+
 	if options.TLSConfig != nil && s.options.TLS != nil {
 		options.TLSConfig, options.Sentinel.TLSConfig = s.options.TLS, s.options.TLS
 	}
@@ -70,16 +75,18 @@ func (s *Store) dial(ctx context.Context, adjust func(*rueidis.ClientOption)) (r
 	if adjust != nil {
 		adjust(&options)
 	}
+
 	return redis.Connect(ctx, options, s.options.Dialer)
 }
 
-// connect replaces the client.
+// connect replaces the client with a new one. After an error, the present client stays in use.
 func (ch *checker) connect(ctx context.Context) error {
 	ch.dialedAt = time.Now()
 	client, err := ch.dial(ctx, nil)
 	if err != nil {
 		return err
 	}
+
 	next := &conn{client: client}
 	l, err := readLayout(ctx, client, "")
 	if err == nil {
@@ -89,11 +96,12 @@ func (ch *checker) connect(ctx context.Context) error {
 		client.Close()
 		return err
 	}
+
 	ch.setLayout(l)
 	previous := ch.replace(next)
 	switch {
 	case previous == nil:
-	case ch.reached == 0: // reads that wait for it can then try the new client
+	case ch.reached == 0: // reads that hang on the old client can then try the new one
 		previous.client.Close()
 	default:
 		ch.running.Go(func() {
@@ -101,6 +109,8 @@ func (ch *checker) connect(ctx context.Context) error {
 			previous.client.Close()
 		})
 	}
+
+	// The address may lead to another server now, which may allow commands that the previous one forbade.
 	ch.noInfo.Store(false)
 	ch.inspection = inspection{}
 	ch.clock.reset()

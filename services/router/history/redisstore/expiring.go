@@ -11,11 +11,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// expiringRecords has the idempotency keys of messages that were removed before their time. The
-// script cannot shorten their lives, because it may only use keys that its caller names.
+// expiringRecords collects the records of idempotency keys whose messages an append has removed. Such a record would
+// otherwise occupy Redis for the whole ttl of the history. The script cannot shorten its life, because a script may
+// only use keys that its caller names. So the checker does that on its next tick.
 type expiringRecords struct {
-	mu   sync.Mutex
-	keys []string
+	mu   sync.Mutex // guards keys
+	keys []string   // the Redis keys of the records
 }
 
 func (e *expiringRecords) add(sh sharding, head string, keys []string) {
@@ -32,6 +33,7 @@ func (e *expiringRecords) flush(ctx context.Context, client rueidis.Client) erro
 	all := e.keys
 	e.keys = nil
 	e.mu.Unlock()
+
 	for keys := range slices.Chunk(all, 1024) {
 		commands := make(rueidis.Commands, len(keys))
 		for i, key := range keys {

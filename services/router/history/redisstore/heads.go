@@ -10,25 +10,27 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
-// knownHead is the result of the latest call for a history.
+// knownHead is the head that the latest call for a history has returned. Its head is "" if the store knows none.
 type knownHead struct {
 	head           string           // proves after a failover that the new server has the latest messages
-	at             channel.Position // of head
+	at             channel.Position // the position in head
 	hasClusterName bool             // the keys contain the name of the cluster
-	asOf           moment           // at which the call was sent
+	asOf           moment           // when the call was sent
 }
 
-// moment says for how long the result of a call stays true.
+// moment records the circumstances in which a call was sent. [Store.proof] compares two moments to find out what an
+// earlier result still proves.
 type moment struct {
 	generation uint64           // while it lasts, the history names the right server
 	era        historystore.Era // while it lasts, no other router of this site has appended
 	micros     int64            // since 1970
 }
 
-// heads has what is known about topics, until they were not used for [history.PositionTTL].
+// heads remembers the latest head of each topic. Each use puts an entry into recent, and a rotation drops older, so the
+// entry of an idle topic stays for at least [history.PositionTTL].
 //
-// A head is a proof only if this router has owned the topic without a break since before the call that returned it.
-// So a call takes the entry of its topic when it begins, and stores its result in that entry. If the topic moves
+// A head is a proof only if this router has owned the topic without a break since before the call that returned it. So
+// a call takes the entry of its topic when it begins, and stores its result in that entry. If the topic moves
 // meanwhile, or has moved before, the entry is not in the maps, and nobody reads the result.
 type heads struct {
 	mu             sync.Mutex // guards the fields below, and the entries
@@ -37,18 +39,22 @@ type heads struct {
 	ownedElsewhere func(topic string) bool // reports whether another router owns a topic; nil if none does
 }
 
-// entryFor returns the entry of a topic, and its content.
+// entryFor finds or creates the entry of a topic. It returns the entry for [heads.set], and a copy of its content,
+// which the caller can read without the mutex.
 func (h *heads) entryFor(topic string) (*knownHead, knownHead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.recent == nil || time.Since(h.rotatedAt) > history.PositionTTL {
 		h.older, h.recent = h.recent, map[string]*knownHead{}
 		h.rotatedAt = time.Now()
 	}
+
 	entry := h.recent[topic]
 	if entry != nil {
 		return entry, *entry
 	}
+
 	entry = h.older[topic]
 	if entry == nil {
 		entry = &knownHead{}
@@ -59,7 +65,8 @@ func (h *heads) entryFor(topic string) (*knownHead, knownHead) {
 	return entry, *entry
 }
 
-// set stores k. With before, it does so only if no other call has changed that head.
+// set stores k in an entry. If before is not nil, it does so only if the entry still has that head, so that a slow read
+// cannot overwrite the result of a later append.
 func (h *heads) set(entry *knownHead, k knownHead, before *knownHead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -68,12 +75,13 @@ func (h *heads) set(entry *knownHead, k knownHead, before *knownHead) {
 	}
 }
 
-// Forget deletes the latest positions of topics that another router continues. They would be
-// a false proof after a failover. Until its next call, the store keeps no positions of these topics.
+// Forget deletes the latest positions of topics that another router continues. They would be a false proof after a
+// failover. Until Forget is called again, the store keeps no positions of these topics.
 func (s *Store) Forget(match func(topic string) bool) {
 	h := &s.heads
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.ownedElsewhere = match
 	for _, m := range []map[string]*knownHead{h.recent, h.older} {
 		maps.DeleteFunc(m, func(topic string, _ *knownHead) bool { return match(topic) })

@@ -20,20 +20,28 @@ const (
 // A batch usually waits for the one before it, so that batches grow with the load. But if few calls get no response
 // for a while, Redis is distant and not busy, and waiting would only add a round trip to the next ones.
 const (
-	overlapTime  = 2 * time.Millisecond // after which the next batch can follow
-	overlapCalls = 64                   // without a response, from which it waits nevertheless
+	overlapTime  = 2 * time.Millisecond // a batch without a response is overdue after this time
+	overlapCalls = 64                   // with so many unfinished calls, the next batch waits nevertheless
 )
 
-// queuedCall is a call of a script that waits in a queue.
+// queuedCall is a call on its way through the [queues]. Until it is finished, it is in one of three states:
+//
+//   - It waits for an earlier call of its topic: queue is nil, and sending is false.
+//   - It waits for a batch: queue is set.
+//   - A batch has taken it: queue is nil, and sending is true. A retry returns it to the second state.
+//
+// The goroutine of its batch runs prepare and done, without the mutex.
 type queuedCall struct {
 	*scriptCall
-	prepare func() // completes scriptCall when its turn has come, or is nil
-	done    func()
+	prepare func() // completes the request just before the first attempt; may be nil
+	done    func() // runs once, when the result is final
 
 	// The mutex of [queues] guards these.
-	queue       *queue // that lists it; nil before its turn, and while it is being sent
-	sending     bool
-	behindTopic bool // another call of the topic, for which it has to wait
+	queue   *queue // the queue in which the call waits
+	sending bool
+	// behindTopic is set if an earlier call of the topic was still unsent when this one arrived. A long wait then does
+	// not show that the queue is overloaded, so maxWait does not apply. It never changes after [queues.add].
+	behindTopic bool
 }
 
 // ordered reports whether the call must wait for the earlier ones of its topic.
@@ -41,15 +49,16 @@ func (c *queuedCall) ordered() bool { return c.script == &appendScript || c.scri
 
 // queues has one queue for each primary, so that a primary that is slow or dead delays no other.
 //
-// A topic has at most one call in the queues. Its next one enters a queue when that call has its final result.
-// So neither a redirection nor a change of the layout can change the order within a topic.
+// A topic has at most one ordered call in a queue or a batch: the first one in topics. Its next one enters a queue when
+// that call has its final result. So neither a redirection nor a change of the layout can change the order within a
+// topic.
 type queues struct {
 	store *Store
 
 	mu      sync.Mutex // guards the fields below, and those of each queue
-	layout  layout     // with the corrections of Redis since it was read
+	layout  layout     // a copy of the store's layout, which redirections correct
 	running map[queueID]*queue
-	topics  map[string][]*queuedCall // the unfinished ordered calls, in their order
+	topics  map[string][]*queuedCall // the unfinished ordered calls of each topic, the oldest first
 }
 
 // queueID names a queue. Reads have their own, because their responses can be large.
@@ -58,28 +67,33 @@ type queueID struct {
 	reads   bool
 }
 
-// queue sends its calls in batches. It exists while it has calls.
+// queue sends the calls for one primary in batches. The mutex of [queues] guards it.
+//
+// A queue has no goroutine of its own. It exists only while it has an unfinished batch, and the end of a batch begins
+// the next one, so no waiting call is left behind.
 type queue struct {
 	id      queueID
-	appends []*queuedCall
-	queries []*queuedCall
+	appends []*queuedCall // calls with publishes, and promoted queries
+	queries []*queuedCall // all other calls
 
-	batches int    // that have not finished
-	calls   int    // of these batches
-	latest  *batch // of these batches
+	batches int    // the number of unfinished batches
+	calls   int    // the number of calls in these batches
+	latest  *batch // the batch that began last
 	// failed is set from an error until all batches have finished. A write expects the mark of the running one
 	// before it, so Redis would refuse each further one that follows a refused one.
-	failed  bool
-	stalled error // of the last batch, if Redis did not respond
+	failed bool
+	// stalled is set if the latest round trip has timed out. Calls that have waited for long then fail without being
+	// sent, so that they do not pile up behind a dead server.
+	stalled error
 }
 
-// batch has the calls of one pipeline.
+// batch has the calls of one pipeline. Each batch has its own goroutine, which runs [queues.run].
 type batch struct {
 	calls []*queuedCall
 
 	// The mutex of [queues] guards these.
-	overdue  bool
-	answered bool
+	overdue  bool // Redis has not responded within overlapTime
+	answered bool // the round trip has ended, perhaps with an error
 }
 
 // mayOverlap reports whether another batch can begin before the running ones have finished.
@@ -93,14 +107,17 @@ func (qs *queues) setLayout(l layout) {
 	qs.layout.primaries = slices.Clone(l.primaries)
 }
 
+// add accepts a call. It never waits for Redis, because its caller may hold a lock of the router.
 func (qs *queues) add(c *queuedCall) {
 	c.waitingSince = time.Now()
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+
 	if !c.ordered() {
 		qs.place(c, false)
 		return
 	}
+
 	qs.topics[c.topic] = append(qs.topics[c.topic], c)
 	calls := qs.topics[c.topic]
 	first := calls[0]
@@ -109,17 +126,22 @@ func (qs *queues) add(c *queuedCall) {
 		waitingAhead--
 	}
 	c.behindTopic = waitingAhead > 0
+
 	if first == c {
 		qs.place(c, false)
 		return
 	}
+
+	// A publish cannot overtake a query of its own topic. That query is promoted to the appends, or the publish would
+	// have to wait for the queries of all other topics too.
 	behindQuery := first.queue != nil && len(first.publishes) == 0
 	if behindQuery && len(c.publishes) > 0 {
 		first.queue.appends = append(first.queue.appends, first)
 	}
 }
 
-// place adds a call to the queue of its primary. An urgent one has waited already.
+// place adds a call to the queue of its primary. An urgent call has waited already, so it may overtake the queries. The
+// caller holds the mutex.
 func (qs *queues) place(c *queuedCall, urgent bool) {
 	id := queueID{primary: qs.layout.primaryOf(c.slot), reads: c.script == &readScript}
 	q := qs.running[id]
@@ -127,6 +149,7 @@ func (qs *queues) place(c *queuedCall, urgent bool) {
 		q = &queue{id: id}
 		qs.running[id] = q
 	}
+
 	c.queue = q
 	c.sending = false
 	promoted := urgent && !id.reads
@@ -135,11 +158,12 @@ func (qs *queues) place(c *queuedCall, urgent bool) {
 	} else {
 		q.queries = append(q.queries, c)
 	}
+
 	qs.dispatch(q)
 }
 
-// dispatch begins the next batch of q if its turn has come. The batch takes its calls a moment later, so that those
-// of a burst stay together.
+// dispatch begins the next batch of q if its turn has come. The batch takes its calls a moment later, so that those of
+// a burst stay together. The caller holds the mutex.
 func (qs *queues) dispatch(q *queue) {
 	if len(q.appends)+len(q.queries) == 0 {
 		return
@@ -147,13 +171,14 @@ func (qs *queues) dispatch(q *queue) {
 	if q.batches > 0 && !q.mayOverlap() {
 		return
 	}
+
 	q.batches++
 	q.latest = &batch{}
 	q.failed = false
 	go qs.run(q, q.latest)
 }
 
-// requeue lists a call that Redis has not executed.
+// requeue queues a call for another attempt. A redirection also corrects the layout, for the later calls of that slot.
 func (qs *queues) requeue(c *queuedCall) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -163,11 +188,12 @@ func (qs *queues) requeue(c *queuedCall) {
 	qs.place(c, true)
 }
 
-// run sends a batch, and completes its calls or lists them again.
+// run sends a batch, and completes or requeues each of its calls.
 func (qs *queues) run(q *queue, b *batch) {
 	proc.GrowStack()
 	runtime.Gosched() // Go has put this goroutine before the ready ones, whose calls can join the batch
 	qs.store.awaitFirstAttempt()
+
 	stalled := qs.fill(q, b)
 	calls := make([]*scriptCall, 0, len(b.calls))
 	now := time.Now()
@@ -176,9 +202,12 @@ func (qs *queues) run(q *queue, b *batch) {
 			calls = append(calls, c.scriptCall)
 		}
 	}
+
 	if len(calls) > 0 {
 		qs.send(q, b, calls)
 	}
+
+	// done runs before finish releases the next call of the topic, so that call finds the new head and tail.
 	finished := make([]*queuedCall, 0, len(b.calls))
 	for _, c := range b.calls {
 		pause, again := qs.store.prepareRetry(c.scriptCall)
@@ -199,6 +228,7 @@ func (qs *queues) run(q *queue, b *batch) {
 func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+
 	take := func(calls []*queuedCall, limit int) []*queuedCall {
 		for len(calls) > 0 && limit > 0 {
 			c := calls[0]
@@ -212,6 +242,7 @@ func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 		}
 		return calls
 	}
+
 	q.appends = take(q.appends, maxAppends)
 	q.queries = take(q.queries, maxQueries)
 	q.calls += len(b.calls)
@@ -222,6 +253,7 @@ func (qs *queues) fill(q *queue, b *batch) (stalled error) {
 func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+
 	for _, c := range finished {
 		if !c.ordered() {
 			continue
@@ -235,6 +267,7 @@ func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 		qs.topics[c.topic] = calls[1:]
 		qs.place(calls[1], true)
 	}
+
 	q.batches--
 	q.calls -= len(b.calls)
 	qs.dispatch(q)
@@ -243,7 +276,7 @@ func (qs *queues) finish(q *queue, b *batch, finished []*queuedCall) {
 	}
 }
 
-// admit prepares a call for sending, or fails it if it has waited for too long.
+// admit prepares a call for sending, or fails it if it has waited for too long. It returns whether to send the call.
 func (qs *queues) admit(c *queuedCall, now time.Time, stalled error) bool {
 	waited := now.Sub(c.waitingSince)
 	switch {
@@ -269,6 +302,7 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout) //nolint:forbidigo // a batch has many callers
 	defer cancel()
+
 	// With WAIT, each batch would need its own connection, and these keep no order. If a batch does overtake
 	// another, the marks make Redis refuse one of them, which is then sent again.
 	if s.options.Replicas == 0 && len(calls) < overlapCalls {
@@ -284,6 +318,7 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	failed := slices.ContainsFunc(calls, func(c *scriptCall) bool {
 		return c.err != nil && !errors.Is(c.err, errDeclined)
 	})
+
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	b.answered = true
@@ -291,6 +326,7 @@ func (qs *queues) send(q *queue, b *batch, calls []*scriptCall) {
 	q.stalled = stalled
 }
 
+// setOverdue lets the next batch overlap b, unless the response has arrived while the timer was firing.
 func (qs *queues) setOverdue(q *queue, b *batch) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

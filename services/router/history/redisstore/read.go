@@ -42,13 +42,14 @@ func (s *Store) Read(
 		}
 		b.Topic = topic
 		b.Epoch, b.Offset = c.at.Epoch, uint64(offset) //nolint:gosec // never negative
-		if b.GetOffset() <= c.at.Offset {
+		if b.GetOffset() <= c.at.Offset {              // a failover could still lose a later message
 			page.Messages = append(page.Messages, b)
 		}
 	}
+
 	var since, first channel.Position
 	if req.GetLatest() > 0 {
-		slices.Reverse(page.GetMessages())
+		slices.Reverse(page.GetMessages()) // the script has read backwards from the head
 	} else if req.GetEpoch() != 0 {
 		since = channel.Position{Epoch: req.GetEpoch(), Offset: req.GetOffset()}
 	}
@@ -59,7 +60,8 @@ func (s *Store) Read(
 	return page, nil
 }
 
-// covers reports whether a read that found head also answers req for an earlier head.
+// covers reports whether a read that found head can be cut off at an earlier head, and still answer req. That lets
+// clients resume while replicas are missing. A read of the latest messages would be too short after the cut.
 func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool {
 	if earlier == head {
 		return true
@@ -73,17 +75,20 @@ func (s *Store) read(
 ) (c *scriptCall, before knownHead, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
+
 	values := packed{}.text(strconv.FormatUint(req.GetEpoch(), 10))
 	values = values.number(int64(min(req.GetOffset(), math.MaxInt64))) //nolint:gosec // it is in range
 	values = values.number(int64(req.GetLatest())).number(history.MaxRead)
 	r := request{script: &readScript, topic: topic, slot: slotOf(topic), root: s.root(topic), limits: limits}
 	r.values = values
+
 	for {
 		entry, before := s.heads.entryFor(topic)
 		c = &scriptCall{request: r, knownHead: before}
 		if s.options.Replicas == 0 {
 			s.sendDirectly(ctx, 0, c)
 		} else {
+			// Reads in a queue share one WAIT, instead of occupying a connection each.
 			finished := await(ctx, func(done func()) { s.queues.add(&queuedCall{scriptCall: c, done: done}) })
 			if !finished {
 				return nil, before, s.explain(ctx.Err())
@@ -95,6 +100,8 @@ func (s *Store) read(
 		if !errors.Is(c.err, errLost) {
 			return c, before, c.err
 		}
+
+		// A read cannot end a lost history, because that is a write, which needs its turn among the topic's appends.
 		end := appendCall(topic, limits, nil)
 		end.onlyIfLost = true
 		finished := await(ctx, func(done func()) { s.enqueue(end, nil, done) })
@@ -107,7 +114,8 @@ func (s *Store) read(
 	}
 }
 
-// await starts a call, and reports whether it is done before ctx ends.
+// await starts a call, and reports whether it is done before ctx ends. If not, the call continues in the background,
+// and the caller must not read its result.
 func await(ctx context.Context, start func(done func())) bool {
 	finished := make(chan struct{})
 	start(func() { close(finished) })

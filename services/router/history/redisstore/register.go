@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxRegistrations is the length of their stream. It covers a lease of 200 routers.
+	// maxRegistrations is the length of the stream of registrations. It covers a lease of 200 routers.
 	maxRegistrations = "1000"
 	// idleTicks is the number of intervals between two registrations of a router that appends nothing and knows
 	// of no other writer. It registers within one interval of its next append.
@@ -34,15 +34,18 @@ var (
 	registerScript = rueidis.NewLuaScript(registerText) //nolint:gochecknoglobals // a constant
 )
 
-// keepRegistered registers this router as a writer, and logs strangers, until ctx ends.
+// keepRegistered registers this router as a writer until ctx ends, and logs strangers: writers that gossip does not
+// list. Gossip knows neither the other side of a network partition nor another fleet, so only the registrations in
+// Redis show an owner that others may append to its histories.
 func (s *Store) keepRegistered(ctx context.Context) {
 	log, writers := s.options.Log, s.options.Writers
-	var latest string // id of the previous registration
-	var failed bool
-	var logged []string
+	var latest string   // the id of the latest successful registration
+	var failed bool     // the latest attempt has failed
+	var logged []string // the strangers that the log has reported
+
 	ticker := time.NewTicker(historystore.RegisterInterval)
 	defer ticker.Stop()
-	ticks := idleTicks
+	ticks := idleTicks // counts from the latest attempt; the first one is due at the first tick
 	for {
 		select {
 		case <-ctx.Done():
@@ -52,6 +55,7 @@ func (s *Store) keepRegistered(ctx context.Context) {
 		case <-writers.Began:
 			ticks = idleTicks
 		}
+
 		appended := s.appended.Swap(false)
 		due := appended || ticks >= idleTicks || failed || writers.Era() == historystore.Contested
 		self, writes := writers.Self()
@@ -65,6 +69,7 @@ func (s *Store) keepRegistered(ctx context.Context) {
 			latest = cmp.Or(id, latest)
 			failed = err != nil
 		}
+
 		strangers := writers.Strangers()
 		hasNewStranger := slices.ContainsFunc(strangers, func(id string) bool { return !slices.Contains(logged, id) })
 		if hasNewStranger {
@@ -76,10 +81,12 @@ func (s *Store) keepRegistered(ctx context.Context) {
 	}
 }
 
-// register adds a registration and returns its id. It records those of others that follow the previous one.
+// register adds a registration and returns its id. It also records which other routers have registered since the
+// registration with the id previous, or within the last lease if previous is "".
 func (s *Store) register(ctx context.Context, self historystore.Writer, previous string) (id string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	keys := []string{s.root("0") + ":writers:" + s.options.Cluster}
 	values, err := registerScript.Exec(ctx, s.conn.Load().client, keys, []string{
 		maxRegistrations, millisecondsText(history.PositionTTL), previous, millisecondsText(historystore.Lease),
@@ -88,6 +95,7 @@ func (s *Store) register(ctx context.Context, self historystore.Writer, previous
 	if err != nil {
 		return "", fmt.Errorf("register this router: %w", err)
 	}
+
 	if len(values) != 2 {
 		return "", fmt.Errorf("register this router: invalid response with %d values", len(values))
 	}
@@ -96,13 +104,15 @@ func (s *Store) register(ctx context.Context, self historystore.Writer, previous
 	if err := errors.Join(badID, badEntries); err != nil {
 		return "", fmt.Errorf("read the registered routers: %w", err)
 	}
+
 	s.options.Writers.Record(othersIn(entries, self), time.Now())
 	return id, nil
 }
 
 func othersIn(entries []rueidis.XRangeEntry, self historystore.Writer) (others []historystore.Writer) {
 	for _, e := range entries {
-		incarnation, _ := strconv.ParseUint(e.FieldValues["incarnation"], 10, 64) // otherwise it is a stranger
+		// An invalid incarnation matches no member, so its writer counts as a stranger.
+		incarnation, _ := strconv.ParseUint(e.FieldValues["incarnation"], 10, 64)
 		member := ring.Member{ID: e.FieldValues["id"], Incarnation: incarnation}
 		if member != self.Member {
 			others = append(others, historystore.Writer{Member: member, Site: e.FieldValues["site"]})

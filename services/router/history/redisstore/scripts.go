@@ -40,9 +40,10 @@ var (
 	verifyScript = newScript(verifyText, false)
 )
 
+// script is a complete Lua script, which begins with guard.lua. Calls identify their script by its address.
 type script struct {
 	text, sha1 string
-	retryable  bool // after the connection broke
+	retryable  bool // running it twice is harmless, so it may be sent again after a broken connection
 }
 
 func newScript(body string, retryable bool) script {
@@ -62,6 +63,7 @@ func (s *Store) root(topic string) string {
 	return keyPrefix + topic + "}:fleet:" + s.options.Fleet
 }
 
+// headKey returns the key of the head, with which the keys of the messages and of their records begin too.
 func (s *Store) headKey(c *scriptCall) string {
 	if c.hasClusterName {
 		return c.root + ":cluster:" + s.options.Cluster
@@ -99,7 +101,8 @@ func (p packed) count(n int) packed {
 // bytes appends a value of the format I4c0.
 func (p packed) bytes(b []byte) packed { return append(p.count(len(b)), b...) }
 
-// What it proves if the stored head is the one that the caller knows.
+// A proof states what open.lua may conclude if Redis has the head that the router knows. The script uses it to decide
+// whether a history can continue after a restart or a failover.
 const (
 	// Nothing is missing, and the history names its server. The script need not call INFO.
 	provesServer = "server"
@@ -139,6 +142,8 @@ func (s *Store) header(p packed, c *scriptCall) packed {
 	if s.noInfo.Load() {
 		info = ""
 	}
+
+	// The script ends a history that is older than the loss. So 0 ends any history, and -1 stands for no loss.
 	lossAge := int64(-1)
 	switch {
 	case c.lost && c.lostBefore.IsZero():
@@ -146,11 +151,13 @@ func (s *Store) header(p packed, c *scriptCall) packed {
 	case c.lost: // the call takes time, so the script finds the loss younger than it is, and spares fewer histories
 		lossAge = time.Since(c.lostBefore).Milliseconds()
 	}
+
 	now, ttl := c.sent.micros, c.limits.TTL
 	headTTL := milliseconds(ttl + history.PositionTTL)
 	p = p.number(now).decimal(now).number(milliseconds(ttl)).number(headTTL).decimal(headTTL)
 	p = p.text(s.options.Cluster).text(info).text(strconv.FormatUint(history.NewEpoch(), 10)).text(s.proof(c))
 	p = p.number(now - c.asOf.micros).number(lossAge)
+
 	h, _ := parseHead(c.head) // it is valid or empty
 	return p.text(c.head).text(h.epoch).number(h.offset).decimal(h.micros).text(h.server).number(h.bytes)
 }
@@ -160,6 +167,7 @@ func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) 
 	if inv.publishes > 0 {
 		return s.shortCommand(client, inv, deadline)
 	}
+
 	c := inv.calls[0]
 	values := guard(inv.ticket, deadline, 256+32*len(c.publishes))
 	keys := append(make([]string, 0, 4+len(c.publishes)), c.root+":meta") // some proxies look only at the first one
@@ -171,6 +179,8 @@ func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) 
 			keys, values = c.appendArguments(c.conn.sharding, head, keys, values)
 		}
 	}
+
+	// guard.lua takes the last key for the mark.
 	usesMark := inv.ticket.Mark > 0 || inv.ticket.Expect > 0 || c.script == &verifyScript
 	if usesMark {
 		keys = append(keys, s.markKey(inv.ticket.Unit))
@@ -178,7 +188,7 @@ func (s *Store) command(client rueidis.Client, inv *invocation, deadline int64) 
 	return c.script.command(client, c.withSource, keys, values, c.bodies)
 }
 
-// command returns a call of the script. withSource sends its text.
+// command returns a call of the script. It names the script by its hash, unless withSource is set.
 func (s *script) command(
 	client rueidis.Client, withSource bool, keys []string, values packed, args []string,
 ) rueidis.Completed {
@@ -190,18 +200,21 @@ func (s *script) command(
 	} else {
 		command = client.B().Evalsha().Sha1(s.sha1).Numkeys(n).Key(keys...).Arg(first).Arg(args...).Build()
 	}
+
 	if s.retryable {
 		return command.ToRetryable()
 	}
 	return command
 }
 
+// milliseconds returns a lifetime for Redis. It is at least 1, because SET rejects a lifetime of 0.
 func milliseconds(d time.Duration) int64 { return max(d.Milliseconds(), 1) }
 
 // millisecondsText returns a duration as an argument of Redis, in ms.
 func millisecondsText(d time.Duration) string { return strconv.FormatInt(milliseconds(d), 10) }
 
-// headParts are the parts of a stored head.
+// headParts are the parts of a stored head, which has the form "EPOCH OFFSET MICROSECONDS SERVER BYTES". Besides the
+// position and the time of the latest message, it has the server's replication id and the size of all stored messages.
 type headParts struct {
 	epoch, server         string
 	offset, micros, bytes int64
@@ -211,10 +224,12 @@ func parseHead(text string) (h headParts, err error) {
 	if text == "" {
 		return h, nil
 	}
+
 	var parts [5]string
 	for i := range parts {
 		parts[i], text, _ = strings.Cut(text, " ")
 	}
+
 	offset, badOffset := strconv.ParseInt(parts[1], 10, 64)
 	micros, badTime := strconv.ParseInt(parts[2], 10, 64)
 	bytes, badBytes := strconv.ParseInt(parts[4], 10, 64)

@@ -43,10 +43,10 @@ type refusedError struct{ error }
 // NotAppended reports to the router that the outcome of the publishes is certain.
 func (refusedError) NotAppended() bool { return true }
 
-// invocation is one command of a pipeline.
+// invocation is one command of a pipeline. Its calls share one ticket of the ledger, and so one mark.
 type invocation struct {
 	calls     []*scriptCall // one, or several that share short.lua
-	publishes int           // of these; 0 for other scripts
+	publishes int           // the number of publishes for short.lua; 0 means another script
 	ticket    ledger.Ticket
 }
 
@@ -57,7 +57,7 @@ func (inv *invocation) parse(response rueidis.RedisResult) (serverTime int64, er
 	return inv.calls[0].parse(response)
 }
 
-// sendDirectly runs a call that needs no order, without a queue.
+// sendDirectly runs a call that needs no order, without a queue. It returns when the result is final.
 func (s *Store) sendDirectly(ctx context.Context, replicas int, c *scriptCall) {
 	c.waitingSince = time.Now()
 	for {
@@ -74,6 +74,7 @@ func (s *Store) sendDirectly(ctx context.Context, replicas int, c *scriptCall) {
 }
 
 // roundTrip sends calls for one primary as one pipeline, which ends with one WAIT if replicas must confirm them.
+// It makes one attempt, and leaves the result in each call.
 func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall) {
 	conn := s.acquire()
 	if conn == nil {
@@ -81,6 +82,7 @@ func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall
 		return
 	}
 	defer conn.pipelines.Done()
+
 	invocations := s.invocations(conn, calls)
 	if len(invocations) == 0 {
 		return
@@ -90,6 +92,7 @@ func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall
 	for i := range invocations {
 		commands[i] = s.command(conn.client, &invocations[i], deadline)
 	}
+
 	var results []rueidis.RedisResult
 	var unconfirmed error
 	if replicas == 0 {
@@ -98,13 +101,15 @@ func (s *Store) roundTrip(ctx context.Context, replicas int, calls []*scriptCall
 		anchor := invocations[rand.N(len(invocations))].calls[0].root //nolint:gosec // it need not be secret
 		results, unconfirmed = replicate(ctx, conn.client, anchor, replicas, commands)
 	}
+
 	now := time.Now()
 	for i := range invocations {
 		s.settle(&invocations[i], results[i], unconfirmed, now)
 	}
 }
 
-// invocations returns the commands for some calls, in the order of their tickets.
+// invocations begins an attempt of each call, and groups the calls into commands. The caller must send these in their
+// order and settle each one, because the ledger now counts their writes as running.
 func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 	invocations := make([]invocation, 0, len(calls))
 	now := moment{generation: s.Generation(), era: s.options.Writers.Era(), micros: s.now().UnixMicro()}
@@ -115,6 +120,7 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 		if !c.isProbe && c.script != &verifyScript {
 			c.lostBefore, c.lost = s.ledger.IsLost(c.topic)
 		}
+
 		switch {
 		case c.lost && c.script == &readScript: // reads overlap, so they cannot write a mark
 			c.err = errLost
@@ -136,6 +142,9 @@ func (s *Store) invocations(conn *conn, calls []*scriptCall) []invocation {
 			invocations = append(invocations, invocation{calls: calls[i : i+1 : i+1]})
 		}
 	}
+
+	// Each write expects the mark of the one before it, so tickets are issued only now that the order is final. A probe
+	// stores no mark, because no client relies on its message.
 	for i := range invocations {
 		c := invocations[i].calls[0]
 		changesHistory := len(c.publishes) > 0 || c.lost || c.script == &clearScript
@@ -166,6 +175,7 @@ func replicate(
 		}
 		sender = dedicated
 	}
+
 	results := sender.DoMulti(ctx, commands...)
 	return results, explainWait(checkConfirmations(results[len(results)-1], replicas))
 }
@@ -200,6 +210,7 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 	if isWrite {
 		defer s.ledger.Finish(inv.ticket)
 	}
+
 	serverTime, err := inv.parse(response)
 	code := errorCode(err)
 	switch {
@@ -213,6 +224,7 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 			s.possibleLosses.Add(1) // the server has probably lost writes of other units too
 		}
 	}
+
 	unreadable := code == "FORMAT" || code == "WRONGTYPE"
 	for _, c := range inv.calls {
 		c.err = cmp.Or(err, c.err, unconfirmed)
@@ -222,7 +234,8 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 			s.ledger.Acknowledge(inv.ticket, c.topic, c.lostBefore, now)
 		}
 	}
-	// This comes last, so that a verification which it causes expects the new mark.
+
+	// The witness is added last, so that a verification which it causes expects the new mark.
 	first := inv.calls[0]
 	witnessed := isWrite || first.script == &verifyScript
 	if err == nil && witnessed && inv.ticket.Unit != ledger.Server { // each check verifies that mark itself
@@ -230,8 +243,9 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 	}
 }
 
-// prepareRetry reports whether a call must be sent again, and prepares it for that. Only calls that had no effect are.
-// Otherwise it explains their error.
+// prepareRetry decides whether a call is sent again, and corrects it for that attempt. Otherwise the result is final,
+// and it explains any error. Only reads and calls that had no effect are retried, because an append with an uncertain
+// outcome could add its messages twice.
 func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 	if c.withSource {
 		s.loadingScript.Delete(s.layout.Load().primaryOf(c.slot))
@@ -239,6 +253,7 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 	if c.err == nil || errors.Is(c.err, errLost) || errors.As(c.err, new(refusedError)) {
 		return 0, false
 	}
+
 	c.code = errorCode(c.err)
 	c.movedTo = ""
 	again = true
@@ -255,7 +270,7 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 		}
 	case c.code == "EXPIRED": // the clock of the server has jumped, or it is another server
 	case c.code == "MARK": // the ledger has noted any loss, or an earlier call of the pipeline has failed
-	case c.code == "ELSEWHERE":
+	case c.code == "ELSEWHERE": // the history is under the other of its two possible keys
 		c.knownHead = knownHead{hasClusterName: !c.hasClusterName}
 	case cluster && c.code == "MOVED":
 		reply := c.err.Error()
@@ -270,6 +285,7 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 		repeatable := c.script.retryable && !errors.Is(c.err, errReplicas)
 		again = repeatable && s.conn.Load() != c.conn // only a new client can do better
 	}
+
 	if c.attempts >= quickAttempts {
 		pause = retryPause
 	}
@@ -277,6 +293,7 @@ func (s *Store) prepareRetry(c *scriptCall) (pause time.Duration, again bool) {
 		c.err = s.explain(c.err)
 		return 0, false
 	}
+
 	c.err, c.code = nil, ""
 	return pause, true
 }
@@ -290,9 +307,11 @@ func (c *scriptCall) outOfAttempts() bool {
 	return time.Since(c.waitingSince) > retryTime && c.attempts >= quickAttempts
 }
 
-// shareScriptLoad reports whether a read can leave it to another one to send the script. Hundreds begin at once, and
-// the megabytes of their texts would make the appends behind them time out. A read relies on that only once, because
-// a proxy can hide several servers.
+// shareScriptLoad elects one read to send the script's source to a primary that lacks it. It returns true if another
+// read is doing so already.
+//
+// Hundreds of reads begin at once, and megabytes of source would make the appends behind them time out. A read relies
+// on another one only once, because a proxy can hide several servers.
 func (s *Store) shareScriptLoad(c *scriptCall) (anotherLoads bool) {
 	if c.script != &readScript || c.attempts > 1 {
 		return false
@@ -324,7 +343,7 @@ func numberIn(err error) int64 {
 	return n
 }
 
-// explain returns an error for logs and callers.
+// explain returns an error for logs and callers. It is a [refusedError] if the reply shows that nothing was added.
 func (s *Store) explain(err error) error {
 	explained := fmt.Errorf("redis at %s: %w", s.hosts, redis.Explain(err))
 	switch errorCode(err) {

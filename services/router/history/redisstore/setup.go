@@ -20,14 +20,15 @@ const (
 	countInterval = 3 * checkInterval
 )
 
-// inspection has what the store has learned about the setup of Redis since it connected. A command that Redis
-// has refused is not sent again, because it would only fill the ACL log.
+// inspection has what the store has learned about the setup of Redis since it connected. A command that Redis has
+// refused is not sent again, because it would only fill the ACL log. The checker owns the inspection, and begins an
+// empty one with each new client.
 type inspection struct {
 	setup                       historystore.Setup
-	noMemoryInfo, noReplicaInfo bool
-	countedAt                   time.Time // by WAIT
-	noWait                      bool
-	workingWait                 int // the highest history_wait that has been tried with success
+	noMemoryInfo, noReplicaInfo bool      // Redis withholds this section of INFO
+	countedAt                   time.Time // when WAIT last counted the replicas
+	noWait                      bool      // Redis forbids or lacks WAIT
+	workingWait                 int       // the highest history_wait that has been tried with success
 }
 
 // inspect looks for settings with which Redis can lose data, on the primaries of some keys.
@@ -39,11 +40,13 @@ func (ch *checker) inspect(ctx context.Context, client rueidis.Client, keys []st
 	ch.health.SetSetup(ch.inspection.setup)
 }
 
+// inspectEviction warns if a primary may evict histories when its memory is full.
 func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, keys []string) {
 	learned, log := &ch.inspection, ch.options.Log
 	if learned.noMemoryInfo {
 		return
 	}
+
 	var unsafe string
 	for _, key := range keys {
 		policy, err := infoField(ctx, client, key, "memory", "maxmemory_policy")
@@ -54,9 +57,10 @@ func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, k
 			return
 		}
 		if policy != "noeviction" {
-			unsafe = max(unsafe, policy)
+			unsafe = max(unsafe, policy) // the choice among several must be stable, or the warning would repeat
 		}
 	}
+
 	if unsafe != "" && unsafe != learned.setup.Eviction {
 		log.WarnContext(ctx, "redis can remove histories when its memory is full, set maxmemory-policy to noeviction",
 			"address", ch.hosts, "policy", unsafe)
@@ -75,6 +79,7 @@ func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, k
 	if countedRecently {
 		return
 	}
+
 	most, err := ch.countReplicas(ctx, client)
 	if err != nil {
 		if isPermanent(err) {
@@ -86,6 +91,7 @@ func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, k
 		return
 	}
 	learned.setup.Replicas = most
+
 	needed := learned.setup.NeededWait()
 	if needed <= max(ch.options.Replicas, learned.workingWait) {
 		learned.setup.WaitFails = ""
@@ -94,6 +100,8 @@ func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, k
 	if learned.noWait {
 		return
 	}
+
+	// A higher history_wait is tried before it is recommended, because it could make every publish fail.
 	log = log.With("address", ch.hosts, "replicas", most, "history_wait", ch.options.Replicas, "needed", needed)
 	if err := tryWait(ctx, client, keys, needed); err != nil {
 		if learned.setup.WaitFails == "" {
@@ -126,6 +134,7 @@ func (ch *checker) countReplicas(ctx context.Context, client rueidis.Client) (in
 	if client.Mode() == rueidis.ClientModeCluster {
 		return ch.layout.Load().replicas, nil
 	}
+
 	learned := &ch.inspection
 	if !learned.noReplicaInfo {
 		text, err := infoField(ctx, client, keyPrefix, "replication", "connected_slaves")
@@ -137,6 +146,7 @@ func (ch *checker) countReplicas(ctx context.Context, client rueidis.Client) (in
 		}
 		learned.noReplicaInfo = true
 	}
+
 	// The usual ACLs forbid INFO and ROLE. A WAIT for more replicas than anybody has returns their number.
 	learned.countedAt = time.Now()
 	wait := client.B().Wait().Numreplicas(1000).Timeout(countTime.Milliseconds()).Build()
@@ -157,7 +167,7 @@ func infoField(ctx context.Context, client rueidis.Client, key, section, field s
 	return value, nil
 }
 
-// isPermanent reports whether the server would respond in the same way again.
+// isPermanent reports whether the server would reject the same command again, because it lacks or forbids it.
 func isPermanent(err error) bool {
 	return isUnknownCommand(err) || errorCode(err) == "NOPERM" || errors.Is(err, errNoField)
 }

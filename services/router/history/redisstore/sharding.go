@@ -16,6 +16,9 @@ import (
 
 // sharding says which keys one script may use. A proxy can hide several servers behind one address, and have its own
 // hash and its own rule for hash tags. No command reveals these, so each new connection tries them out.
+//
+// A script stores a mark together with its messages, so the scope decides how many marks a router needs. A scope that
+// is too narrow only costs more marks. One that is too wide could let a mark survive the loss of its messages.
 type sharding struct {
 	scope        scope
 	refusedBytes string // bytes that would separate a key from the others of its topic
@@ -60,7 +63,7 @@ const samples = 32
 // are not UTF-8, as it does in [bytes.ContainsAny].
 const specialBytes = "{}\n\r\x00\xff"
 
-// learnSharding finds the widest scope that works.
+// learnSharding finds the widest scope that works. It tries pairs of keys for each scope, beginning with the widest.
 func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (sharding, error) {
 	var neighbors, sameSlot [][]string
 	for i := range samples {
@@ -69,6 +72,8 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 		topic := "{" + number + "}" + number // its slot also depends on the rule for hash tags
 		sameSlot = append(sameSlot, []string{s.root(topic), s.markKey(ledger.Unit{Slot: slotOf(topic)})})
 	}
+
+	// If the keys of unrelated topics are always together, there is only one server.
 	cluster := client.Mode() == rueidis.ClientModeCluster
 	guessed := false
 	if !cluster {
@@ -83,6 +88,8 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 			guessed = true
 		}
 	}
+
+	// If each topic is together with the mark of its slot, the server hashes like Redis Cluster.
 	found, err := locate(ctx, client, sameSlot)
 	if !slices.ContainsFunc(found, placement.isSplit) {
 		// A cluster must work while a primary is down, and its protocol promises this scope.
@@ -91,6 +98,8 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 		}
 		guessed = true
 	}
+
+	// The server may have its own rule for hash tags, which some bytes of an idempotency key could confuse.
 	sh := sharding{scope: oneTopic, guessed: guessed}
 	if i := slices.IndexFunc(found, placement.isKnown); i >= 0 {
 		sh.refusedBytes, err = findRefusedBytes(ctx, client, sameSlot[i][1])
@@ -99,12 +108,12 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 	return sh, nil
 }
 
-// findRefusedBytes returns the special bytes that a script must not append to a key, and the reason if it may have missed
-// one. All routers must find the same bytes, so nothing is left to chance:
+// findRefusedBytes returns the special bytes that a script must not append to a key, and the reason if it may have
+// missed one. All routers must find the same bytes, so nothing is left to chance:
 //
 //   - A name that has lost its hash tag can still be near the key, so a trial has many names. They differ in length,
 //     because names of the same length share their fate under a CRC.
-//   - A passing error looks like a refusal, so each trial runs twice.
+//   - A transient error looks like a refusal, so each trial runs twice.
 func findRefusedBytes(ctx context.Context, client rueidis.Client, key string) (string, error) {
 	var trials [][]string
 	for i := range len(specialBytes) {
@@ -114,6 +123,7 @@ func findRefusedBytes(ctx context.Context, client rueidis.Client, key string) (s
 		}
 		trials = append(trials, append(keys, key))
 	}
+
 	found, err := locate(ctx, client, slices.Concat(trials, trials))
 	var all []byte
 	for i := range trials {
@@ -144,6 +154,8 @@ func (p placement) isSplit() bool { return p == apart || p == refused }
 func locate(ctx context.Context, client rueidis.Client, groups [][]string) (found []placement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
+
+	// The script returns the address of a Lua table, which identifies the process, as in guard.lua.
 	var commands rueidis.Commands
 	for _, group := range groups {
 		for _, keys := range [][]string{group[:1], group, group[len(group)-1:]} {
@@ -151,6 +163,7 @@ func locate(ctx context.Context, client rueidis.Client, groups [][]string) (foun
 			commands = append(commands, command.Build())
 		}
 	}
+
 	for results := range slices.Chunk(client.DoMulti(ctx, commands...), 3) {
 		first, badFirst := results[0].ToString()
 		second, badSecond := results[2].ToString()

@@ -27,10 +27,13 @@ var (
 )
 
 // plan is the result that append.lua would have for a call, if its tail is still that of the history.
+//
+// Redis runs scripts on one thread, so the router computes the usual append itself. short.lua only checks that the
+// history is as expected, and stores the plan. Otherwise it declines, and the call is retried with append.lua.
 type plan struct {
-	head    headParts
-	keep    int      // messages
-	removed []string // idempotency keys of the messages that it removes
+	head    headParts // the head after the append
+	keep    int       // the number of messages after the append
+	removed []string  // idempotency keys of the messages that it removes
 }
 
 // shortGroup has what the calls in one short.lua must agree on.
@@ -39,23 +42,26 @@ type shortGroup struct {
 	ttl  time.Duration
 }
 
-// canUseShort reports whether short.lua can replace append.lua for a call. That is so if the latter would trust the head
-// without looking at the server, and would have nothing to decide but which messages to remove.
+// canUseShort reports whether short.lua can replace append.lua for a call. That is so if append.lua would trust the
+// head without looking at the server, and would have nothing to decide but which messages to remove.
 func (s *Store) canUseShort(c *scriptCall) bool {
 	t := c.tail
 	if t == nil || c.declined || c.lost || c.limits.Size == 0 || len(c.publishes) == 0 {
 		return false
 	}
+
+	// Only append.lua can order the publishes of other sites, and compare the contents of pushes.
 	for _, p := range c.publishes {
 		if p.GetSite() != "" || len(p.GetContent()) > 0 {
 			return false
 		}
 	}
+
 	current := t.head == c.head && t.ttl == c.limits.TTL && c.sent.micros-t.checkedMicros < tailTime.Microseconds()
 	return current && t.complete() && s.proof(c) == provesServer
 }
 
-// planAppend computes the result of a usual call. It follows the rules at the end of append.lua.
+// planAppend computes the result of a call for short.lua. It must follow the rules at the end of append.lua.
 func planAppend(c *scriptCall) plan {
 	t, now := c.tail, c.sent.micros
 	p := plan{head: t.parts, keep: t.count + len(c.publishes)}
@@ -64,6 +70,8 @@ func planAppend(c *scriptCall) plan {
 	for _, body := range c.bodies {
 		p.head.bytes += int64(len(body)) + messageOverhead
 	}
+
+	// The oldest messages go until the rest fits the limits. A large call can displace its own first publishes too.
 	stored := t.messages
 	added := 0
 	for p.keep > 0 {
@@ -74,11 +82,13 @@ func planAppend(c *scriptCall) plan {
 			oldest = message{int64(len(c.bodies[added])) + messageOverhead, p.head.micros, c.publishes[added].GetKey()}
 			added++
 		}
+
 		fresh := now-oldest.micros < milliseconds(c.limits.TTL)*1000
-		bytesFit := p.head.bytes <= int64(c.limits.Bytes) || p.keep == 1
+		bytesFit := p.head.bytes <= int64(c.limits.Bytes) || p.keep == 1 // the latest message stays whatever its size
 		if fresh && p.keep <= c.limits.Size && bytesFit {
 			break
 		}
+
 		p.keep--
 		p.head.bytes -= oldest.bytes
 		if len(oldest.key) > 0 {
@@ -88,7 +98,8 @@ func planAppend(c *scriptCall) plan {
 	return p
 }
 
-// shortCommand returns a call of short.lua.
+// shortCommand plans each call of an invocation, and returns one call of short.lua for all of them. The order of the
+// keys, the values and the arguments is that in which the script reads them.
 func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline int64) rueidis.Completed {
 	first := inv.calls[0]
 	ttl := milliseconds(first.limits.TTL)
@@ -96,12 +107,14 @@ func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline in
 	values = values.number(int64(len(inv.calls))).decimal(ttl)
 	values = values.decimal(milliseconds(first.limits.TTL + history.PositionTTL))
 	values = values.decimal(ttl + milliseconds(history.KeyTime))
+
 	keys := make([]string, 0, 3*len(inv.calls)+inv.publishes+1)
 	args := make([]string, 0, 3*inv.publishes)
 	withSource := false
 	for _, c := range inv.calls {
 		c.plan = planAppend(c)
 		withSource = withSource || c.withSource
+
 		head := s.headKey(c)
 		keys = append(keys, c.root+":meta", head, head+":log")
 		records := 0
@@ -111,9 +124,13 @@ func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline in
 				records++
 			}
 		}
+
+		// The script needs the expected head and the new one. A zero byte ends the latter, as it ends every text.
 		values = append(c.plan.head.appendTo(values.text(c.head)), 0).decimal(int64(c.plan.keep))
 		keepsEarlier := c.plan.keep > len(c.publishes)
 		values = values.flag(keepsEarlier).count(len(c.publishes)).count(records)
+
+		// A message has the stream id "OFFSET-MICROSECONDS", and the record of its key has the value "EPOCH OFFSET".
 		for i, p := range c.publishes {
 			offset := c.tail.parts.offset + 1 + int64(i)
 			var buffer [40]byte
@@ -125,6 +142,7 @@ func (s *Store) shortCommand(client rueidis.Client, inv *invocation, deadline in
 			}
 		}
 	}
+
 	keys = append(keys, s.markKey(inv.ticket.Unit))
 	return shortScript.command(client, withSource, keys, values, args)
 }
@@ -139,12 +157,15 @@ func parseShort(inv *invocation, response rueidis.RedisResult) (serverTime int64
 	if len(values) < 2 {
 		return 0, fmt.Errorf("invalid response with %d values", len(values))
 	}
+
 	serverTime, badClock := values[0].ToInt64()
 	process, badProcess := values[1].ToString()
 	if err := cmp.Or(badClock, badProcess); err != nil {
 		return 0, fmt.Errorf("invalid response: %w", err)
 	}
-	inv.calls[0].process = process
+	inv.calls[0].process = process // settle takes the witness from the first call
+
+	// The script lists the histories that it has declined, counting from 1. It has stored the plans of all others.
 	for _, value := range values[2:] {
 		number, err := value.ToInt64()
 		if err != nil || number < 1 || number > int64(len(inv.calls)) {
@@ -152,6 +173,7 @@ func parseShort(inv *invocation, response rueidis.RedisResult) (serverTime int64
 		}
 		inv.calls[number-1].err = errDeclined
 	}
+
 	for _, c := range inv.calls {
 		if c.err != nil {
 			continue

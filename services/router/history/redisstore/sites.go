@@ -17,7 +17,8 @@ import (
 // Identity is equal for stores with the same histories. It is "" until Run has connected.
 func (s *Store) Identity() string { return *s.identity.Load() }
 
-// identify reads the identity. If Redis has lost it, the previous one stays.
+// identify reads the identity, which is a random text that the first router stores in Redis. If Redis has lost it, this
+// store writes the previous one again, so that sites still recognize that they share their histories.
 func (s *Store) identify(ctx context.Context, client rueidis.Client) error {
 	proposed := cmp.Or(s.Identity(), rand.Text())
 	key := s.root("0") + ":id:" + s.options.Cluster
@@ -25,6 +26,7 @@ func (s *Store) identify(ctx context.Context, client rueidis.Client) error {
 	if err != nil && !rueidis.IsRedisNil(err) {
 		return err
 	}
+
 	s.identity.Store(new(cmp.Or(stored, proposed)))
 	return nil
 }
@@ -35,6 +37,7 @@ func (s *Store) Invalidate(ctx context.Context, match func(topic string) bool) e
 	if s.conn.Load() == nil {
 		return errors.New(s.Problem())
 	}
+
 	for _, probeTopic := range s.layout.Load().probeTopics {
 		err := s.scan(ctx, probeTopic, func(topics []string) error { return s.skipOffsets(topics, match) })
 		if err != nil {
@@ -44,7 +47,8 @@ func (s *Store) Invalidate(ctx context.Context, match func(topic string) bool) e
 	return nil
 }
 
-// skipOffsets invalidates the histories of the matching topics.
+// skipOffsets invalidates the histories of the matching topics. An append with a size limit of 0 takes an offset and
+// keeps no message, which leaves a gap behind every existing cursor.
 func (s *Store) skipOffsets(topics []string, match func(topic string) bool) error {
 	var calls []*scriptCall
 	for _, topic := range topics {
@@ -53,8 +57,9 @@ func (s *Store) skipOffsets(topics []string, match func(topic string) bool) erro
 		}
 	}
 	s.runAll(calls)
+
 	for _, c := range calls {
-		// An idempotency key can look like a head.
+		// The scan can mistake the record of an idempotency key for a head, which the script rejects with FORMAT.
 		if c.err != nil && c.code != "FORMAT" {
 			return c.err
 		}
@@ -62,11 +67,12 @@ func (s *Store) skipOffsets(topics []string, match func(topic string) bool) erro
 	return nil
 }
 
-// scan passes the topics on one primary to visit, in pages. probeTopic is the probe of that primary in the [layout].
+// scan passes the topics on one primary to visit, in pages. probeTopic selects the primary, as in the [layout].
 func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics []string) error) error {
 	// A cursor is only valid in one process, and the usual client would continue with another one after a failover.
 	client, release := s.conn.Load().client.Dedicate()
 	defer release()
+
 	suffix := strings.TrimPrefix(s.root(""), keyPrefix)
 	var cursor uint64
 	for {
@@ -77,6 +83,8 @@ func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics [
 		if err != nil {
 			return s.explain(err)
 		}
+
+		// A history has several keys. Only its head counts, with or without the name of the cluster.
 		var topics []string
 		for _, key := range page.Elements {
 			root := strings.TrimSuffix(key, ":cluster:"+s.options.Cluster)
@@ -87,6 +95,7 @@ func (s *Store) scan(ctx context.Context, probeTopic string, visit func(topics [
 		if err := visit(topics); err != nil {
 			return err
 		}
+
 		cursor = page.Cursor
 		if cursor == 0 {
 			return nil

@@ -27,8 +27,9 @@ func slotOf(topic string) int {
 	return int(crc % slotCount)
 }
 
-// slotNumbers returns the lowest number for each slot whose keys, as a topic, are in that slot.
-var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals // a constant table
+// slotNumbers returns, for each slot, the lowest number that hashes to this slot when it is used as a topic. That lets
+// the store put a mark or a probe into a slot of its choice.
+var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals
 	numbers := make([]int, slotCount)
 	found := make([]bool, slotCount)
 	missing := slotCount
@@ -44,12 +45,14 @@ var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals // a c
 
 // layout says which primary has which slots. It only decides which calls wait for each other, and where the checks
 // go. So an outdated layout does no harm: Redis refuses a call for a slot that it does not have.
+//
+// The layout of a [Store] never changes, and the checker replaces it as a whole. The [queues] correct their own copy.
 type layout struct {
 	primaries []string // the address for each slot; nil without a cluster
-	// probeTopics has a number for each primary whose keys, as a topic, are on that primary. All routers must choose the
-	// same numbers as the released ones, because they notify each other through the histories of the checks.
+	// probeTopics maps the address of each primary to a topic, a number, whose keys are on that primary. All releases
+	// must choose the same topics, because routers notify each other through the histories of their probes.
 	probeTopics map[string]string
-	replicas    int // of the primary that has the most
+	replicas    int // the highest number of replicas that a primary has
 }
 
 // primaryOf returns the address of the primary of a slot, which is "" without a cluster.
@@ -65,6 +68,7 @@ func readLayout(ctx context.Context, client rueidis.Client, key string) (layout,
 	if client.Mode() != rueidis.ClientModeCluster {
 		return layout{probeTopics: map[string]string{"": "0"}}, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	command := client.B().ClusterSlots().Build()
@@ -75,13 +79,16 @@ func readLayout(ctx context.Context, client rueidis.Client, key string) (layout,
 	if err != nil {
 		return layout{}, err
 	}
+
+	// Each row has the first and the last slot of a range, their primary, and then one field for each replica.
 	l := layout{primaries: make([]string, slotCount), probeTopics: map[string]string{}}
 	for _, row := range rows {
-		fields, _ := row.ToArray() // otherwise it has too few fields
+		fields, _ := row.ToArray() // after an error, parseSlots finds too few fields
 		first, last, address, ok := parseSlots(fields)
 		if !ok {
 			return layout{}, errors.New("invalid response to CLUSTER SLOTS")
 		}
+
 		lowest := slotNumbers()[first]
 		for slot := first; slot <= last; slot++ {
 			l.primaries[slot] = address
@@ -101,12 +108,14 @@ func parseSlots(fields []rueidis.RedisMessage) (first, last int64, address strin
 	if len(fields) < 3 {
 		return 0, 0, "", false
 	}
+
 	first, badFirst := fields[0].AsInt64()
 	last, badLast := fields[1].AsInt64()
 	primary, badPrimary := fields[2].ToArray()
 	if errors.Join(badFirst, badLast, badPrimary) != nil || len(primary) < 2 {
 		return 0, 0, "", false
 	}
+
 	host, _ := primary[0].ToString() // it is null if clients must use the host that they have asked
 	port, err := primary[1].AsInt64()
 	ok = err == nil && 0 <= first && first <= last && last < slotCount

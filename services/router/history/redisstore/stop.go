@@ -22,6 +22,9 @@ func (ch *checker) stop(ctx context.Context) {
 		ch.running.Wait()
 		return
 	}
+
+	// ctx has ended already, so the last verification gets a deadline of its own. Queued calls ignore that deadline,
+	// and only closing the client interrupts them.
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
 	defer cancel()
 	aborted := make(chan struct{})
@@ -29,16 +32,20 @@ func (ch *checker) stop(ctx context.Context) {
 		defer close(aborted)
 		ch.conn.Load().client.Close() // this ends the calls in the queues
 	})
+
+	// The verifier's goroutine must have ended before this one uses its state.
 	ch.running.Wait()
 	if err := ch.verifyLast(limited); err != nil {
 		ch.options.Log.WarnContext(ctx, "stopping without verifying acknowledged messages in redis", "err", err)
 	}
+
 	prevented := preventAbort()
 	if !prevented {
 		<-aborted // a concurrent Close would wait for a lock in the client, which stops virtual time
 	}
 	ch.conn.Load().client.Close()
-	ch.running.Wait()
+	ch.running.Wait() // verifyLast may have replaced a client, which is closed in the background
+
 	ch.deleteMarks(ctx)
 }
 
@@ -47,14 +54,20 @@ func (ch *checker) verifyLast(ctx context.Context) error {
 	if len(ch.ledger.Units()) == 0 {
 		return nil
 	}
+
+	// The address may lead to a new primary while the old one still responds.
 	var connectErr error
 	if ch.conn.Load().client.Mode() == rueidis.ClientModeStandalone { // see verifyAddress
 		if err := ch.connect(ctx); err != nil {
 			connectErr = ch.explain(err)
 		}
 	}
+
+	// Every mark is compared, even without a sign of a loss, because there is no later chance.
 	ch.possibleLosses.Add(1)
 	err := ch.verifier.verify(ctx)
+
+	// No further check will notify the owners of the histories that have ended.
 	if ch.ledger.Ended() != ch.announcedEnds {
 		_, _, announceErr := ch.probePrimaries(ctx, 0)
 		err = errors.Join(err, announceErr)
@@ -69,6 +82,7 @@ func (ch *checker) deleteMarks(ctx context.Context) {
 	if len(units) == 0 || ch.Problem() != "" {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	client, err := ch.dial(ctx, nil)

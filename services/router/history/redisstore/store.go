@@ -2,6 +2,17 @@
 //
 // The scripts in this folder are the only code that writes a history. Its keys are in
 // docs/decisions/stored-formats.md, and docs/decisions/0021-histories-in-redis.md has the reasons.
+//
+// An append becomes a call of a script (append.go, call.go), waits in the queue of its primary (queue.go), and travels
+// to Redis in a pipeline (send.go). In the background, the checker keeps the store connected (checker.go), and the
+// verifier looks for acknowledged messages that Redis has lost (verify.go).
+//
+// The comments use these terms:
+//
+//   - The head of a history is the position of its latest message. Redis stores it in a key of its own.
+//   - To end a history is to replace it with an empty one in a new epoch, so that its clients refetch their state.
+//   - A mark is the number of this router's latest write, which Redis stores with that write. A unit is a group of keys
+//     that share one mark. Package ledger explains how a lower mark reveals lost writes.
 package redisstore
 
 import (
@@ -68,34 +79,50 @@ type Options struct {
 	Link *historystore.Link
 }
 
-// Store implements [history.Store].
+// Store implements [history.Store]. Its methods may be called concurrently.
+//
+// A store has no client until [Store.Run] has connected, and always has one afterwards. Calls use that client even
+// while [Store.Problem] reports a failed check, because other primaries may still work.
+//
+// The store reports an append as successful only after its ledger has recorded the write. If Redis later turns out to
+// lack that write, the store ends the topic's history, so that no client resumes across the missing messages.
 type Store struct {
 	options        Options
 	server         *redis.Server
-	hosts          string
-	now            func() time.Time // for the times of messages
-	redialInterval time.Duration    // redialInterval, except in tests
-	// markID is random. It names the marks of this store, of which serverMarkKey is the one of [ledger.Server].
+	hosts          string           // the addresses of Redis, for errors and logs
+	now            func() time.Time // gives messages their timestamps
+	redialInterval time.Duration    // the constant of that name, except in tests
+	// markID is random, so that no two stores share a mark. serverMarkKey is the key of the mark of [ledger.Server].
 	markID, serverMarkKey string
 
-	queues          queues
-	heads           heads
-	tails           tails
-	ledger          *ledger.Ledger
-	witnesses       witnesses
-	expiring        expiringRecords
-	clock           clock
-	failure         atomic.Pointer[error] // of a call since the last check
-	appended        atomic.Bool           // a publish, since the last registration
-	possibleLosses  atomic.Uint64         // how often all marks had to be verified, apart from a new generation
-	clientOutdated  atomic.Bool           // the client must be replaced, although it works
-	announcementDue atomic.Bool           // lost histories have ended, which the next check tells the other routers
-	loadingScript   sync.Map              // the primaries to which a read is sending its script
-	connMu          sync.Mutex            // keeps conn unchanged while a pipeline acquires it
+	// Each of these parts has its own lock.
+	queues    queues
+	heads     heads
+	tails     tails
+	ledger    *ledger.Ledger
+	witnesses witnesses
+	expiring  expiringRecords
+	clock     clock
 
-	// Only the checker changes these.
-	conn         atomic.Pointer[conn] // nil until Run has connected
-	firstAttempt chan struct{}        // closed when its first attempt has ended
+	// failure is the error of the latest call that has failed since the last check. It requests another check.
+	failure atomic.Pointer[error]
+	// appended is set by each append, so that a router that writes keeps its registration fresh.
+	appended atomic.Bool
+	// possibleLosses counts the reasons to fear lost writes, other than a new generation. Whenever it changes, the
+	// verifier compares all marks.
+	possibleLosses atomic.Uint64
+	// clientOutdated makes the checker replace the client, even if the client works.
+	clientOutdated atomic.Bool
+	// announcementDue is set when lost histories have ended. It requests a check, which notifies the other routers.
+	announcementDue atomic.Bool
+	// loadingScript contains the primaries to which a read is sending the source of its script.
+	loadingScript sync.Map
+	// connMu keeps conn from being replaced, and then closed, while a pipeline acquires it.
+	connMu sync.Mutex
+
+	// Only the checker changes these fields. conn is nil until it has connected.
+	conn         atomic.Pointer[conn]
+	firstAttempt chan struct{} // closed when the first attempt to connect has ended
 	health       *historystore.Health
 	layout       atomic.Pointer[layout]
 	problem      atomic.Pointer[string]
@@ -110,18 +137,22 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	o.Fleet = url.QueryEscape(o.Fleet)
 	o.Cluster = url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
 	o.Writers = cmp.Or(o.Writers, historystore.NewWriters(""))
+
 	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), markID: rand.Text()}
 	s.serverMarkKey = s.root("0") + ":mark:" + s.markID + ":all"
 	s.ledger = ledger.New(ledgerTopics)
 	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*queuedCall{}}
+
 	s.health = new(historystore.Health)
 	if o.Link != nil {
 		s.health = &o.Link.Health
 		o.Link.Append = s.AppendGathering
 	}
+
 	s.firstAttempt = make(chan struct{})
 	s.layout.Store(&layout{})
 	s.now = time.Now
@@ -147,7 +178,7 @@ func (s *Store) SetupFindings() []*adminv1.Finding { return s.health.Findings(s.
 // restart, a failover or a loss of all data.
 func (s *Store) Generation() uint64 { return s.generation.Load() }
 
-// noteFailure requests a check.
+// noteFailure requests an early check, which shows whether the error of a call affects the whole store.
 func (s *Store) noteFailure(topic string, err error) {
 	s.failure.Store(new(fmt.Errorf("topic %q: %w", topic, err)))
 }

@@ -18,24 +18,30 @@ const (
 	messageOverhead = 256
 )
 
-// tail describes the latest messages of a history, as far as this router has appended them in a row. Once it has all
-// stored messages, the router knows which of them an append removes.
+// tail describes the latest messages of a history, as far as this router has appended them in a row. Its messages have
+// consecutive offsets, and end at head.
+//
+// A tail begins empty, and becomes complete when all earlier messages have left the history. The router then knows
+// which messages an append removes, and can use short.lua. The tail begins again when a result does not continue it, as
+// after a duplicate, a new epoch or an append of another router.
+//
+// A tail needs no lock, because only the call whose turn it is in the topic uses it.
 type tail struct {
-	head          string    // that the history had after these messages
-	parts         headParts // of head
-	ttl           time.Duration
-	checkedMicros int64  // when append.lua last ran, in µs
-	messages      []byte // the encoding of each [message], the oldest first
-	count         int
-	bytes         int64 // that they count towards the limit
-	memory        int   // that [tails] has counted for it
+	head          string        // the head of the history after these messages
+	parts         headParts     // the parsed head
+	ttl           time.Duration // the ttl with which append.lua last ran
+	checkedMicros int64         // when append.lua last ran; 0 makes the next append use it
+	messages      []byte        // the encoding of each [message], the oldest first
+	count         int           // the number of messages
+	bytes         int64         // their size, as it counts towards the limit of the history
+	memory        int           // the memory that [tails] has counted for this tail
 }
 
-// message is what a tail knows about one.
+// message has what a tail needs to predict the removal of a stored message.
 type message struct {
 	bytes  int64
-	micros int64 // when it was added
-	key    []byte
+	micros int64  // when it was added
+	key    []byte // its idempotency key, if any
 }
 
 func (m message) appendTo(b []byte) []byte {
@@ -57,7 +63,7 @@ func firstMessage(b []byte) (m message, rest []byte) {
 // complete reports whether t has all stored messages. It has the latest ones, so equal sizes prove that.
 func (t *tail) complete() bool { return t.bytes == t.parts.bytes }
 
-// update updates t with the result of a call.
+// update brings t in step with the history after the final result of a call.
 func (t *tail) update(c *scriptCall) {
 	if c.err != nil {
 		t.checkedMicros = 0 // append.lua gives the better error, and shows what has become of the call
@@ -67,6 +73,8 @@ func (t *tail) update(c *scriptCall) {
 		t.ttl = c.limits.TTL
 		t.checkedMicros = c.sent.micros
 	}
+
+	// The tail can follow only if the publishes have become the latest messages, in order. Otherwise added is -1.
 	added := int64(0)
 	for i, offset := range c.offsets {
 		inSequence := offset == c.parts.offset-int64(len(c.offsets)-1-i)
@@ -77,10 +85,12 @@ func (t *tail) update(c *scriptCall) {
 		}
 		added++
 	}
+
 	continues := added >= 0 && c.parts.epoch == t.parts.epoch && c.parts.offset-added == t.parts.offset
 	if !continues {
 		t.messages, t.count, t.bytes = nil, 0, 0
 	}
+
 	for i := range max(added, 0) {
 		m := message{int64(len(c.bodies[i])) + messageOverhead, c.parts.micros, c.publishes[i].GetKey()}
 		t.messages = m.appendTo(t.messages)
@@ -99,7 +109,9 @@ func (t *tail) update(c *scriptCall) {
 // tails has the tails of the topics that were used lately. If it is full, the other topics use append.lua. Evicting a
 // tail for them would help nobody, because a tail needs many appends until it is complete.
 //
-// Only the call whose turn it is uses the tail of a topic.
+// A tail is either in recent or in older, and each use moves it to recent. A rotation drops older, and with it the
+// tails of idle topics. recentBytes and olderBytes are the sums of the tails' memory, and together never exceed
+// maxTailBytes.
 type tails struct {
 	mu                      sync.Mutex // guards the fields below
 	recent, older           map[string]*tail
@@ -111,11 +123,13 @@ type tails struct {
 func (ts *tails) get(topic string, now time.Time) *tail {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+
 	if ts.recent == nil || now.Sub(ts.rotatedAt) > tailTime/2 {
 		ts.older, ts.recent = ts.recent, map[string]*tail{}
 		ts.olderBytes, ts.recentBytes = ts.recentBytes, 0
 		ts.rotatedAt = now
 	}
+
 	t := ts.recent[topic]
 	if t == nil {
 		t = ts.older[topic]
@@ -126,14 +140,16 @@ func (ts *tails) get(topic string, now time.Time) *tail {
 		ts.olderBytes -= t.memory
 		t.memory = 0
 	}
-	// The latest append has changed the size. The slice does not show what was removed from its beginning.
+
+	// The tail is counted anew, because the latest append has changed its size. The factor allows for removed messages,
+	// which still occupy the array behind the slice.
 	memory := tailOverhead + 2*len(t.messages)
 	ts.recentBytes -= t.memory
 	if ts.recentBytes+ts.olderBytes+memory > maxTailBytes {
 		delete(ts.recent, topic)
 		return nil
 	}
-	if t.memory == 0 {
+	if t.memory == 0 { // the tail is new, or comes from older
 		ts.recent[topic] = t
 	}
 	ts.recentBytes += memory

@@ -59,35 +59,51 @@ func (s *Store) verifyCall(u ledger.Unit) *scriptCall {
 
 // verifier ends the histories that have lost messages which this router has acknowledged. Each call for a topic
 // does that too, but a topic may never have another call, as when it is quiet or has another owner now.
+//
+// Each round has three steps. The verifier compares marks, from which the ledger learns the lost topics. It ends the
+// histories of these topics. And it scans Redis if a loss reaches further back than the ledger remembers. Work that
+// fails stays in unverified or in the ledger, so the next round repeats it.
+//
+// The goroutine of run owns the fields. After it has ended, the checker runs one last round.
 type verifier struct {
 	*Store
-	seenGeneration, seenPossibleLosses uint64 // at the latest verification
+
+	// These are the store's counters and the time when the latest verification of all marks began.
+	seenGeneration, seenPossibleLosses uint64
 	verifiedAt                         time.Time
-	unverified                         []ledger.Unit
-	visitedAt                          time.Time // a witness
-	dialedAt                           time.Time
-	dialedMark                         uint64
-	loggedEnds                         uint64 // ended histories that the log has reported
+	unverified                         []ledger.Unit // the units that this verification has yet to compare
+
+	// visitedAt is when the verifier last looked for a witness to visit.
+	visitedAt time.Time
+	// dialedAt is when verifyAddress last opened a connection, and dialedMark is the latest mark that it confirmed.
+	dialedAt   time.Time
+	dialedMark uint64
+	// loggedEnds is the number of ended histories that the log has reported.
+	loggedEnds uint64
 }
 
 // run verifies until ctx ends.
 func (v *verifier) run(ctx context.Context) {
 	v.verifiedAt = time.Now()
 	v.dialedAt = time.Now()
+
 	pause := retryInterval
 	for wait.Sleep(ctx, pause) {
 		if reached, _ := v.health.Reach(); reached == 0 {
 			continue
 		}
+
 		err := errors.Join(v.visitWitness(), v.verify(ctx))
 		firstFailure := err != nil && pause == retryInterval
 		if firstFailure && ctx.Err() == nil {
 			v.options.Log.WarnContext(ctx, "cannot verify acknowledged messages in redis, retrying", "err", err)
 		}
+
 		pause = min(2*pause, checkInterval)
 		if err == nil {
 			pause = retryInterval
 		}
+
 		v.verifyAddress(ctx)
 	}
 }
@@ -98,19 +114,22 @@ func (v *verifier) verify(ctx context.Context) error {
 	endErr := v.endHistories(v.ledger.Lost())
 	scanErr := v.resolveUnknownLosses(ctx)
 	err := errors.Join(marksErr, endErr, scanErr)
+
 	if ended := v.ledger.Ended(); ended != v.loggedEnds {
 		v.options.Log.WarnContext(ctx, "redis has lost acknowledged messages, clients of their topics must refetch",
 			"address", v.hosts, "topics", ended-v.loggedEnds)
 		v.loggedEnds = ended
 		v.announcementDue.Store(true)
 		if v.conn.Load().client.Mode() == rueidis.ClientModeStandalone {
-			v.clientOutdated.Store(true) // a new shard behind a proxy looks like a loss, until the sharding is learned again
+			// A new shard behind a proxy looks like a loss, until a new client has learned the sharding again.
+			v.clientOutdated.Store(true)
 		}
 	}
 	return err
 }
 
-// visitWitness has all marks verified if a process that the health check does not reach has been replaced.
+// visitWitness reads the mark that one of the [witnesses] has seen. If another process responds, the witness has been
+// replaced, perhaps with a loss, so all marks must be verified.
 func (v *verifier) visitWitness() error {
 	if time.Since(v.visitedAt) < checkInterval {
 		return nil
@@ -120,6 +139,7 @@ func (v *verifier) visitWitness() error {
 	if !found {
 		return nil
 	}
+
 	c := v.verifyCall(w.unit)
 	v.runAll([]*scriptCall{c})
 	if c.err == nil && c.process != w.process {
@@ -128,7 +148,8 @@ func (v *verifier) visitWitness() error {
 	return c.err
 }
 
-// verifyMarks checks the marks of all units whenever a server may have changed.
+// verifyMarks checks the marks of all units whenever a server may have changed, and often enough to keep them from
+// expiring. A lower mark is no error here: [Store.settle] reports it to the ledger, and the call is retried.
 func (v *verifier) verifyMarks() (err error) {
 	generation := v.Generation()
 	possibleLosses := v.possibleLosses.Load()
@@ -140,11 +161,13 @@ func (v *verifier) verifyMarks() (err error) {
 		v.witnesses.clear()
 		v.unverified = v.ledger.Units()
 	}
+
 	calls := make([]*scriptCall, len(v.unverified))
 	for i, u := range v.unverified {
 		calls[i] = v.verifyCall(u)
 	}
 	v.runAll(calls)
+
 	var failed []ledger.Unit
 	for i, c := range calls {
 		if c.err != nil {
@@ -164,10 +187,13 @@ func (s *Store) endHistories(topics []string) error {
 		primary := l.primaryOf(slotOf(topic))
 		byPrimary[primary] = append(byPrimary[primary], topic)
 	}
+
+	// Each primary has its own goroutine, so that a dead one does not delay the others.
 	errs := make(chan error, len(byPrimary))
 	for _, topics := range byPrimary {
 		go func() { errs <- s.endInSteps(topics) }()
 	}
+
 	var err error
 	for range byPrimary {
 		err = cmp.Or(err, <-errs)
@@ -185,6 +211,8 @@ func (s *Store) endInSteps(topics []string) (err error) {
 			calls[i].onlyIfLost = true
 		}
 		s.runAll(calls)
+
+		// An error does not matter if the topic is no longer lost, as when its history is unreadable anyway.
 		failed := slices.DeleteFunc(calls, func(c *scriptCall) bool {
 			_, lost := s.ledger.IsLost(c.topic)
 			return !lost || c.err == nil
@@ -211,6 +239,7 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 		}
 		byPrimary[primary][loss.Unit] = loss
 	}
+
 	for primary, losses := range byPrimary {
 		failure := v.scan(ctx, l.probeTopics[primary], func(topics []string) error {
 			for _, topic := range topics {
@@ -222,6 +251,8 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 			}
 			return v.endHistories(topics)
 		})
+
+		// If a slot has moved meanwhile, the scan may have missed its keys, so its loss stays for the next round.
 		for u, loss := range losses {
 			fullyScanned := failure == nil && v.layout.Load().primaryOf(u.Slot) == primary
 			if fullyScanned {
@@ -246,6 +277,7 @@ func (v *verifier) verifyAddress(ctx context.Context) {
 	if !standalone || expected == 0 || time.Since(v.dialedAt) < interval {
 		return
 	}
+
 	v.dialedAt = time.Now()
 	found, err := v.markAtAddress(ctx, unit)
 	switch {
@@ -259,12 +291,14 @@ func (v *verifier) verifyAddress(ctx context.Context) {
 	}
 }
 
+// markAtAddress reads the mark of a unit through a new connection. It returns 0 if that server has none.
 func (v *verifier) markAtAddress(ctx context.Context, u ledger.Unit) (uint64, error) {
 	client, err := v.dial(ctx, func(o *rueidis.ClientOption) { o.ClientSetInfo = rueidis.DisableClientSetInfo })
 	if err != nil {
 		return 0, err
 	}
 	defer client.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	// A script takes the same way through a proxy as the writes did.

@@ -14,13 +14,14 @@ import (
 // verifier visits these in turn, so their number does not change the load of an idle router.
 type witnesses struct {
 	mu      sync.Mutex // guards the fields below
-	all     []witness  // in the order of their next visits
+	all     []witness  // each process once, in the order of the next visits
 	checked []string   // the processes that the health check reaches
 }
 
+// witness is a Redis process, with a unit through which the verifier can reach it again.
 type witness struct {
 	process string
-	unit    ledger.Unit // whose mark it has seen last
+	unit    ledger.Unit // the unit whose mark the process has seen last
 }
 
 func (w *witnesses) add(process string, u ledger.Unit) {
@@ -47,14 +48,17 @@ func (w *witnesses) setChecked(processes []string) {
 	w.checked = processes
 }
 
-// next returns the witness whose turn it is, among those that the health check does not reach.
+// next returns the witness whose turn it is, among those that the health check does not reach, and moves it to the end
+// of the line.
 func (w *witnesses) next() (next witness, found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	i := slices.IndexFunc(w.all, func(other witness) bool { return !slices.Contains(w.checked, other.process) })
 	if i < 0 {
 		return witness{}, false
 	}
+
 	next = w.all[i]
 	w.all = append(slices.Delete(w.all, i, i+1), next)
 	return next, true
