@@ -25,7 +25,7 @@ func (ch *checker) check(ctx context.Context, replicas int) error {
 		return ch.explain(err)
 	}
 
-	// A probe uses only one key, so it could succeed on a node of a cluster that lacks most of the others.
+	// A probe uses only one slot, so it could succeed on a node of a cluster that lacks most of the others.
 	conn := ch.conn.Load()
 	recovering := ch.Problem() != ""
 	mayBeNewServer := recovering && ch.reached == 0

@@ -140,8 +140,8 @@ func (qs *queues) add(c *queuedCall) {
 	}
 }
 
-// place adds a call to the queue of its primary. An urgent call has waited already, so it may overtake the queries. The
-// caller holds the mutex.
+// place adds a call to the queue of its primary. An urgent call has waited already, so it may overtake the queries,
+// unless it is a read. The caller holds the mutex.
 func (qs *queues) place(c *queuedCall, urgent bool) {
 	id := queueID{primary: qs.layout.primaryOf(c.slot), reads: c.script == &readScript}
 	q := qs.running[id]

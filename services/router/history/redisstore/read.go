@@ -42,7 +42,9 @@ func (s *Store) Read(
 		}
 		b.Topic = topic
 		b.Epoch, b.Offset = c.at.Epoch, uint64(offset) //nolint:gosec // never negative
-		if b.GetOffset() <= c.at.Offset {              // a failover could still lose a later message
+
+		// A failover could still lose the messages after this head.
+		if b.GetOffset() <= c.at.Offset {
 			page.Messages = append(page.Messages, b)
 		}
 	}

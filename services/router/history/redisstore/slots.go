@@ -29,7 +29,7 @@ func slotOf(topic string) int {
 
 // slotNumbers returns, for each slot, the lowest number that hashes to this slot when it is used as a topic. That lets
 // the store put a mark or a probe into a slot of its choice.
-var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals
+var slotNumbers = sync.OnceValue(func() []int { //nolint:gochecknoglobals // a constant table
 	numbers := make([]int, slotCount)
 	found := make([]bool, slotCount)
 	missing := slotCount
