@@ -19,13 +19,13 @@ import (
 type flight struct {
 	call
 
-	backend  *backend
-	ticket   *schedule.Call
-	overtime *overtime // nil if the call ends with its timeout
-	counted  *counts
-	sent     time.Time
-	resent   bool
-	open     bool // it has stayed open after its timeout, which is recorded already
+	backend    *backend
+	ticket     *schedule.Call
+	overtime   *overtime // nil if the call ends with its timeout
+	counts     *counts
+	sent       time.Time
+	resent     bool
+	stayedOpen bool // it has stayed open after its timeout, which is recorded already
 }
 
 // Pauses between the attempts of a call that finds no connection.
@@ -43,11 +43,11 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
 		f.backend.unreachable.Store(unsent)
 		pause := backoff.Next()
-		if !unsent || !f.kind.Resent || f.open || time.Until(f.ticket.Latest) < pause || !wait.Sleep(ctx, pause) {
+		if !unsent || !f.kind.Resent || f.stayedOpen || time.Until(f.ticket.Latest) < pause || !wait.Sleep(ctx, pause) {
 			return err
 		}
 		f.resent = true
-		f.extend()
+		f.extendWait()
 	}
 }
 
@@ -67,7 +67,7 @@ func (f *flight) timed(ctx context.Context, attempt func(context.Context) error)
 
 // end records how the call has ended, and returns the error for the edge.
 func (f *flight) end(ctx context.Context, err error) error {
-	if f.open {
+	if f.stayedOpen {
 		return f.endLate(ctx, err)
 	}
 	outcome, took := outcomeOf(ctx, err), time.Since(f.sent)
@@ -81,22 +81,22 @@ func (f *flight) end(ctx context.Context, err error) error {
 		o.unanswered = o.late
 	}
 	retryAfter := f.backend.queue.done(f.ticket, load)
-	f.metrics.end(ctx, f.counted, outcome, took)
-	return f.judge(ctx, err, retryAfter)
+	f.metrics.end(ctx, f.counts, outcome, took)
+	return f.recordHealth(ctx, err, retryAfter)
 }
 
-// judge records what a result says about the health of the backend, and returns the error for the edge.
+// recordHealth records what a result says about the health of the backend, and returns the error for the edge.
 // retryAfter applies if the backend was busy.
-func (f *flight) judge(ctx context.Context, err error, retryAfter time.Duration) error {
+func (f *flight) recordHealth(ctx context.Context, err error, retryAfter time.Duration) error {
 	b, outcome, class := f.backend, outcomeOf(ctx, err), f.kind.Class
 	if (class == turns.Push || class == turns.Join) && b.foundTooLarge(f.ticket.Bytes-callOverhead, err) {
 		// The client has chosen the size, so the failure says nothing about the health of the backend.
 		return status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
 	}
-	b.outage.called(outcome)
-	b.health.called(ctx, outcome, err)
+	b.outage.recordCall(outcome)
+	b.health.recordCall(ctx, outcome, err)
 	if (outcome == crashed || outcome == invalidResponse) && class != turns.Background {
-		b.health.crashed(err)
+		b.health.recordCrash(err)
 	}
 	if err == nil || outcome == skipped {
 		return nil
@@ -104,7 +104,7 @@ func (f *flight) judge(ctx context.Context, err error, retryAfter time.Duration)
 	if outcome != overloaded {
 		retryAfter = 0
 	}
-	return outcome.explain(b.target, err, max(retryAfter, callstream.RetryAfter(err)))
+	return outcome.edgeError(b.target, err, max(retryAfter, callstream.RetryAfter(err)))
 }
 
 // load returns what the outcome of a call says about the load of its backend.

@@ -56,8 +56,8 @@ const serviceConfig = `{
 	"healthCheckConfig": {"serviceName": ""}
 }`
 
-// repeatable lists the methods for the retry policy of serviceConfig.
-func repeatable() string {
+// repeatableMethods lists the methods for the retry policy of serviceConfig.
+func repeatableMethods() string {
 	var names []string
 	for _, k := range callstream.Kinds {
 		if k.Repeatable {
@@ -79,7 +79,7 @@ func Dial(tel *telemetry.Telemetry, extra ...grpc.DialOption) func(target string
 		if strings.HasPrefix(target, "xds:") && resolver.Get("xds") == nil {
 			return nil, fmt.Errorf("this program does not support the target %s: start skein-router, or use host:port", target)
 		}
-		return rpc.DialBackend(target, fmt.Sprintf(serviceConfig, repeatable()), options...)
+		return rpc.DialBackend(target, fmt.Sprintf(serviceConfig, repeatableMethods()), options...)
 	}
 }
 

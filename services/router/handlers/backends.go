@@ -18,28 +18,28 @@ import (
 
 // backends has the connections and the health of the targets. They outlive a change of the routes.
 type backends struct {
-	deps   Deps // with Routes
-	doubts *doubts
+	deps     Deps // with Routes
+	mistakes *recentMistakes
 
 	mu       sync.Mutex // guards the fields below
-	byTarget map[string]*held
+	byTarget map[string]*heldBackend
 	closed   bool
 }
 
-// held is a backend with the reasons to keep it. Guarded by the mutex of backends.
-type held struct {
+// heldBackend is a backend with the reasons to keep it. Guarded by the mutex of backends.
+type heldBackend struct {
 	*backend
 
-	calls int
-	used  bool               // since the last round of follow
-	stop  context.CancelFunc // ends its health checks; nil without them
+	calls      int
+	used       bool               // since the last round of followRoutes
+	stopChecks context.CancelFunc // ends its health checks; nil without them
 }
 
 // hold returns the backend of a target. It stays open until release is called.
 func (bs *backends) hold(target string) (_ *backend, release func()) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	h := bs.open(target)
+	h := bs.getOrAdd(target)
 	h.calls++
 	return h.backend, func() {
 		bs.mu.Lock()
@@ -48,17 +48,17 @@ func (bs *backends) hold(target string) (_ *backend, release func()) {
 	}
 }
 
-// open returns the entry of a target. The caller holds mu.
-func (bs *backends) open(target string) *held {
+// getOrAdd returns the entry of a target. The caller holds mu.
+func (bs *backends) getOrAdd(target string) *heldBackend {
 	if bs.byTarget[target] == nil {
-		bs.byTarget[target] = &held{backend: bs.newBackend(target)}
+		bs.byTarget[target] = &heldBackend{backend: bs.newBackend(target)}
 	}
 	return bs.byTarget[target]
 }
 
 func (bs *backends) newBackend(target string) *backend {
 	deps, shown := bs.deps, conf.Redact(target)
-	routes := func() *Routes { return deps.Routes().of(target) }
+	routes := func() *Routes { return deps.Routes().forTarget(target) }
 	base, overHTTP := httpURL(target)
 	dial := func() (transport, error) {
 		if overHTTP {
@@ -66,7 +66,7 @@ func (bs *backends) newBackend(target string) *backend {
 				Settings: func() *webhook.Settings { return &routes().requests },
 				TLS:      deps.TLS, Dial: deps.Limiter.Dial, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
 				Ignored: func(ctx context.Context, kind *callstream.Kind, body []byte) {
-					bs.doubts.add(ctx, doubtAboutBody(kind, body), source{kind: kind, target: target})
+					bs.mistakes.add(ctx, mistakeInBody(kind, body), source{kind: kind, target: target})
 				},
 			}), nil
 		}
@@ -85,7 +85,7 @@ func (bs *backends) run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
-		for _, b := range bs.follow(ctx, &watches) {
+		for _, b := range bs.followRoutes(ctx, &watches) {
 			b.close()
 		}
 		wait.For(ctx, ticker.C)
@@ -100,25 +100,25 @@ func (bs *backends) run(ctx context.Context) {
 	}
 }
 
-// follow checks the health of exactly the configured backends. It removes and returns the others
+// followRoutes checks the health of exactly the configured backends. It removes and returns the others
 // when they have no calls any more.
-func (bs *backends) follow(ctx context.Context, watches *sync.WaitGroup) (removed []*backend) {
+func (bs *backends) followRoutes(ctx context.Context, watches *sync.WaitGroup) (removed []*backend) {
 	uses := bs.deps.Routes().uses
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	for target := range uses {
-		if h := bs.open(target); h.stop == nil {
-			watching, stop := context.WithCancel(ctx)
-			h.stop = stop
+		if h := bs.getOrAdd(target); h.stopChecks == nil {
+			watching, stopChecks := context.WithCancel(ctx)
+			h.stopChecks = stopChecks
 			watches.Go(func() { h.watch(watching) })
 		}
 	}
 	for target, h := range bs.byTarget {
-		if uses[target] == nil && h.stop != nil {
-			h.stop()
-			h.stop = nil
+		if uses[target] == nil && h.stopChecks != nil {
+			h.stopChecks()
+			h.stopChecks = nil
 		}
-		if h.stop == nil && h.calls == 0 && !h.used {
+		if h.stopChecks == nil && h.calls == 0 && !h.used {
 			delete(bs.byTarget, target)
 			removed = append(removed, h.backend)
 		}
@@ -131,7 +131,7 @@ func (bs *backends) follow(ctx context.Context, watches *sync.WaitGroup) (remove
 func (bs *backends) configured(target string) *backend {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	return bs.open(target).backend
+	return bs.getOrAdd(target).backend
 }
 
 // findings describes the configured backends that fail or are saturated.
@@ -140,18 +140,18 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		b := bs.configured(target)
 		all = append(all, b.health.findings()...)
 		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
-			all = append(all, saturated(state))
+			all = append(all, saturatedFinding(state))
 		}
 		s, limits := b.queue.state()
 		if s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
-			all = append(all, queued(b.target, s.Workers))
+			all = append(all, queuedFinding(b.target, s.Workers))
 		}
 		if s.ShedsLoad {
-			all = append(all, shedsLoad(b.target, limits.Calls))
+			all = append(all, shedsLoadFinding(b.target, limits.Calls))
 		}
 		all = append(all, b.slow.findings(b.target)...)
 		all = append(all, b.losses.findings(b.target)...)
-		all = append(all, b.doubts()...)
+		all = append(all, b.gatewayFindings()...)
 	}
 	return all
 }

@@ -39,15 +39,15 @@ func originOf(req *handlerv1.PushRequest, sender cluster.ConnectionID, scopedKey
 	return o
 }
 
-// published is the outcome of one publish.
-type published struct {
+// publishOutcome is the outcome of one publish.
+type publishOutcome struct {
 	owner string // empty if the sender does not receive the broadcast
 	err   error
 }
 
 // publishAll publishes broadcasts in their order. The capacity of the result is their number.
-func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Broadcast) <-chan published {
-	outcomes := make(chan published, len(all))
+func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Broadcast) <-chan publishOutcome {
+	outcomes := make(chan publishOutcome, len(all))
 	earlier := map[string]int{} // by topic
 	for _, b := range all {
 		p.reviewBroadcast(ctx, from.caller, b)
@@ -56,19 +56,19 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
 		earlier[m.GetTopic()]++
-		if !from.once.admits(m.GetTopic(), key) {
-			outcomes <- published{}
+		if !from.once.claim(m.GetTopic(), key) {
+			outcomes <- publishOutcome{}
 			continue
 		}
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
 		keys.Stored = from.once
-		counted := p.count(ctx, from.caller, m.GetTopic())
+		counted := p.countBroadcast(ctx, from.caller, m.GetTopic())
 		p.publish(ctx, m, keys, func(owner string, err error) {
 			counted(err)
 			if b.GetExcludeSender() {
 				owner = ""
 			}
-			outcomes <- published{owner, err}
+			outcomes <- publishOutcome{owner, err}
 		})
 	}
 	return outcomes
@@ -77,20 +77,20 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 // CountBroadcasts makes p call count before it publishes a broadcast, with the warning that a backend's publish would
 // get, or "". done receives the outcome, and must not block. Call CountBroadcasts before p serves.
 func (p *Proxy) CountBroadcasts(count func(ctx context.Context, topic, warning string) (done func(error))) {
-	p.counter = count
+	p.broadcastCounter = count
 }
 
-// count begins to count a broadcast as a publish. The sender's own topic needs no warning, because a client has
+// countBroadcast begins to count a broadcast as a publish. The sender's own topic needs no warning, because a client has
 // joined it, however odd its name is.
-func (p *Proxy) count(ctx context.Context, from *handlerv1.Caller, topic string) (done func(error)) {
-	if p.counter == nil {
+func (p *Proxy) countBroadcast(ctx context.Context, from *handlerv1.Caller, topic string) (done func(error)) {
+	if p.broadcastCounter == nil {
 		return func(error) {}
 	}
 	var warning string
 	if strings.TrimSuffix(topic, channel.PrivateSuffix) != from.GetTopic() {
 		warning = topicrules.Warning(p.routes().topics, topic)
 	}
-	return p.counter(ctx, topic, warning)
+	return p.broadcastCounter(ctx, topic, warning)
 }
 
 func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {
@@ -122,18 +122,18 @@ func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
 }
 
 // awaitOutcomes returns the result of [Proxy.publishAll]. It calls publishing before it waits.
-func awaitOutcomes(outcomes <-chan published, publishing func()) (r callstream.Receipt) {
-	var late <-chan time.Time
+func awaitOutcomes(outcomes <-chan publishOutcome, publishing func()) (r callstream.Receipt) {
+	var timedOut <-chan time.Time
 	if len(outcomes) < cap(outcomes) {
 		publishing()
-		late = time.After(callstream.PublishTime)
+		timedOut = time.After(callstream.PublishTime)
 	}
 	for range cap(outcomes) {
 		select {
 		case o := <-outcomes:
 			r.Failed = cmp.Or(r.Failed, o.err)
 			r.Owners = withOwner(r.Owners, o.owner)
-		case <-late:
+		case <-timedOut:
 			r.Failed = cmp.Or(r.Failed, channel.ErrUnavailable)
 			return r
 		}

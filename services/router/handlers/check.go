@@ -33,7 +33,7 @@ const maxKey = 255
 // responseError describes an invalid field of a response, in both transports.
 type responseError = webhook.InvalidError
 
-func bad(field, format string, args ...any) error {
+func invalidField(field, format string, args ...any) error {
 	return responseError{Field: field, Problem: fmt.Sprintf(format, args...)}
 }
 
@@ -48,7 +48,7 @@ func within(path string, err error) error {
 func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {
 	code := resp.GetRejection().GetHttpStatus()
 	if code != 0 && (code < 400 || code > 599) {
-		return bad("rejection.http_status", "must be 400 to 599, got %d", code)
+		return invalidField("rejection.http_status", "must be 400 to 599, got %d", code)
 	}
 	dropNullClaims(resp)
 	return cmp.Or(
@@ -79,7 +79,7 @@ func checkClaims(text string) error {
 	}
 	g, err := grant.Parse([]byte(text))
 	if err != nil {
-		return bad("claims", "%s", strings.TrimPrefix(err.Error(), grant.ErrInvalid.Error()+": "))
+		return invalidField("claims", "%s", strings.TrimPrefix(err.Error(), grant.ErrInvalid.Error()+": "))
 	}
 	return checkLen("claims.sub", len(g.User), MaxName)
 }
@@ -101,7 +101,7 @@ const errorReplyInJoin = "has the form of an error reply to a push, which strict
 // checkStrictJoin also fails a join that the handler has refused as if it were a push.
 func checkStrictJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {
 	if resp.GetRejection() == nil && isErrorReply(jsonIn(resp.GetReply())) {
-		return bad("reply", "%s; to reject a join, return a rejection", errorReplyInJoin)
+		return invalidField("reply", "%s; to reject a join, return a rejection", errorReplyInJoin)
 	}
 	return checkJoin(req, resp)
 }
@@ -126,7 +126,7 @@ func checkSize(resp proto.Message) error {
 
 func checkLen(field string, length, limit int) error {
 	if length > limit {
-		return bad(field, "must be at most %d bytes, got %d", limit, length)
+		return invalidField(field, "must be at most %d bytes, got %d", limit, length)
 	}
 	return nil
 }
@@ -140,7 +140,7 @@ func checkObject(field, text string) error {
 		return err
 	}
 	if strings.TrimLeft(text, " \t\r\n")[0] != '{' {
-		return bad(field, "must be a JSON object")
+		return invalidField(field, "must be a JSON object")
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func checkJSON(field, text string, limit int) error {
 	case len(text) > limit:
 		return checkLen(field, len(text), limit)
 	case !webhook.IsJSON([]byte(text)):
-		return bad(field, "must be JSON text")
+		return invalidField(field, "must be JSON text")
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func checkPayload(field, topic string, p *payloadv1.Payload) error {
 		return within(field, checkJSON(".json", kind.Json, limits.Payload))
 	case *payloadv1.Payload_Binary:
 		if len(topic) > channel.MaxBinaryTopicLen {
-			return bad(field+".binary", "must be JSON in a topic of more than %d bytes", channel.MaxBinaryTopicLen)
+			return invalidField(field+".binary", "must be JSON in a topic of more than %d bytes", channel.MaxBinaryTopicLen)
 		}
 		return checkLen(field+".binary", len(kind.Binary), limits.Payload)
 	}
@@ -171,7 +171,7 @@ func checkPayload(field, topic string, p *payloadv1.Payload) error {
 
 func checkPushes(topic string, pushes []*handlerv1.Event) error {
 	if len(pushes) > MaxEvents {
-		return bad("pushes", "must be at most %d, got %d", MaxEvents, len(pushes))
+		return invalidField("pushes", "must be at most %d, got %d", MaxEvents, len(pushes))
 	}
 	for i, e := range pushes {
 		if err := checkEvent(topic, e); err != nil {
@@ -183,7 +183,7 @@ func checkPushes(topic string, pushes []*handlerv1.Event) error {
 
 func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) error {
 	if len(broadcasts) > MaxEvents {
-		return bad("broadcasts", "must be at most %d, got %d", MaxEvents, len(broadcasts))
+		return invalidField("broadcasts", "must be at most %d, got %d", MaxEvents, len(broadcasts))
 	}
 	for i, b := range broadcasts {
 		if err := checkBroadcast(destination(from, b), b); err != nil {
@@ -195,7 +195,7 @@ func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) 
 
 func checkBroadcast(topic string, b *handlerv1.Broadcast) error {
 	if err := channel.ValidateTopic(topic); err != nil {
-		return bad("", "%v", err)
+		return invalidField("", "%v", err)
 	}
 	return cmp.Or(
 		within(".event", checkEvent(topic, b.GetEvent())),
@@ -206,7 +206,7 @@ func checkBroadcast(topic string, b *handlerv1.Broadcast) error {
 
 func checkEvent(topic string, e *handlerv1.Event) error {
 	if err := channel.ValidateEvent(e.GetName()); err != nil {
-		return bad(".name", "%v", err)
+		return invalidField(".name", "%v", err)
 	}
 	return checkPayload(".payload", topic, e.GetPayload())
 }
@@ -216,7 +216,7 @@ func checkPresence(field string, p *handlerv1.Presence) error {
 		return nil
 	}
 	if n := len(p.GetKey()); n == 0 || n > MaxName {
-		return bad(field+".key", "must be 1 to %d bytes, got %d", MaxName, n)
+		return invalidField(field+".key", "must be 1 to %d bytes, got %d", MaxName, n)
 	}
 	return checkObject(field+".meta", p.GetMeta())
 }

@@ -161,7 +161,7 @@ func TestServiceConfigHasEveryMethod(t *testing.T) {
 			RetryPolicy *struct{}
 		}
 	}
-	if err := json.Unmarshal(fmt.Appendf(nil, serviceConfig, repeatable()), &config); err != nil {
+	if err := json.Unmarshal(fmt.Appendf(nil, serviceConfig, repeatableMethods()), &config); err != nil {
 		t.Fatal(err)
 	}
 	service := handlerv1.File_skein_handler_v1_handler_proto.Services().ByName("ChannelHandler")

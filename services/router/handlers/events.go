@@ -17,20 +17,20 @@ const (
 
 // events forwards a batch of events. A presence instance gives an event that has timed out a later deadline, so that
 // it can succeed, and its copies do not pile up in the backend. A router that stops waits only for the usual timeout.
-func (r call) events(
+func (c call) events(
 	ctx context.Context, req *handlerv1.HandleEventsRequest,
 ) (*handlerv1.HandleEventsResponse, error) {
-	if asked := r.edge.Timeout - eventsMargin; asked > r.timeout {
+	if asked := c.edge.Timeout - eventsMargin; asked > c.timeout {
 		limited, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() {
 			defer cancel()
 			if wait.Sleep(limited, eventsTimeout) {
-				wait.For(limited, r.calls.stopping)
+				wait.For(limited, c.gate.stopping)
 			}
 		}()
-		ctx, r.timeout = limited, min(asked, maxEventsTimeout)
+		ctx, c.timeout = limited, min(asked, maxEventsTimeout)
 	}
-	return forward(ctx, r, req, client.HandleEvents,
-		response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+	return forward(ctx, c, req, client.HandleEvents,
+		responseRules[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 }

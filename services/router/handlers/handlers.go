@@ -84,20 +84,20 @@ type Proxy struct {
 	handlerv1.UnimplementedEventServiceServer
 
 	// Static after construction.
-	routes       func() *Routes
-	backends     *backends
-	metrics      *metrics
-	doubts       *doubts
-	publish      func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
-	counter      func(ctx context.Context, topic, warning string) (done func(error)) // may be nil
-	delivery     func(edge string) *meshv1.Position                                  // may be nil
-	log          *slog.Logger
-	certificates func() []tlsfiles.Expiry // nil for none
+	routes           func() *Routes
+	backends         *backends
+	metrics          *metrics
+	mistakes         *recentMistakes
+	publish          func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
+	broadcastCounter func(ctx context.Context, topic, warning string) (done func(error)) // may be nil
+	delivery         func(edge string) *meshv1.Position                                  // may be nil
+	log              *slog.Logger
+	certificates     func() []tlsfiles.Expiry // nil for none
 
-	calls      gate
-	keyed      keyedPushes
-	entries    lateEntries
-	unanswered loglimit.Limiter
+	gate          gate
+	keyed         keyedPushes
+	entries       lateEntries
+	unansweredLog loglimit.Limiter
 }
 
 // New returns a proxy. It connects to a backend at the first call or health check. cfg
@@ -118,13 +118,13 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	doubtful := &doubts{log: deps.Log, recent: map[sighting]*sightings{}}
+	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
 	p := &Proxy{
-		routes: deps.Routes, metrics: m, doubts: doubtful,
-		backends: &backends{deps: deps, doubts: doubtful, byTarget: map[string]*held{}},
+		routes: deps.Routes, metrics: m, mistakes: mistakes,
+		backends: &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}},
 		publish:  deps.Publish, delivery: deps.Delivery, log: deps.Log, certificates: deps.Certificates,
 	}
-	p.calls.stopping = make(chan struct{})
+	p.gate.stopping = make(chan struct{})
 	return p, p.observe(deps.Meter)
 }
 
@@ -138,35 +138,35 @@ func (p *Proxy) Run(ctx context.Context) error {
 
 // Findings returns the backends that fail, and their doubtful responses, for operators.
 func (p *Proxy) Findings() []*adminv1.Finding {
-	return append(p.backends.findings(), p.doubts.findings()...)
+	return append(p.backends.findings(), p.mistakes.findings()...)
 }
 
 // Serve implements [callstream.Handler].
-func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extend func()) (err error) {
+func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extendWait func()) (err error) {
 	routes := p.routes()
 	var chosen route
-	to := func(r route) call {
+	callTo := func(r route) call {
 		chosen = r
-		return call{p, r, c, extend}
+		return call{p, r, c, extendWait}
 	}
 	switch req := c.Request.(type) {
 	case *handlerv1.PushRequest:
-		c.Response, c.Receipt, err = to(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
+		c.Response, c.Receipt, err = callTo(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
 	case *handlerv1.JoinRequest:
-		c.Response, err = to(routes.join(req.GetCaller().GetTopic(), c.Namespace)).join(ctx, req)
+		c.Response, err = callTo(routes.join(req.GetCaller().GetTopic(), c.Namespace)).join(ctx, req)
 	case *handlerv1.LeaveRequest:
-		c.Response, err = to(routes.topic(callstream.Leave, req.GetCaller().GetTopic())).leave(ctx, req)
+		c.Response, err = callTo(routes.topic(callstream.Leave, req.GetCaller().GetTopic())).leave(ctx, req)
 	case *handlerv1.ConnectRequest:
-		c.Response, err = to(routes.connect(callstream.Connect)).connect(ctx, req)
+		c.Response, err = callTo(routes.connect(callstream.Connect)).connect(ctx, req)
 	case *handlerv1.CheckOriginRequest:
-		c.Response, err = to(routes.connect(callstream.CheckOrigin)).checkOrigin(ctx, req)
+		c.Response, err = callTo(routes.connect(callstream.CheckOrigin)).checkOrigin(ctx, req)
 	case *handlerv1.HandleEventsRequest:
-		c.Response, err = to(routes.events()).events(ctx, req)
+		c.Response, err = callTo(routes.events()).events(ctx, req)
 	default:
 		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
 	}
 	if err == nil {
-		p.doubts.add(ctx, doubtAbout(c.Response), chosen.source())
+		p.mistakes.add(ctx, mistakeIn(c.Response), chosen.source())
 	}
 	return err
 }
@@ -176,11 +176,11 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 	return callstream.ServeUnary[handlerv1.ConnectResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (r call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return enter(ctx, r, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+func (c call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
+	return forwardEntry(ctx, c, req, client.Connect, responseRules[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
-		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
-			return &handlerv1.ConnectResponse{Rejection: r}
+		reject: func(rejection *handlerv1.Rejection) *handlerv1.ConnectResponse {
+			return &handlerv1.ConnectResponse{Rejection: rejection}
 		},
 	})
 }
@@ -190,17 +190,19 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 	return callstream.ServeUnary[handlerv1.JoinResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (r call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
+func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
 	check := checkJoin
-	if r.routes().settings.Strict {
+	if c.routes().settings.Strict {
 		check = checkStrictJoin
 	}
-	resp, err := enter(ctx, r, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
-		check:  check,
-		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
+	resp, err := forwardEntry(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+		check: check,
+		reject: func(rejection *handlerv1.Rejection) *handlerv1.JoinResponse {
+			return &handlerv1.JoinResponse{Rejection: rejection}
+		},
 	})
-	if r := resp.GetRejection(); r != nil && resp.GetReply() == nil {
-		resp.Reply = reasonPayload(r)
+	if rejection := resp.GetRejection(); rejection != nil && resp.GetReply() == nil {
+		resp.Reply = reasonPayload(rejection)
 	}
 	return resp, err
 }
@@ -210,10 +212,10 @@ func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginReque
 	return callstream.ServeUnary[handlerv1.CheckOriginResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (r call) checkOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
-	return forward(ctx, r, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
-		reject: func(r *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
-			return &handlerv1.CheckOriginResponse{Rejection: r}
+func (c call) checkOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
+	return forward(ctx, c, req, client.CheckOrigin, responseRules[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+		reject: func(rejection *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
+			return &handlerv1.CheckOriginResponse{Rejection: rejection}
 		},
 	})
 }

@@ -40,29 +40,29 @@ type backendHealth struct {
 	topics func() []string // of the namespaces that use the backend, as configured
 	log    *slog.Logger
 
-	mu        sync.Mutex // guards the fields below
-	current   tally
-	previous  tally
-	ends      time.Time // of the current tally
-	unchecked bool      // the latest health check failed
-	since     time.Time // when the backend began to fail; zero while it does not
-	problem   string    // of the latest failed call
-	cause     outcome   // of that call
-	ownError  bool      // that call has reached a gRPC backend that knows its method
+	mu           sync.Mutex // guards the fields below
+	current      tally
+	previous     tally
+	tallyEnds    time.Time // of the current tally
+	checkFailed  bool      // the latest health check failed
+	failingSince time.Time // when the backend began to fail; zero while it does not
+	problem      string    // of the latest failed call
+	cause        outcome   // of that call
+	ownError     bool      // that call has reached a gRPC backend that knows its method
 
 	// Failures also expire when the calls stop, so the log waits for a sign of recovery.
-	outage time.Time // when the first failure since the last recovery was logged
-	works  bool      // a call has succeeded since the latest failure, or a backend that was only unreachable is back
-	faulty bool      // the latest response was an error or invalid, which a health check cannot disprove
+	outageBegan time.Time // when the first failure since the last recovery was logged
+	works       bool      // a call has succeeded since the latest failure, or a backend that was only unreachable is back
+	faulty      bool      // the latest response was an error or invalid, which a health check cannot disprove
 
 	// A crash repeats with the same input, so it is reported however many other calls succeed.
-	crashes   int       // without a pause of crashTime
-	crashedAt time.Time // of the latest one
-	crash     string    // its cause
+	crashes     int       // without a pause of crashTime
+	crashedAt   time.Time // of the latest one
+	crashReason string    // its cause
 }
 
-// called records the result of a call.
-func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
+// recordCall records the result of a call.
+func (h *backendHealth) recordCall(ctx context.Context, o outcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.advance(time.Now())
@@ -81,19 +81,19 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 	h.update(ctx)
 }
 
-// crashed records an error or an invalid response that a client noticed.
-func (h *backendHealth) crashed(err error) {
+// recordCrash records an error or an invalid response that a client noticed.
+func (h *backendHealth) recordCrash(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.crashedAt) >= crashTime {
 		h.crashes = 0
 	}
 	h.crashes++
-	h.crashedAt, h.crash = time.Now(), reasonOf(err)
+	h.crashedAt, h.crashReason = time.Now(), reasonOf(err)
 }
 
-// checked records the result of a health check.
-func (h *backendHealth) checked(ctx context.Context, err error) {
+// recordCheck records the result of a health check.
+func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.advance(time.Now())
@@ -102,24 +102,24 @@ func (h *backendHealth) checked(ctx context.Context, err error) {
 		h.current.failed++
 		h.problem, h.cause, h.works = reasonOf(err), unavailable, false
 		h.ownError = false
-	case h.unchecked: // earlier calls failed because the backend was unreachable
+	case h.checkFailed: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
 		h.works = !h.faulty
 	}
-	h.unchecked = err != nil
+	h.checkFailed = err != nil
 	h.update(ctx)
 }
 
 // advance forgets calls that are too old to count. The caller holds mu.
 func (h *backendHealth) advance(now time.Time) {
-	if now.Before(h.ends) {
+	if now.Before(h.tallyEnds) {
 		return
 	}
 	h.previous = h.current
-	if now.Sub(h.ends) >= tallyTime {
+	if now.Sub(h.tallyEnds) >= tallyTime {
 		h.previous = tally{}
 	}
-	h.current, h.ends = tally{}, now.Add(tallyTime)
+	h.current, h.tallyEnds = tally{}, now.Add(tallyTime)
 }
 
 // update logs when the backend begins to fail, and when it recovers. The caller
@@ -128,16 +128,16 @@ func (h *backendHealth) update(ctx context.Context) {
 	failed, succeeded := h.current.failed+h.previous.failed, h.current.succeeded+h.previous.succeeded
 	fails := failed > 0 && failed >= succeeded
 	switch {
-	case fails && h.since.IsZero():
-		h.since = time.Now()
-		h.outage = cmp.Or(h.outage, h.since)
+	case fails && h.failingSince.IsZero():
+		h.failingSince = time.Now()
+		h.outageBegan = cmp.Or(h.outageBegan, h.failingSince)
 		h.log.WarnContext(ctx, "handler fails", "handler", h.target, "topics", h.topics(), "error", h.problem)
-	case !fails && h.works && !h.outage.IsZero():
+	case !fails && h.works && !h.outageBegan.IsZero():
 		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics(),
-			"after", time.Since(h.outage))
-		h.since, h.outage = time.Time{}, time.Time{}
+			"after", time.Since(h.outageBegan))
+		h.failingSince, h.outageBegan = time.Time{}, time.Time{}
 	case !fails:
-		h.since = time.Time{}
+		h.failingSince = time.Time{}
 	}
 }
 
@@ -146,7 +146,7 @@ func (h *backendHealth) failing() (fails, busy bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	busy = h.cause == overloaded
-	fails = !h.since.IsZero() && (!busy || time.Since(h.ends) < tallyTime)
+	fails = !h.failingSince.IsZero() && (!busy || time.Since(h.tallyEnds) < tallyTime)
 	return fails, fails && busy
 }
 
@@ -155,26 +155,26 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case !h.since.IsZero() && h.cause != overloaded:
-		return []*adminv1.Finding{h.down()}
+	case !h.failingSince.IsZero() && h.cause != overloaded:
+		return []*adminv1.Finding{h.downFinding()}
 	case time.Since(h.crashedAt) >= crashTime:
 		return nil
 	}
 	return checks.HandlerCrashes.Findings(checks.Details{
 		Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
-			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
+			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crashReason),
 		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
-		Advice:  cmp.Or(adviceForResponse(h.crash), "Correct the handler. Skein logs each of these calls."),
+		Advice:  cmp.Or(adviceForResponse(h.crashReason), "Correct the handler. Skein logs each of these calls."),
 	})
 }
 
-// down describes the failure of the backend. The caller holds mu.
-func (h *backendHealth) down() *adminv1.Finding {
+// downFinding describes the failure of the backend. The caller holds mu.
+func (h *backendHealth) downFinding() *adminv1.Finding {
 	return checks.HandlerDown.Finding(checks.Details{
 		Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
-			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
+			h.target, strings.Join(h.topics(), ", "), time.Since(h.failingSince).Round(time.Second), h.problem),
 		Meaning: "Clients cannot connect or join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
 		Advice:  h.advice(),
 	})
@@ -183,13 +183,13 @@ func (h *backendHealth) down() *adminv1.Finding {
 // advice returns what to do about the latest failure. The caller holds mu.
 func (h *backendHealth) advice() string {
 	switch {
-	case h.cause == timeout && !h.unchecked: // otherwise the call may not have reached the backend
+	case h.cause == timeout && !h.checkFailed: // otherwise the call may not have reached the backend
 		return adviceForTimeout(h.problem, h.topics())
 	case h.cause == invalidResponse:
 		return cmp.Or(adviceForResponse(h.problem),
 			"Correct the response; docs/reference/handler-fields.md lists its fields. If it does not come from "+
 				"your handler, check the URL, or set the Host in handler_headers.")
-	case h.ownError && !h.unchecked: // otherwise a proxy may have responded
+	case h.ownError && !h.checkFailed: // otherwise a proxy may have responded
 		return readItsLog
 	}
 	return adviceFor(h.problem)
@@ -213,7 +213,7 @@ func (b *backend) watch(ctx context.Context) {
 			err = b.check(ctx)
 		}
 		if ctx.Err() == nil {
-			b.health.checked(ctx, err)
+			b.health.recordCheck(ctx, err)
 		}
 	}
 }

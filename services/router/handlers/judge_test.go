@@ -117,7 +117,7 @@ func (o *observed) send(ctx context.Context, user int, topic, message string) {
 	random := rand.New(rand.NewPCG(o.seed, uint64(user)))
 	for failures, asked := 0, 0; ctx.Err() == nil && asked < 500; asked++ { // without pauses, no time would pass
 		switch err := o.push(ctx, user, topic, message, true); {
-		case !(pushed{err: err}).temporary():
+		case !(pushResult{err: err}).temporary():
 			o.locked(func() { o.sent[message], o.lastArrival = err, o.now()-troubleBegins })
 			return
 		case !errors.Is(err, callstream.ErrPending):

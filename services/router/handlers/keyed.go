@@ -40,25 +40,25 @@ type keyedPush struct {
 	began time.Time
 	once  publishedOnce
 
-	// The mutex of keyedPushes guards the other fields. users counts the requests of edges for this push.
-	users int
-	calls schedule.Message
+	// The mutex of keyedPushes guards the other fields. requests counts the requests of edges for this push.
+	requests int
+	calls    schedule.Message
 	// last is the result of the latest call, for the next retry. A failure replaces no success.
-	last pushed
+	last pushResult
 	// awaited is set once a result was kept because its call was late, or ran beside another one.
 	awaited bool
 	// unanswered is set once a call has ended without a response. settled is set once the push has a final result, or
-	// was counted as lost. Between the two, only a retry can bring its broadcasts, and noRetry waits for that.
+	// was counted as lost. Between the two, only a retry can bring its broadcasts, and retryTimer waits for that.
 	unanswered, settled bool
-	noRetry             *time.Timer
+	retryTimer          *time.Timer
 	// abortCopy ends the latest call that has begun beside another one, when that one succeeds. It may be nil.
 	abortCopy context.CancelFunc
-	// changed is closed when a call ends. It is nil unless a retry waits.
-	changed chan struct{}
-	// While the push has no users, it takes bytes of a budget of keyedPushes, and forget removes it.
-	budget *int
-	bytes  int
-	forget *time.Timer
+	// callEnded is closed when a call ends. It is nil unless a retry waits.
+	callEnded chan struct{}
+	// While the push has no users, it takes bytes of a budget of keyedPushes, and forgetTimer removes it.
+	budget      *int
+	bytes       int
+	forgetTimer *time.Timer
 }
 
 // arrive returns the push with a key. The caller must call depart.
@@ -71,7 +71,7 @@ func (ps *keyedPushes) arrive(key string) *keyedPush {
 	if ps.byKey[key] == nil {
 		ps.byKey[key] = &keyedPush{key: key, began: time.Now(), once: publishedOnce{turn: make(chan struct{}, 1)}}
 	}
-	ps.byKey[key].users++
+	ps.byKey[key].requests++
 	return ps.byKey[key]
 }
 
@@ -81,8 +81,8 @@ func (ps *keyedPushes) depart(p *keyedPush) (forgotten, needsRetry bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 
-	p.users--
-	if p.users > 0 {
+	p.requests--
+	if p.requests > 0 {
 		return false, false
 	}
 
@@ -100,13 +100,13 @@ func (ps *keyedPushes) awaitRetry(p *keyedPush, lost func()) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 
-	if p.noRetry != nil {
-		p.noRetry.Reset(retryTime)
+	if p.retryTimer != nil {
+		p.retryTimer.Reset(retryTime)
 		return
 	}
-	p.noRetry = time.AfterFunc(retryTime, func() {
+	p.retryTimer = time.AfterFunc(retryTime, func() {
 		ps.mu.Lock()
-		deserted := p.users == 0 && !p.settled
+		deserted := p.requests == 0 && !p.settled
 		p.settled = p.settled || deserted
 		ps.mu.Unlock()
 
@@ -118,8 +118,8 @@ func (ps *keyedPushes) awaitRetry(p *keyedPush, lost func()) {
 
 // remember keeps as much of a push without users as a retry needs and its budget allows. The caller holds mu.
 func (ps *keyedPushes) remember(p *keyedPush) {
-	if p.forget != nil {
-		p.forget.Stop()
+	if p.forgetTimer != nil {
+		p.forgetTimer.Stop()
 		*p.budget -= p.bytes
 	}
 	p.budget, p.bytes = &ps.spareBytes, 0
@@ -135,13 +135,13 @@ func (ps *keyedPushes) remember(p *keyedPush) {
 	if size := proto.Size(p.last.resp) + proto.Size(p.last.caller); *p.budget+size <= maxRemembered/2 {
 		p.bytes += size
 	} else {
-		p.last = pushed{}
+		p.last = pushResult{}
 	}
 	*p.budget += p.bytes
-	p.forget = time.AfterFunc(rememberTime, func() {
+	p.forgetTimer = time.AfterFunc(rememberTime, func() {
 		ps.mu.Lock()
 		defer ps.mu.Unlock()
-		if p.users == 0 && ps.byKey[p.key] == p {
+		if p.requests == 0 && ps.byKey[p.key] == p {
 			*p.budget -= p.bytes
 			delete(ps.byKey, p.key)
 		}
@@ -149,7 +149,7 @@ func (ps *keyedPushes) remember(p *keyedPush) {
 }
 
 // temporary reports whether the client repeats the push after this result.
-func (r pushed) temporary() bool {
+func (r pushResult) temporary() bool {
 	switch status.Code(r.err) { //nolint:exhaustive // all others are final, as at the edge
 	case codes.DeadlineExceeded, codes.Unavailable, codes.ResourceExhausted, codes.Canceled, codes.FailedPrecondition:
 		return true
@@ -158,14 +158,14 @@ func (r pushed) temporary() bool {
 }
 
 // succeeded reports whether the handler has accepted the push, and its broadcasts are published.
-func (r pushed) succeeded() bool {
+func (r pushResult) succeeded() bool {
 	reply := r.resp.GetReply().GetStatus()
 	return r.resp != nil && r.receipt.Failed == nil && (reply == "" || reply == "ok")
 }
 
 // isFor reports whether a caller may receive the result. Two clients without a user can choose the same key, and a
 // response that changes its channel was made for that channel alone.
-func (r pushed) isFor(caller *handlerv1.Caller) bool {
+func (r pushResult) isFor(caller *handlerv1.Caller) bool {
 	sameSocket := r.caller != nil && r.caller.GetConnectionId() == caller.GetConnectionId()
 	if r.resp.GetAssigns() != "" || r.resp.GetStop() || r.resp.GetPresence() != nil {
 		return sameSocket && r.caller.GetJoinRef() == caller.GetJoinRef()

@@ -27,7 +27,7 @@ const (
 
 // lateEntries counts the entries that stay open after their timeout.
 type lateEntries struct {
-	all atomic.Int64 // changes under mu
+	total atomic.Int64 // changes under mu
 
 	mu       sync.Mutex
 	byCaller map[string]int
@@ -35,24 +35,24 @@ type lateEntries struct {
 
 // entry is the part of an [overtime] that only joins and connects have.
 type entry struct {
-	late   *lateEntries
-	caller func() string // "" if other users can make the same request; nearly no call needs it
-	stays  string        // that caller, while the call counts
+	late      *lateEntries
+	caller    func() string // "" if other users can make the same request; nearly no call needs it
+	countedAs string        // that caller, while the call counts
 }
 
-// enter is [forward] for an entry. It refuses a caller whose earlier calls still occupy the backend.
-func enter[Req, Resp any](
-	ctx context.Context, r call, req *Req, invoke method[Req, Resp], handle response[Req, Resp],
+// forwardEntry is [forward] for an entry. It refuses a caller whose earlier calls still occupy the backend.
+func forwardEntry[Req, Resp any](
+	ctx context.Context, c call, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
 ) (*Resp, error) {
-	e := &entry{late: &r.entries, caller: func() string { return entryCaller(req) }}
+	e := &entry{late: &c.entries, caller: func() string { return entryCaller(req) }}
 	if e.heldBack() {
-		r.metrics.count(ctx, r.kind.Label, r.target, refused)
+		c.metrics.count(ctx, c.kind.Label, c.target, refused)
 		return nil, callstream.WithRetry(status.Newf(codes.DeadlineExceeded,
-			"handler %s still works on earlier calls of this client; this one was not sent", r.target), r.timeout)
+			"handler %s still works on earlier calls of this client; this one was not sent", c.target), c.timeout)
 	}
 	defer e.end()
-	handle.overtime = &overtime{timedOut: r.failEarly(ctx), entry: e}
-	return forward(ctx, r, req, invoke, handle)
+	rules.overtime = &overtime{onTimeout: c.failEarly(ctx), entry: e}
+	return forward(ctx, c, req, invoke, rules)
 }
 
 // withEntryOvertime is [flight.withOvertime] for a call that normally ends when its client leaves. It continues if the
@@ -70,7 +70,7 @@ func (f *flight) withEntryOvertime(ctx context.Context, attempt func(context.Con
 }
 
 func (e *entry) heldBack() bool {
-	if e.late.all.Load() < maxLateOfCaller {
+	if e.late.total.Load() < maxLateOfCaller {
 		return false
 	}
 	caller := e.caller()
@@ -79,34 +79,34 @@ func (e *entry) heldBack() bool {
 	return e.late.byCaller[caller] >= maxLateOfCaller
 }
 
-// stay reports whether a call that has timed out stays open, and counts it until [entry.end].
-func (e *entry) stay() bool {
+// tryStayOpen reports whether a call that has timed out stays open, and counts it until [entry.end].
+func (e *entry) tryStayOpen() bool {
 	caller, late := e.caller(), e.late
 	late.mu.Lock()
 	defer late.mu.Unlock()
-	if caller == "" || late.all.Load() >= maxLateEntries {
+	if caller == "" || late.total.Load() >= maxLateEntries {
 		return false
 	}
 	if late.byCaller == nil {
 		late.byCaller = map[string]int{}
 	}
-	e.stays = caller
+	e.countedAs = caller
 	late.byCaller[caller]++
-	late.all.Add(1)
+	late.total.Add(1)
 	return true
 }
 
 func (e *entry) end() {
-	if e.stays == "" {
+	if e.countedAs == "" {
 		return
 	}
 	late := e.late
 	late.mu.Lock()
 	defer late.mu.Unlock()
-	late.all.Add(-1)
-	late.byCaller[e.stays]--
-	if late.byCaller[e.stays] == 0 {
-		delete(late.byCaller, e.stays)
+	late.total.Add(-1)
+	late.byCaller[e.countedAs]--
+	if late.byCaller[e.countedAs] == 0 {
+		delete(late.byCaller, e.countedAs)
 	}
 }
 
@@ -126,8 +126,8 @@ func joinCaller(req *handlerv1.JoinRequest) string {
 	return fmt.Sprintf("%q %q", c.GetTopic(), cmp.Or(c.GetUser(), c.GetConnectionId()))
 }
 
-// ofOneRequest matches the headers that proxies change with each request.
-var ofOneRequest = regexp.MustCompile(`request-(id|start)|trace|^x-b3-`)
+// perRequestHeader matches the headers that proxies change with each request.
+var perRequestHeader = regexp.MustCompile(`request-(id|start)|trace|^x-b3-`)
 
 // connectCaller returns a digest of all that a handler can take for credentials.
 func connectCaller(req *handlerv1.ConnectRequest) string {
@@ -153,7 +153,7 @@ func connectCaller(req *handlerv1.ConnectRequest) string {
 	}
 	add(text)
 	for _, h := range info.GetXHeaders() {
-		if !ofOneRequest.MatchString(h.GetName()) {
+		if !perRequestHeader.MatchString(h.GetName()) {
 			add([]byte(h.GetName() + ":" + h.GetValue()))
 		}
 	}

@@ -19,27 +19,27 @@ func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handle
 	return callstream.ServeUnary[handlerv1.LeaveResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (r call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
+func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
 	invoke := client.Leave
-	if r.target != "" {
-		b, release := r.backends.hold(r.target)
+	if c.target != "" {
+		b, release := c.backends.hold(c.target)
 		defer release()
-		if b.leaves.skips(r.topics) {
-			r.metrics.count(ctx, r.kind.Label, b.target, skipped)
+		if b.leaves.skips(c.topics) {
+			c.metrics.count(ctx, c.kind.Label, b.target, skipped)
 			return &handlerv1.LeaveResponse{}, nil
 		}
-		invoke = func(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {
-			if b.leaves.skips(r.topics) { // that became known while it waited
+		invoke = func(stub client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {
+			if b.leaves.skips(c.topics) { // that became known while it waited
 				return &handlerv1.LeaveResponse{}, errSkipped
 			}
-			resp, err := c.Leave(ctx, req, opts...)
-			if b.leaves.missing(r.topics, err) {
+			resp, err := stub.Leave(ctx, req, opts...)
+			if b.leaves.record(c.topics, err) {
 				return &handlerv1.LeaveResponse{}, nil
 			}
 			return resp, err
 		}
 	}
-	return forward(ctx, r, req, invoke, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+	return forward(ctx, c, req, invoke, responseRules[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
 }
 
 // errSkipped ends a call that has waited for a route that does not exist.
@@ -70,8 +70,8 @@ func (m *missingRoute) skips(topics string) bool {
 	return known.inARow >= missesToSkip && time.Since(known.latest) < skipTime && time.Since(known.found) >= foundTime
 }
 
-// missing records the result of a call, and reports whether it was 404 or UNIMPLEMENTED.
-func (m *missingRoute) missing(topics string, err error) bool {
+// record records the result of a call, and reports whether it was 404 or UNIMPLEMENTED.
+func (m *missingRoute) record(topics string, err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known, missing := m.byTopics[topics], status.Code(err) == codes.Unimplemented

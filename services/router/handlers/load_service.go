@@ -37,15 +37,15 @@ func (s *handlerLoad) GetHandlerLoad(_ context.Context, req *meshv1.GetHandlerLo
 		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
 	}
 	s.handlers.ExpectMoves(movingTime)
-	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.handlers.States(), MovingEdges: s.count(req.GetEdge(), time.Now())}
+	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.handlers.States(), MovingEdges: s.recordMoving(req.GetEdge(), time.Now())}
 	for _, h := range resp.GetHandlers() {
 		h.BusiestTenants = nil
 	}
 	return resp, nil
 }
 
-// count records a call of an edge, and returns the number of edges that move clients.
-func (s *handlerLoad) count(edge string, now time.Time) uint32 {
+// recordMoving records a call of an edge, and returns the number of edges that move clients.
+func (s *handlerLoad) recordMoving(edge string, now time.Time) uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.moving[edge] = now

@@ -27,16 +27,16 @@ const (
 // losses counts the dropped results of one backend for doctor. The zero value is ready.
 type losses struct {
 	mu     sync.Mutex         // guards the fields below
-	counts map[lossReason]int // since the last pause of doubtTime
+	counts map[lossReason]int // since the last pause of reportTime
 	latest time.Time
 	route  route // of the latest loss
 }
 
 // countLoss records that the result of this push was dropped.
-func (r call) countLoss(ctx context.Context, reason lossReason) {
-	b := r.backends.configured(r.target)
-	b.losses.add(r.route, reason)
-	r.metrics.dropped.Add(ctx, 1,
+func (c call) countLoss(ctx context.Context, reason lossReason) {
+	b := c.backends.configured(c.target)
+	b.losses.add(c.route, reason)
+	c.metrics.dropped.Add(ctx, 1,
 		metric.WithAttributes(attribute.String("target", b.target), attribute.String("reason", string(reason))))
 }
 
@@ -44,7 +44,7 @@ func (l *losses) add(r route, reason lossReason) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if time.Since(l.latest) >= doubtTime {
+	if time.Since(l.latest) >= reportTime {
 		l.counts = map[lossReason]int{}
 	}
 	l.counts[reason]++
@@ -57,7 +57,7 @@ func (l *losses) findings(target string) []*adminv1.Finding {
 	defer l.mu.Unlock()
 
 	age := time.Since(l.latest)
-	if age >= doubtTime {
+	if age >= reportTime {
 		return nil
 	}
 

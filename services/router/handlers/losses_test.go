@@ -81,7 +81,7 @@ func TestLostResultsAreCountedAndReported(t *testing.T) {
 				t.Errorf("%s: doctor has %v, want %v", name, f, want)
 			}
 
-			time.Sleep(doubtTime) // virtual time
+			time.Sleep(reportTime) // virtual time
 			if f := a.finding(checks.HandlerResultsDropped); f != nil {
 				t.Errorf("%s: doctor still has %v", name, f)
 			}

@@ -49,9 +49,9 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	_, err5 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		for s, t := range m.series {
-			if t.labels != nil {
-				gauges.Int(o, inFlight, t.inFlight, "method", s.method, "target", s.target)
+		for s, c := range m.series {
+			if c.labels != nil {
+				gauges.Int(o, inFlight, c.inFlight, "method", s.method, "target", s.target)
 			}
 		}
 		return nil
@@ -62,26 +62,26 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	return m, nil
 }
 
-// of needs the lock.
-func (m *metrics) of(s series) *counts {
-	t := m.series[s]
-	if t == nil {
-		t = &counts{series: s, outcomes: map[outcome][]metric.AddOption{}}
-		m.series[s] = t
+// countsOf needs the lock.
+func (m *metrics) countsOf(s series) *counts {
+	c := m.series[s]
+	if c == nil {
+		c = &counts{series: s, outcomes: map[outcome][]metric.AddOption{}}
+		m.series[s] = c
 	}
-	return t
+	return c
 }
 
 // count counts a call that has ended, whether it was sent or not.
 func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 	m.mu.Lock()
-	t := m.of(series{method, target})
-	ended := t.outcomes[o]
+	c := m.countsOf(series{method, target})
+	ended := c.outcomes[o]
 	if ended == nil {
 		ended = []metric.AddOption{
 			metric.WithAttributes(attribute.String("method", method), attribute.String("target", target), attribute.String("outcome", string(o))),
 		}
-		t.outcomes[o] = ended
+		c.outcomes[o] = ended
 	}
 	m.mu.Unlock()
 	m.calls.Add(ctx, 1, ended...)
@@ -91,18 +91,18 @@ func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 func (m *metrics) begin(method, target string) *counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	t := m.of(series{method, target})
-	if t.labels == nil {
-		t.labels = []metric.RecordOption{metric.WithAttributes(attribute.String("method", method), attribute.String("target", target))}
+	c := m.countsOf(series{method, target})
+	if c.labels == nil {
+		c.labels = []metric.RecordOption{metric.WithAttributes(attribute.String("method", method), attribute.String("target", target))}
 	}
-	t.inFlight++
-	return t
+	c.inFlight++
+	return c
 }
 
-func (m *metrics) end(ctx context.Context, t *counts, o outcome, took time.Duration) {
+func (m *metrics) end(ctx context.Context, c *counts, o outcome, took time.Duration) {
 	m.mu.Lock()
-	t.inFlight--
+	c.inFlight--
 	m.mu.Unlock()
-	m.duration.Record(ctx, took.Seconds(), t.labels...)
-	m.count(ctx, t.method, t.target, o)
+	m.duration.Record(ctx, took.Seconds(), c.labels...)
+	m.count(ctx, c.method, c.target, o)
 }

@@ -65,9 +65,9 @@ func (o *publishedOnce) Note(at channel.Position) {
 	}
 }
 
-// markDuplicate links the span of a retry to the call that has published the message, if that was another one.
+// linkToPublisher links the span of a retry to the call that has published the message, if that was another one.
 // Without the link, the retry would look like a push whose broadcasts were lost.
-func (o *publishedOnce) markDuplicate(span trace.Span) {
+func (o *publishedOnce) linkToPublisher(span trace.Span) {
 	publisher := o.publisher.Load()
 	if !span.IsRecording() || publisher == nil || publisher.Equal(span.SpanContext()) {
 		return
@@ -79,8 +79,8 @@ func (o *publishedOnce) markDuplicate(span trace.Span) {
 	}
 }
 
-// admits reports whether no other call has published a broadcast. Only the function of do may call it.
-func (o *publishedOnce) admits(topic, key string) bool {
+// claim reports whether no other call has published a broadcast. Only the function of do may call it.
+func (o *publishedOnce) claim(topic, key string) bool {
 	if o == nil {
 		return true
 	}

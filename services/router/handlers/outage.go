@@ -18,7 +18,7 @@ type outage struct {
 	latest time.Time
 }
 
-func (o *outage) called(result outcome) {
+func (o *outage) recordCall(result outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch result {
@@ -30,7 +30,7 @@ func (o *outage) called(result outcome) {
 	}
 }
 
-func (o *outage) lasts() bool {
+func (o *outage) ongoing() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.failed >= outageCalls && time.Since(o.latest) < outageTime

@@ -57,8 +57,8 @@ func outcomeOf(ctx context.Context, err error) outcome {
 	return crashed
 }
 
-// explain returns the error that the edge receives for a failed call to target. retryAfter may be 0.
-func (o outcome) explain(target string, err error, retryAfter time.Duration) error {
+// edgeError returns the error that the edge receives for a failed call to target. retryAfter may be 0.
+func (o outcome) edgeError(target string, err error, retryAfter time.Duration) error {
 	code := codes.Internal
 	switch o {
 	case timeout:

@@ -18,17 +18,17 @@ import (
 // caller has left, so closing it would only lose the broadcasts. For the edge and the metrics, the call still ends
 // with its timeout.
 type overtime struct {
-	timedOut func(error) // receives the error for the edge if the call stays open
-	entry    *entry      // nil for a push
+	onTimeout func(error) // receives the error for the edge if the call stays open
+	entry     *entry      // nil for a push
 
 	// The call of a push has its own context, which outlives the edge's. A push with a key also has the ticket that
-	// the scheduler has permitted, and copy is set if another call of it was open then.
+	// the scheduler has permitted, and isCopy is set if another call of it was open then.
 	ctx    context.Context
 	ticket *schedule.Call
-	copy   bool
+	isCopy bool
 
-	// When the call has ended, late says whether it has had its whole timeout, and open whether it has stayed open.
-	late, open bool
+	// When the call has ended, late says whether it has had its whole timeout, and stayedOpen whether it has stayed open.
+	late, stayedOpen bool
 	// nearlyLate says that it has used most of the edge's time, which began earlier. Its result may come too late there.
 	nearlyLate bool
 	// unanswered says that it was late and has ended without a response, although the backend may finish it.
@@ -40,10 +40,10 @@ type overtime struct {
 func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var request *webhook.Progress
+	var progress *webhook.Progress
 	var sending context.Context
 	if f.backend.overHTTP {
-		sending, request = webhook.WithProgress(ctx)
+		sending, progress = webhook.WithProgress(ctx)
 	} else {
 		var stop context.CancelFunc
 		sending, stop = context.WithTimeout(ctx, f.ticket.Timeout+f.ticket.Overtime)
@@ -54,8 +54,8 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 	timer := time.AfterFunc(f.ticket.Timeout, func() {
 		defer watch.Done()
 		defer cancel(context.DeadlineExceeded)
-		if request == nil || request.Connected() { // otherwise the backend certainly lacks the push
-			f.outlast(ctx, request)
+		if progress == nil || progress.Connected() { // otherwise the backend certainly lacks the push
+			f.outlast(ctx, progress)
 		}
 	})
 	err := attempt(sending)
@@ -72,10 +72,10 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 
 var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 
-// outlast is called at the timeout, and returns when the call has ended or has to end. request may be nil.
-func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
+// outlast is called at the timeout, and returns when the call has ended or has to end. progress may be nil.
+func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 	// If the whole backend hangs, no caller is to blame, and each must get in as soon as it recovers.
-	if e := f.overtime.entry; e != nil && (!f.backend.queue.overtaken(f.ticket) || !e.stay()) {
+	if e := f.overtime.entry; e != nil && (!f.backend.queue.overtaken(f.ticket) || !e.tryStayOpen()) {
 		return
 	}
 	// A late call keeps its descriptor, so these calls together leave as many free as they take.
@@ -84,17 +84,17 @@ func (f *flight) outlast(ctx context.Context, request *webhook.Progress) {
 		return
 	}
 	err := errNoResponse
-	if request != nil {
-		err = request.Detach()
+	if progress != nil {
+		err = progress.Detach()
 	}
 	err = f.end(ctx, err)
-	f.open, f.overtime.open = true, true
-	f.overtime.timedOut(err)
-	f.calls.late.Add(1)
-	defer f.calls.late.Add(-1)
+	f.stayedOpen, f.overtime.stayedOpen = true, true
+	f.overtime.onTimeout(err)
+	f.gate.late.Add(1)
+	defer f.gate.late.Add(-1)
 	select {
 	case <-ctx.Done():
-	case <-f.calls.stopping:
+	case <-f.gate.stopping:
 	case <-closed:
 	case <-time.After(f.ticket.Overtime):
 	}
@@ -106,10 +106,10 @@ func (f *flight) endLate(ctx context.Context, err error) error {
 	f.backend.queue.ended(f.ticket, outcome == answered)
 	f.overtime.unanswered = outcome == timeout
 	if outcome == timeout { // its health has counted that
-		return outcome.explain(f.backend.target, err, retryAfter)
+		return outcome.edgeError(f.backend.target, err, retryAfter)
 	}
 	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
-	if err = f.judge(ctx, err, 0); status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout {
+	if err = f.recordHealth(ctx, err, 0); status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout {
 		return callstream.WithRetry(status.New(codes.DeadlineExceeded, status.Convert(err).Message()), retryAfter)
 	}
 	return err

@@ -18,8 +18,8 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 	return callstream.ServeUnary[handlerv1.PushResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-// pushed is the result of a push.
-type pushed struct {
+// pushResult is the result of a push.
+type pushResult struct {
 	resp    *handlerv1.PushResponse // nil after an error
 	receipt callstream.Receipt
 	err     error
@@ -28,57 +28,57 @@ type pushed struct {
 
 // push continues if the edge cancels the call or ends, because the handler may have stored a message.
 // This router then publishes the broadcasts.
-func (r call) push(
+func (c call) push(
 	ctx context.Context, req *handlerv1.PushRequest,
 ) (*handlerv1.PushResponse, callstream.Receipt, error) {
-	if !r.calls.enter() {
+	if !c.gate.enter() {
 		return nil, callstream.Receipt{}, callstream.ErrStopping
 	}
-	defer r.calls.leave()
+	defer c.gate.leave()
 	sender, err := cluster.ParseConnectionID(req.GetCaller().GetConnectionId())
-	if r.publish == nil || err != nil { // without the id, only the caller can exclude the sender
-		resp, err := r.callPush(ctx, req, nil)
+	if c.publish == nil || err != nil { // without the id, only the caller can exclude the sender
+		resp, err := c.callPush(ctx, req, nil)
 		return resp, callstream.Receipt{}, err
 	}
-	from := originOf(req, sender, r.edge.Key)
-	var result pushed
-	if from.scopedKey == "" || r.routes().settings.Compatibility.EndsCallsAtTimeout() {
-		result = r.pushOnce(ctx, req, from, &overtime{ctx: context.WithoutCancel(ctx), timedOut: r.failEarly(ctx)})
+	from := originOf(req, sender, c.edge.Key)
+	var result pushResult
+	if from.scopedKey == "" || c.routes().settings.Compatibility.EndsCallsAtTimeout() {
+		result = c.pushOnce(ctx, req, from, &overtime{ctx: context.WithoutCancel(ctx), onTimeout: c.failEarly(ctx)})
 	} else {
-		result = r.pushWithKey(ctx, req, from)
+		result = c.pushWithKey(ctx, req, from)
 	}
-	if len(result.receipt.Owners) > 0 && r.delivery != nil {
-		result.receipt.Delivery = r.delivery(sender.Edge)
+	if len(result.receipt.Owners) > 0 && c.delivery != nil {
+		result.receipt.Delivery = c.delivery(sender.Edge)
 	}
 	return result.resp, result.receipt, result.err
 }
 
-func (r call) failEarly(ctx context.Context) func(error) {
-	return func(err error) { r.edge.FailEarly(ctx, err) }
+func (c call) failEarly(ctx context.Context) func(error) {
+	return func(err error) { c.edge.FailEarly(ctx, err) }
 }
 
 // pushOnce calls the handler, and publishes the broadcasts of its response.
-func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, more *overtime) pushed {
-	result := pushed{caller: req.GetCaller()}
-	result.resp, result.err = r.callPush(more.ctx, req, more)
-	if more.late && result.err != nil && !more.copy {
-		r.warnUnanswered(ctx, req, result.err)
+func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from origin, o *overtime) pushResult {
+	result := pushResult{caller: req.GetCaller()}
+	result.resp, result.err = c.callPush(o.ctx, req, o)
+	if o.late && result.err != nil && !o.isCopy {
+		c.warnUnanswered(ctx, req, result.err)
 	}
-	if more.unanswered && req.GetKey() == "" {
-		r.countLoss(ctx, plainPushClosed)
+	if o.unanswered && req.GetKey() == "" {
+		c.countLoss(ctx, plainPushClosed)
 	}
 
-	waits := ctx.Err() == nil && !more.late
-	if len(result.resp.GetBroadcasts()) == 0 || !r.edge.Publish && waits { // an edge of an earlier version publishes them
+	edgeWaits := ctx.Err() == nil && !o.late
+	if len(result.resp.GetBroadcasts()) == 0 || !c.edge.Publish && edgeWaits { // an edge of an earlier version publishes them
 		return result
 	}
 	result.receipt = from.once.do(ctx, func() callstream.Receipt {
-		return awaitOutcomes(r.publishAll(ctx, from, result.resp.GetBroadcasts()), r.extend)
+		return awaitOutcomes(c.publishAll(ctx, from, result.resp.GetBroadcasts()), c.extendWait)
 	})
 	result.resp.Broadcasts = nil
-	if result.receipt.Failed != nil && !waits {
-		r.countLoss(ctx, unpublished)
-		r.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
+	if result.receipt.Failed != nil && !edgeWaits {
+		c.countLoss(ctx, unpublished)
+		c.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
 			"topic", req.GetCaller().GetTopic(), "error", result.receipt.Failed)
 	}
 	return result
@@ -88,25 +88,27 @@ func (r call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 var unansweredLines = loglimit.Rule{Interval: time.Minute, Keys: 64} //nolint:gochecknoglobals // a constant
 
 // warnUnanswered names a push that has timed out, and whose response has not followed.
-func (r call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, err error) {
-	if status.Code(err) == codes.Internal || !r.unanswered.Allow(r.topics, unansweredLines) { // a crash has its own line
+func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, err error) {
+	if status.Code(err) == codes.Internal || !c.unansweredLog.Allow(c.topics, unansweredLines) { // a crash has its own line
 		return
 	}
-	r.log.WarnContext(ctx, "push timed out without a late response, so its broadcasts are lost unless a retry succeeds",
+	c.log.WarnContext(ctx, "push timed out without a late response, so its broadcasts are lost unless a retry succeeds",
 		"topic", req.GetCaller().GetTopic(), "event", quoted(req.GetEvent()), "retried", req.GetKey() != "", "error", err)
 }
 
-// callPush needs a caller that has entered the gate. more may be nil.
-func (r call) callPush(
-	ctx context.Context, req *handlerv1.PushRequest, more *overtime,
+// callPush needs a caller that has entered the gate. o may be nil.
+func (c call) callPush(
+	ctx context.Context, req *handlerv1.PushRequest, o *overtime,
 ) (*handlerv1.PushResponse, error) {
-	resp, err := exchange(ctx, r, req, r.timedPush, response[handlerv1.PushRequest, handlerv1.PushResponse]{
-		check:    checkPush,
-		reject:   func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
-		overtime: more,
+	resp, err := callBackend(ctx, c, req, c.timedPush, responseRules[handlerv1.PushRequest, handlerv1.PushResponse]{
+		check: checkPush,
+		reject: func(rejection *handlerv1.Rejection) *handlerv1.PushResponse {
+			return &handlerv1.PushResponse{Rejection: rejection}
+		},
+		overtime: o,
 	})
-	if r := resp.GetRejection(); r != nil {
-		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
+	if rejection := resp.GetRejection(); rejection != nil {
+		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(rejection)}}
 	}
 	return resp, err
 }

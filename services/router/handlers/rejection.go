@@ -31,13 +31,13 @@ func rejectionOf(err error) *handlerv1.Rejection {
 }
 
 // reasonPayload is what the client of a rejected join or push receives.
-func reasonPayload(r *handlerv1.Rejection) *payloadv1.Payload {
-	text, _ := json.Marshal(map[string]string{"reason": r.GetReason()}) //nolint:errchkjson // strings always have a JSON form
+func reasonPayload(rejection *handlerv1.Rejection) *payloadv1.Payload {
+	text, _ := json.Marshal(map[string]string{"reason": rejection.GetReason()}) //nolint:errchkjson // strings always have a JSON form
 	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(text)}}
 }
 
-// doubts describes the responses of an HTTP backend that may come from something in front of it.
-func (b *backend) doubts() []*adminv1.Finding {
+// gatewayFindings describes the responses of an HTTP backend that may come from something in front of it.
+func (b *backend) gatewayFindings() []*adminv1.Finding {
 	b.mu.Lock()
 	web, ok := b.conn.(*webhook.Conn)
 	b.mu.Unlock()

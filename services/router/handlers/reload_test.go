@@ -129,7 +129,7 @@ func TestARemovedHandlerServesEdgesThatReloadLater(t *testing.T) {
 			return nil
 		}})
 		r.use("", "X-Key: second")
-		time.Sleep(formerTime - time.Second) // virtual time
+		time.Sleep(replacedTime - time.Second) // virtual time
 		r.use("", "X-Key: third")
 		for _, method := range []string{"join", "push", "leave"} {
 			r.expect(r.call(t.Context(), method, "room:1"), codes.OK)

@@ -13,8 +13,8 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
-// doubtAbout returns what a valid response probably meant to do otherwise, or nil.
-func doubtAbout(resp proto.Message) *doubt {
+// mistakeIn returns what a valid response probably meant to do otherwise, or nil.
+func mistakeIn(resp proto.Message) *mistake {
 	if len(resp.ProtoReflect().GetUnknown()) > 0 { // only over gRPC
 		return unknownFields
 	}
@@ -45,8 +45,8 @@ func doubtAbout(resp proto.Message) *doubt {
 	return nil
 }
 
-// doubtAboutBody is doubtAbout for the HTTP response to a call that decides nothing, and whose body is not decoded.
-func doubtAboutBody(kind *callstream.Kind, body []byte) *doubt {
+// mistakeInBody is mistakeIn for the HTTP response to a call that decides nothing, and whose body is not decoded.
+func mistakeInBody(kind *callstream.Kind, body []byte) *mistake {
 	members := phx.Members(body, "broadcasts", "pushes", "reply")
 	switch {
 	case !isBlank(members[0]), !isBlank(members[1]):
@@ -61,18 +61,18 @@ func doubtAboutBody(kind *callstream.Kind, body []byte) *doubt {
 func (p *Proxy) reviewBroadcast(ctx context.Context, from *handlerv1.Caller, b *handlerv1.Broadcast) {
 	payload := b.GetEvent().GetPayload().GetJson()
 	if strings.HasPrefix(payload, `"{`) && strings.HasSuffix(payload, `}"`) {
-		p.doubts.add(ctx, encodedTwice, p.sourceOf(from))
+		p.mistakes.add(ctx, encodedTwice, p.sourceOfPush(from))
 	}
 	if b.GetIdempotencyKey() == "" {
 		return
 	}
 	n := p.routes().topics.Of(destination(from, b))
 	if n != nil && (!n.History.Enabled() || n.SkipsHistory(b.GetEvent().GetName())) {
-		p.doubts.add(ctx, idleKey, p.sourceOf(from))
+		p.mistakes.add(ctx, ineffectiveKey, p.sourceOfPush(from))
 	}
 }
 
-func (p *Proxy) sourceOf(push *handlerv1.Caller) source {
+func (p *Proxy) sourceOfPush(push *handlerv1.Caller) source {
 	return p.routes().topic(callstream.Push, push.GetTopic()).source()
 }
 

@@ -142,7 +142,7 @@ func TestRefusalsOverGRPCAreNotedForAWhile(t *testing.T) {
 			if got := w.fate("join"); got != "noted" || !strings.Contains(w.notes(), want) {
 				t.Errorf("got %s with %q, want %q", got, w.notes(), want)
 			}
-			time.Sleep(doubtTime) // virtual time
+			time.Sleep(reportTime) // virtual time
 			if got := w.notes(); got != "" {
 				t.Errorf("got %q, want no note", got)
 			}
@@ -158,8 +158,8 @@ func TestTheResponseOfAnotherMethodIsNoted(t *testing.T) {
 		{forbidden, &handlerv1.PushResponse{}}, {forbidden, &handlerv1.HandleEventsResponse{}},
 	} {
 		data, _ := proto.Marshal(c[0])
-		if err := proto.Unmarshal(data, c[1]); err != nil || doubtAbout(c[1]) != unknownFields {
-			t.Errorf("%v as %T: got %v and %v, want a note", c[0], c[1], err, doubtAbout(c[1]))
+		if err := proto.Unmarshal(data, c[1]); err != nil || mistakeIn(c[1]) != unknownFields {
+			t.Errorf("%v as %T: got %v and %v, want a note", c[0], c[1], err, mistakeIn(c[1]))
 		}
 	}
 }

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// formerTime is how long a handler that a reload has removed serves the edges and presence
+	// replacedTime is how long a handler that a reload has removed serves the edges and presence
 	// instances that still need it, because they reload later or have calls in their queues.
-	formerTime = 10 * time.Minute
-	// maxFormer is the number of reloads within that time whose handlers are kept.
-	maxFormer = 16
+	replacedTime = 10 * time.Minute
+	// maxReplaced is the number of reloads within that time whose handlers are kept.
+	maxReplaced = 16
 	// eventsTimeout is the time that a backend has for a batch of events.
 	eventsTimeout = 10 * time.Second
 )
@@ -34,8 +34,8 @@ type Routes struct {
 	limits   schedule.Limits
 	metadata map[string]string // the headers for gRPC
 
-	former []*Routes // the latest first; they have no former ones
-	ends   time.Time // of former routes
+	replaced []*Routes // the latest first; they have no replaced ones
+	expires  time.Time // of replaced routes
 }
 
 // NewRoutes reads the secrets of a valid configuration. topics are its effective namespaces. previous
@@ -68,32 +68,32 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	}
 	if !reflect.DeepEqual(previous.settings, r.settings) {
 		replaced := *previous
-		replaced.former, replaced.ends = nil, time.Now().Add(formerTime)
-		r.former = []*Routes{&replaced}
+		replaced.replaced, replaced.expires = nil, time.Now().Add(replacedTime)
+		r.replaced = []*Routes{&replaced}
 	}
-	r.former = slices.DeleteFunc(append(r.former, previous.former...), (*Routes).ended)
-	r.former = r.former[:min(len(r.former), maxFormer)]
+	r.replaced = slices.DeleteFunc(append(r.replaced, previous.replaced...), (*Routes).expired)
+	r.replaced = r.replaced[:min(len(r.replaced), maxReplaced)]
 	return r, nil
 }
 
-func (r *Routes) ended() bool { return time.Now().After(r.ends) }
+func (r *Routes) expired() bool { return time.Now().After(r.expires) }
 
-// latest returns r or the latest former routes that fit, or else nil.
+// latest returns r or the latest replaced routes that fit, or else nil.
 func (r *Routes) latest(fits func(*Routes) bool) *Routes {
 	if fits(r) {
 		return r
 	}
-	for _, f := range r.former {
-		if !f.ended() && fits(f) {
-			return f
+	for _, old := range r.replaced {
+		if !old.expired() && fits(old) {
+			return old
 		}
 	}
 	return nil
 }
 
-// of returns the routes whose secrets and headers belong to a target. Those of a later
+// forTarget returns the routes whose secrets and headers belong to a target. Those of a later
 // configuration must not reach a backend that it has removed.
-func (r *Routes) of(target string) *Routes {
+func (r *Routes) forTarget(target string) *Routes {
 	if found := r.latest(func(r *Routes) bool { return r.uses[target] != nil }); found != nil {
 		return found
 	}

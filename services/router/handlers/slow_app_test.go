@@ -206,7 +206,7 @@ func (a *slowApp) send(who *handlerv1.Caller, message string, patience time.Dura
 		d.resp, d.err = a.once(who, message, true)
 		d.took = time.Since(began)
 		switch {
-		case !(pushed{err: d.err}).temporary():
+		case !(pushResult{err: d.err}).temporary():
 			return d
 		case !errors.Is(d.err, callstream.ErrPending):
 			pause := min(100*time.Millisecond<<min(len(d.failures), 6), 5*time.Second)

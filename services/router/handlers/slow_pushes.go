@@ -18,7 +18,7 @@ import (
 // vanish from its health. Unlike a timeout alone, they prove that the backend is slow, and not unreachable.
 type slowPushes struct {
 	mu     sync.Mutex // guards the fields below
-	count  int        // without a pause of doubtTime
+	count  int        // without a pause of reportTime
 	latest time.Time
 	took   time.Duration
 	route  route
@@ -26,15 +26,15 @@ type slowPushes struct {
 }
 
 // timedPush is the method Push of a client, and notes a late response.
-func (r call) timedPush(
-	c client, ctx context.Context, req *handlerv1.PushRequest, opts ...grpc.CallOption, //nolint:revive // as the method
+func (c call) timedPush(
+	stub client, ctx context.Context, req *handlerv1.PushRequest, opts ...grpc.CallOption, //nolint:revive // as the method
 ) (*handlerv1.PushResponse, error) {
 	sent := time.Now()
-	resp, err := c.Push(ctx, req, opts...)
-	if took := time.Since(sent); err == nil && took > r.timeout {
-		if r.backends.configured(r.target).slow.add(r.route, took) {
-			r.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
-				"call", r.source().String(), "took", took, "timeout", r.timeout)
+	resp, err := stub.Push(ctx, req, opts...)
+	if took := time.Since(sent); err == nil && took > c.timeout {
+		if c.backends.configured(c.target).slow.add(c.route, took) {
+			c.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
+				"call", c.source().String(), "took", took, "timeout", c.timeout)
 		}
 	}
 	return resp, err
@@ -45,18 +45,18 @@ func (s *slowPushes) add(r route, took time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	if now.Sub(s.latest) >= doubtTime {
+	if now.Sub(s.latest) >= reportTime {
 		s.count = 0
 	}
 	s.count++
 	s.latest, s.took, s.route = now, took, r
-	return s.lines.Take(now, doubtTime, 1)
+	return s.lines.Take(now, reportTime, 1)
 }
 
 func (s *slowPushes) findings(target string) []*adminv1.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.latest) >= doubtTime {
+	if time.Since(s.latest) >= reportTime {
 		return nil
 	}
 	return checks.HandlerSlow.Findings(checks.Details{

@@ -39,7 +39,7 @@ func TestAPushThatIsAnsweredLateNamesTheTimeout(t *testing.T) {
 		if got := w.Findings(); len(got) != 1 || !strings.Contains(got[0].GetText(), want) {
 			t.Errorf("got %v, want %q", got, want)
 		}
-		time.Sleep(doubtTime) // virtual time
+		time.Sleep(reportTime) // virtual time
 		if got, lines := w.Findings(), w.log.Count("raise timeout"); len(got) > 0 || lines != 1 {
 			t.Errorf("got %v and %d log lines, want no finding and one line", got, lines)
 		}

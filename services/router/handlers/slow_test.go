@@ -515,7 +515,7 @@ func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
 			go a.once(as("ann", i), fmt.Sprint("slow ", i), true)
 			go a.once(as("bob", i), "fast", false)
 			time.Sleep(20 * time.Millisecond) // virtual time
-			most = max(most, a.calls.late.Load())
+			most = max(most, a.gate.late.Load())
 		}
 		if most != DefaultCalls-1 {
 			t.Errorf("up to %d calls were late", most)
@@ -523,8 +523,8 @@ func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
 		time.Sleep(4 * time.Minute) // virtual time
 		a.keyed.mu.Lock()
 		defer a.keyed.mu.Unlock()
-		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.calls.count.Load() > 0 {
-			t.Errorf("%d pushes with %d bytes, and %d calls are left", len(a.keyed.byKey), a.keyed.bytes, a.calls.count.Load())
+		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.gate.count.Load() > 0 {
+			t.Errorf("%d pushes with %d bytes, and %d calls are left", len(a.keyed.byKey), a.keyed.bytes, a.gate.count.Load())
 		}
 	})
 }

@@ -38,28 +38,28 @@ func (b *backend) state() *fleetv1.HandlerState {
 	s, limits := b.queue.state()
 	state := &fleetv1.HandlerState{
 		Target: b.target, Uses: b.health.topics(), Condition: fleetv1.HandlerCondition_HANDLER_CONDITION_OK,
-		Capacity: s.Capacity, Ceiling: count(limits.Calls), InFlight: count(s.InFlight), Rate: s.Rate, LatencyMs: milliseconds(s.Latency),
-		WaitingPushes: count(s.Waiting[turns.Push]), WaitingJoins: count(s.Waiting[turns.Join]),
-		WaitingConnects: count(s.Waiting[turns.Connect]), WaitingBackground: count(s.Waiting[turns.Background]),
-		WaitingBytes: uint64(max(s.Bytes, 0)), OldestWaitMs: milliseconds(s.Oldest), Deferred: count(s.Deferred), Refused: s.Refused,
+		Capacity: s.Capacity, Ceiling: clampUint32(limits.Calls), InFlight: clampUint32(s.InFlight), Rate: s.Rate, LatencyMs: milliseconds(s.Latency),
+		WaitingPushes: clampUint32(s.Waiting[turns.Push]), WaitingJoins: clampUint32(s.Waiting[turns.Join]),
+		WaitingConnects: clampUint32(s.Waiting[turns.Connect]), WaitingBackground: clampUint32(s.Waiting[turns.Background]),
+		WaitingBytes: uint64(max(s.Bytes, 0)), OldestWaitMs: milliseconds(s.Oldest), Deferred: clampUint32(s.Deferred), Refused: s.Refused,
 	}
-	if fails, busy := b.health.failing(); fails && !busy || b.outage.lasts() {
+	if fails, busy := b.health.failing(); fails && !busy || b.outage.ongoing() {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN
 	} else if s.Saturated || busy {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED
 	}
 	for _, t := range s.Busiest {
-		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: count(t.Waiting)})
+		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: clampUint32(t.Waiting)})
 	}
 	return state
 }
 
-func count(n int) uint32 { return uint32(min(max(int64(n), 0), math.MaxUint32)) } //nolint:gosec // it is in range
+func clampUint32(n int) uint32 { return uint32(min(max(int64(n), 0), math.MaxUint32)) } //nolint:gosec // it is in range
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
-// saturated describes a handler that works, but has too many calls.
-func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
+// saturatedFinding describes a handler that works, but has too many calls.
+func saturatedFinding(s *fleetv1.HandlerState) *adminv1.Finding {
 	waiting := s.GetWaitingPushes() + s.GetWaitingJoins() + s.GetWaitingConnects() + s.GetWaitingBackground()
 	f := checks.HandlerSaturated.Finding(checks.Details{
 		Subject: s.GetTarget(),
@@ -85,8 +85,8 @@ func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 	return f
 }
 
-// queued names the value for handler_calls after a burst has waited inside a backend.
-func queued(target string, workers int) *adminv1.Finding {
+// queuedFinding names the value for handler_calls after a burst has waited inside a backend.
+func queuedFinding(target string, workers int) *adminv1.Finding {
 	return checks.HandlerQueues.Finding(checks.Details{
 		Subject: target,
 		Text:    fmt.Sprintf("a burst has queued inside handler %s, which worked on about %d calls at a time", target, workers),
@@ -96,8 +96,8 @@ func queued(target string, workers int) *adminv1.Finding {
 	})
 }
 
-// shedsLoad describes a handler that has rejected a part of a burst, which could have waited at the router.
-func shedsLoad(target string, limit int) *adminv1.Finding {
+// shedsLoadFinding describes a handler that has rejected a part of a burst, which could have waited at the router.
+func shedsLoadFinding(target string, limit int) *adminv1.Finding {
 	return checks.HandlerShedsLoad.Finding(checks.Details{
 		Subject: target,
 		Text:    fmt.Sprintf("handler %s has rejected the pushes of several users while it was busy with others", target),

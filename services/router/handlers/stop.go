@@ -9,26 +9,26 @@ import (
 // response or have timed out, and their broadcasts have an outcome. It awaits no late response. It may be
 // called repeatedly.
 func (p *Proxy) Finish() {
-	p.calls.mu.Lock()
-	if !p.calls.refusing {
-		close(p.calls.stopping)
+	p.gate.mu.Lock()
+	if !p.gate.refusing {
+		close(p.gate.stopping)
 	}
-	p.calls.refusing = true
-	p.calls.mu.Unlock()
-	p.calls.running.Wait()
+	p.gate.refusing = true
+	p.gate.mu.Unlock()
+	p.gate.running.Wait()
 }
 
 // Busy reports whether a call is in flight that has not timed out.
-func (p *Proxy) Busy() bool { return p.calls.count.Load() > p.calls.late.Load() }
+func (p *Proxy) Busy() bool { return p.gate.count.Load() > p.gate.late.Load() }
 
 // Ended returns the number of calls that have ended.
-func (p *Proxy) Ended() uint64 { return p.calls.ended.Load() }
+func (p *Proxy) Ended() uint64 { return p.gate.ended.Load() }
 
 // Any reports whether a handler can be called, also one that a reload has just removed.
-func (r *Routes) Any() bool { return len(r.uses) > 0 || len(r.former) > 0 }
+func (r *Routes) Any() bool { return len(r.uses) > 0 || len(r.replaced) > 0 }
 
 // Stopping implements [callstream.Handler].
-func (p *Proxy) Stopping() <-chan struct{} { return p.calls.stopping }
+func (p *Proxy) Stopping() <-chan struct{} { return p.gate.stopping }
 
 // gate counts the calls in flight.
 type gate struct {

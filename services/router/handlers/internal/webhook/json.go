@@ -68,14 +68,14 @@ type dialect struct{}
 func (d dialect) Object(m protoreflect.Message, text []byte) error {
 	members, complete := jsonform.Members(make([]jsonform.Member, 0, 8), m, text, maxMembers)
 	if !complete {
-		return InvalidError{"", fmt.Sprintf("has more than %d fields; use %s", maxMembers, names(m))}
+		return InvalidError{"", fmt.Sprintf("has more than %d fields; use %s", maxMembers, fieldNames(m))}
 	}
 	for i, v := range members {
 		switch {
 		case slices.ContainsFunc(members[i+1:], func(later jsonform.Member) bool { return later.Name == v.Name }):
 			continue // the last value counts
 		case v.Proto == nil:
-			return InvalidError{"." + v.Name, unknownField + names(m)}
+			return InvalidError{"." + v.Name, unknownField + fieldNames(m)}
 		case i > 0 && !v.IsNull() && (m.Has(v.Proto) || v.Excluded(m)):
 			return InvalidError{"." + v.Name, "conflicts with another field; set only one of them"}
 		case v.Proto.IsList() && len(v.Value) > maxElements && phx.LongerThan(v.Value, maxElements):
@@ -154,7 +154,7 @@ func checkSyntax(body []byte) error {
 	return InvalidError{"body", fmt.Sprintf("must be JSON: %v at byte %d", syntax, syntax.Offset)}
 }
 
-func names(m protoreflect.Message) string {
+func fieldNames(m protoreflect.Message) string {
 	fields := m.Descriptor().Fields()
 	all := make([]string, fields.Len())
 	for i := range all {

@@ -31,8 +31,8 @@ func WithProgress(ctx context.Context) (context.Context, *Progress) {
 	return context.WithValue(ctx, progressKey{}, p), p
 }
 
-// progressOf begins an attempt. It returns the progress that the caller watches, or else a new one.
-func progressOf(ctx context.Context, path string, connections *pool) *Progress {
+// beginAttempt begins an attempt. It returns the progress that the caller watches, or else a new one.
+func beginAttempt(ctx context.Context, path string, connections *pool) *Progress {
 	p, watched := ctx.Value(progressKey{}).(*Progress)
 	if watched && p.pool == nil {
 		p.path, p.pool = path, connections

@@ -36,10 +36,10 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	size := int64(len(body))
 	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) // PHP sends the byte order mark of a source file
 	if !success || isPage(body) {
-		body = []byte(c.login().Hide(at.settings.Headers.Hide(string(body))))
+		body = []byte(c.basicAuth().Hide(at.settings.Headers.Hide(string(body))))
 	}
 	if decides(into) {
-		c.gate.observe(ctx, c.cfg.Log, resp, body)
+		c.gateway.observe(ctx, c.cfg.Log, resp, body)
 	}
 	switch {
 	case at.Optional && resp.StatusCode == http.StatusNotFound:
@@ -54,7 +54,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 		return InvalidError{"body", fmt.Sprintf("must be JSON, but POST %s returned %s", at.path, summary(body))}
 	case !decides(into):
 		return c.acknowledge(ctx, at, resp.StatusCode, body)
-	case cut(resp, body):
+	case mayBeCut(resp, body):
 		return status.Errorf(codes.Unavailable, "POST %s: the response may be cut: it has neither Content-Length nor complete JSON; respond with {} or status 204", at.path)
 	case emptyForm(resp.StatusCode, body) != "":
 		return c.consent(ctx, at, resp.StatusCode, emptyForm(resp.StatusCode, body))
@@ -70,17 +70,17 @@ func decides(resp proto.Message) bool { return resp.ProtoReflect().Descriptor().
 // readLarge reads up to one byte more than a response may have.
 func (c *Conn) readLarge(ctx context.Context, body io.Reader) ([]byte, error) {
 	select {
-	case c.large <- struct{}{}:
-		defer func() { <-c.large }()
+	case c.largeReads <- struct{}{}:
+		defer func() { <-c.largeReads }()
 		return io.ReadAll(io.LimitReader(body, c.cfg.MaxResponse+1))
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// cut reports whether a body may have ended early. Without a length or chunks, the end of the
+// mayBeCut reports whether a body may have ended early. Without a length or chunks, the end of the
 // response looks like a failure of the connection, so only complete JSON proves it.
-func cut(resp *http.Response, body []byte) bool {
+func mayBeCut(resp *http.Response, body []byte) bool {
 	if resp.ProtoMajor > 1 || resp.ContentLength >= 0 || len(resp.TransferEncoding) > 0 || !resp.Close {
 		return false
 	}

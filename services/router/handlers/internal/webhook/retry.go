@@ -33,14 +33,14 @@ func (r *retries) do(ctx context.Context, once bool, attempt func() error) error
 	backoff := wait.Backoff{First: initialBackoff, Max: maxBackoff, Factor: backoffFactor, Shorter: 0.2, Longer: 0.2}
 	for n := 1; ; n++ {
 		err := attempt()
-		if !r.allow(err) || once || n == maxAttempts || !wait.Sleep(ctx, backoff.Next()) {
+		if !r.record(err) || once || n == maxAttempts || !wait.Sleep(ctx, backoff.Next()) {
 			return err
 		}
 	}
 }
 
-// allow records the result of an attempt, and reports whether another one may follow.
-func (r *retries) allow(err error) bool {
+// record records the result of an attempt, and reports whether another one may follow.
+func (r *retries) record(err error) bool {
 	if errors.As(err, new(UnsentError)) { // it was no load for the backend
 		return true
 	}

@@ -31,13 +31,13 @@ const (
 // fails, and nothing shows whether it was processed. So calls share connections only while the
 // backend has proved that it keeps an idle one for longer than the pool does.
 type reuse struct {
-	mu      sync.Mutex // guards the fields below
-	proved  bool
-	testing bool      // a witness exists
-	due     time.Time // of the next witness while the proof holds
-	barred  time.Time // no witness before this time
-	losses  int       // that have caused a penalty, in a row
-	idle    idleConn  // the witness after its response, or nil
+	mu          sync.Mutex // guards the fields below
+	proved      bool
+	hasWitness  bool      // a witness exists
+	nextWitness time.Time // of the next witness while the proof holds
+	barredUntil time.Time // no witness before this time
+	losses      int       // that have caused a penalty, in a row
+	idle        idleConn  // the witness after its response, or nil
 }
 
 // idleConn is the part of [http.ClientConn] that a witness needs.
@@ -52,8 +52,8 @@ func (r *reuse) next(now time.Time) usage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case !r.testing && !now.Before(r.barred) && (!r.proved || !now.Before(r.due)):
-		r.testing, r.due = true, now.Add(renewTime)
+	case !r.hasWitness && !now.Before(r.barredUntil) && (!r.proved || !now.Before(r.nextWitness)):
+		r.hasWitness, r.nextWitness = true, now.Add(renewTime)
 		return witness
 	case r.proved:
 		return shared
@@ -65,7 +65,7 @@ func (r *reuse) next(now time.Time) usage {
 func (r *reuse) closed(how usage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.testing = r.testing && how != witness
+	r.hasWitness = r.hasWitness && how != witness
 }
 
 // responded takes over a new connection after its response.
@@ -97,7 +97,7 @@ func (r *reuse) conclude() {
 	}
 	kept, now := conn.Err() == nil, time.Now()
 	r.mu.Lock()
-	r.proved, r.testing = kept && !now.Before(r.barred), false
+	r.proved, r.hasWitness = kept && !now.Before(r.barredUntil), false
 	r.mu.Unlock()
 	_ = conn.Close() // it has no call
 }
@@ -108,13 +108,13 @@ func (r *reuse) failed(lost bool, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proved = false
-	if !lost || now.Before(r.barred) {
+	if !lost || now.Before(r.barredUntil) {
 		return
 	}
-	if now.Sub(r.barred) > maxPenalty {
+	if now.Sub(r.barredUntil) > maxPenalty {
 		r.losses = 0
 	}
 	penalty := wait.Backoff{First: minPenalty, Max: maxPenalty, Factor: 4, Failures: r.losses}
-	r.barred = now.Add(penalty.Next())
+	r.barredUntil = now.Add(penalty.Next())
 	r.losses++
 }

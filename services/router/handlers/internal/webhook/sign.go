@@ -14,8 +14,8 @@ import (
 // minSecret is the minimum size of a key in the Standard Webhooks specification, in bytes.
 const minSecret = 24
 
-// prefix begins a secret in that specification.
-const prefix = "whsec_"
+// secretPrefix begins a secret in that specification.
+const secretPrefix = "whsec_"
 
 // Secrets are the keys that sign requests. There are two while one replaces the other.
 type Secrets [][]byte
@@ -26,7 +26,7 @@ func ParseSecrets(texts []string) (Secrets, error) {
 	var keys Secrets
 	number := 0
 	for _, text := range texts {
-		for encoded := range strings.SplitSeq(strings.TrimPrefix(strings.TrimSpace(text), prefix), prefix) {
+		for encoded := range strings.SplitSeq(strings.TrimPrefix(strings.TrimSpace(text), secretPrefix), secretPrefix) {
 			found := readings(strings.TrimRight(encoded, ", \t\r\n"))
 			number++
 			if found == nil {

@@ -63,14 +63,14 @@ type endpoint struct {
 
 // Conn calls one backend. All methods may be called concurrently.
 type Conn struct {
-	cfg     Config
-	base    *url.URL
-	urls    map[string]*url.URL // by path, with and without a final slash
-	pool    pool
-	retries retries
-	large   chan struct{} // has an element for each large response that is being read
-	gate    gate
-	loose   steps.Loose
+	cfg        Config
+	base       *url.URL
+	urls       map[string]*url.URL // by path, with and without a final slash
+	pool       pool
+	retries    retries
+	largeReads chan struct{} // has an element for each large response that is being read
+	gateway    gatewayDetector
+	loose      steps.Loose
 }
 
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.
@@ -87,7 +87,7 @@ func New(base *url.URL, cfg Config) *Conn {
 			urls[path] = to
 		}
 	}
-	return &Conn{cfg: cfg, base: base, urls: urls, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, large: make(chan struct{}, largeResponses)}
+	return &Conn{cfg: cfg, base: base, urls: urls, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, largeReads: make(chan struct{}, largeResponses)}
 }
 
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
@@ -121,13 +121,13 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 	h := make(http.Header, 8)
 	h["User-Agent"] = userAgent
 	if connect, ok := req.(*handlerv1.ConnectRequest); ok {
-		forward(h, connect.GetInfo())
+		addClientHeaders(h, connect.GetInfo())
 	}
 	h["Content-Type"] = jsonType
 	h["Accept"] = jsonType // otherwise Laravel and Rails redirect to their login page
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	maps.Copy(h, at.settings.Headers) // after the headers of the client, which must not replace these
-	maps.Copy(h, c.login())
+	maps.Copy(h, c.basicAuth())
 	id := "msg_" + rand.Text()
 	if at.Durable {
 		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
@@ -136,8 +136,8 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 	return h
 }
 
-// login returns the header for the user and the password in the URL, or nil.
-func (c *Conn) login() Headers {
+// basicAuth returns the header for the user and the password in the URL, or nil.
+func (c *Conn) basicAuth() Headers {
 	user := c.base.User
 	if user == nil {
 		return nil
@@ -148,9 +148,9 @@ func (c *Conn) login() Headers {
 	return Headers(h)
 }
 
-// forward adds the chosen cookies and headers of a client, so that the session middleware of
+// addClientHeaders adds the chosen cookies and headers of a client, so that the session middleware of
 // the backend finds them. A value that HTTP does not allow is only in the body.
-func forward(h http.Header, info *handlerv1.ConnectInfo) {
+func addClientHeaders(h http.Header, info *handlerv1.ConnectInfo) {
 	set := func(name, value string) {
 		if value != "" && !strings.ContainsFunc(value, unicode.IsControl) {
 			h.Set(name, value)
@@ -176,7 +176,7 @@ func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body [
 	}
 	span := beginSpan(ctx, at, &req)
 	var result error
-	sent, err := c.pool.send(ctx, &req, progressOf(ctx, at.path, &c.pool), func(resp *http.Response) {
+	sent, err := c.pool.send(ctx, &req, beginAttempt(ctx, at.path, &c.pool), func(resp *http.Response) {
 		span.responded(resp)
 		result = c.receive(ctx, at, resp, into)
 	})

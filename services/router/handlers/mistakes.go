@@ -17,56 +17,56 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// doubt is a kind of valid response that is probably a mistake. Only the developer knows, so Skein follows the
+// mistake is a kind of valid response that is probably a mistake. Only the developer knows, so Skein follows the
 // response, and names it. The texts quote no response, because it can contain anything.
-type doubt struct{ what, meaning, advice string }
+type mistake struct{ what, meaning, advice string }
 
 const howToReject = `return {"rejection": {"reason": "..."}}`
 
 //nolint:gochecknoglobals // a constant table
 var (
-	errorReplyToJoin = &doubt{
+	errorReplyToJoin = &mistake{
 		`its reply has the status "error" and a response, like the error reply to a push`,
 		"The client was admitted, because the reply of a join is only data.",
 		"To reject a join, " + howToReject + ". With strict: true, a join with such a reply fails.",
 	}
-	refusalInJoinReply = &doubt{
+	refusalInJoinReply = &mistake{
 		`its reply reads like a refusal, such as {"status": "error"} or {"ok": false}`,
 		"The client was admitted, because the reply of a join is only data.",
 		"To reject a join, " + howToReject + ". If the reply is meant as data, put it into a field of your own.",
 	}
-	refusalInPushReply = &doubt{
+	refusalInPushReply = &mistake{
 		`its reply has no status, and a response that reads like a refusal, such as {"error": "..."}`,
 		"The sender received ok, so it takes its message for accepted.",
 		"To reject a push, " + howToReject + `. If the response is meant as data, set the status of the reply to "ok".`,
 	}
-	numberAsStatus = &doubt{
+	numberAsStatus = &mistake{
 		"the status of its reply is a number, like a status of HTTP",
 		`Clients wait for "ok" or "error", so phoenix.js calls neither receiver, and does not time out.`,
 		`Set the status to "ok" or "error".`,
 	}
-	refusedEvents = &doubt{
+	refusedEvents = &mistake{
 		`its status is 2xx, but its body reads like a failure, such as {"error": "..."} or {"ok": false}`,
 		"The status has acknowledged the events, so Skein does not send them again.",
 		"To receive the events again, respond with status 500. Otherwise respond with {} or status 204.",
 	}
-	ignoredMessages = &doubt{
+	ignoredMessages = &mistake{
 		"it has broadcasts or pushes",
 		"Nobody has received them, because Skein ignores the body of this response.",
 		"Publish these messages with the API. Only the response to a push can have broadcasts.",
 	}
-	unknownFields = &doubt{
+	unknownFields = &mistake{
 		"it has fields that the response of this method lacks",
 		"Skein has ignored these fields. If one was a rejection, the call has succeeded instead.",
 		"Return the message type of this method, such as JoinResponse from Join. " +
 			"If the handler has the protos of a later release, upgrade Skein.",
 	}
-	encodedTwice = &doubt{
+	encodedTwice = &mistake{
 		"the payload of a broadcast is a string that contains JSON",
 		"Clients receive a string instead of an object. A publish with this payload would be rejected.",
 		"Encode the payload only once.",
 	}
-	idleKey = &doubt{
+	ineffectiveKey = &mistake{
 		"a broadcast has an idempotency_key, but no history stores it",
 		"The key has no effect, so clients also receive duplicates. A publish with this key would be rejected.",
 		"Set history in the namespace of the broadcast's topic, and do not let the event skip it. Or omit the key.",
@@ -91,65 +91,65 @@ func (s source) String() string {
 	return text
 }
 
-// doubtTime is how long a doubtful response is reported, and the time between two log lines about it.
-const doubtTime = 10 * time.Minute
+// reportTime is how long a doubtful response is reported, and the time between two log lines about it.
+const reportTime = 10 * time.Minute
 
-// doubts remembers the recent doubtful responses. All methods may be called concurrently.
-type doubts struct {
+// recentMistakes remembers the recent doubtful responses. All methods may be called concurrently.
+type recentMistakes struct {
 	log *slog.Logger
 
 	mu     sync.Mutex // guards recent
-	recent map[sighting]*sightings
+	recent map[sightingKey]*sightings
 }
 
-type sighting struct {
-	doubt *doubt
-	from  source
+type sightingKey struct {
+	mistake *mistake
+	from    source
 }
 
 type sightings struct {
-	count  int // without a pause of doubtTime
+	count  int // without a pause of reportTime
 	latest time.Time
 	lines  loglimit.Allowance
 }
 
-// add records a response, unless d is nil.
-func (ds *doubts) add(ctx context.Context, d *doubt, from source) {
-	if d != nil && ds.count(sighting{d, from}, time.Now()) {
-		ds.log.WarnContext(ctx, "response of a handler is probably a mistake",
-			"call", from.String(), "problem", d.what, "effect", d.meaning, "fix", d.advice)
+// add records a response, unless m is nil.
+func (ms *recentMistakes) add(ctx context.Context, m *mistake, from source) {
+	if m != nil && ms.record(sightingKey{m, from}, time.Now()) {
+		ms.log.WarnContext(ctx, "response of a handler is probably a mistake",
+			"call", from.String(), "problem", m.what, "effect", m.meaning, "fix", m.advice)
 	}
 }
 
-// count reports whether to log the sighting.
-func (ds *doubts) count(s sighting, now time.Time) bool {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	if known := ds.recent[s]; known == nil || now.Sub(known.latest) >= doubtTime {
-		ds.forget(now)
-		ds.recent[s] = &sightings{}
+// record reports whether to log the sighting.
+func (ms *recentMistakes) record(s sightingKey, now time.Time) bool {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if known := ms.recent[s]; known == nil || now.Sub(known.latest) >= reportTime {
+		ms.forget(now)
+		ms.recent[s] = &sightings{}
 	}
-	seen := ds.recent[s]
+	seen := ms.recent[s]
 	seen.count, seen.latest = seen.count+1, now
-	return seen.lines.Take(now, doubtTime, 1)
+	return seen.lines.Take(now, reportTime, 1)
 }
 
 // forget removes the old sightings. The caller holds mu.
-func (ds *doubts) forget(now time.Time) {
-	maps.DeleteFunc(ds.recent, func(_ sighting, s *sightings) bool { return now.Sub(s.latest) >= doubtTime })
+func (ms *recentMistakes) forget(now time.Time) {
+	maps.DeleteFunc(ms.recent, func(_ sightingKey, s *sightings) bool { return now.Sub(s.latest) >= reportTime })
 }
 
 // findings has a note for each recent kind of response and its source.
-func (ds *doubts) findings() (all []*adminv1.Finding) {
-	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	ds.forget(time.Now())
-	for s, seen := range ds.recent {
-		text := fmt.Sprintf("the response to %s is probably a mistake: %s", s.from, s.doubt.what)
+func (ms *recentMistakes) findings() (all []*adminv1.Finding) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.forget(time.Now())
+	for s, seen := range ms.recent {
+		text := fmt.Sprintf("the response to %s is probably a mistake: %s", s.from, s.mistake.what)
 		all = append(all, checks.DoubtfulResponse.Finding(checks.Details{
-			Subject: text, Text: text, Advice: s.doubt.advice,
+			Subject: text, Text: text, Advice: s.mistake.advice,
 			Meaning: fmt.Sprintf("%s Such responses: %d, the latest %s ago.",
-				s.doubt.meaning, seen.count, time.Since(seen.latest).Round(time.Second)),
+				s.mistake.meaning, seen.count, time.Since(seen.latest).Round(time.Second)),
 		}))
 	}
 	slices.SortFunc(all, func(a, b *adminv1.Finding) int { return cmp.Compare(a.GetText(), b.GetText()) })

@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	gateTime     = 10 * time.Minute // how long a log line counts
-	maxGateLines = 8                // in gateTime
+	gatewayLogTime  = 10 * time.Minute // how long a log line counts
+	maxGatewayLines = 8                // in gatewayLogTime
 )
 
-// gate notices that something in front of the handler rejects its calls, such as the host check
+// gatewayDetector notices that something in front of the handler rejects its calls, such as the host check
 // of a framework or the login of a platform. The status is the same as for a decision of the
 // application, so only a body without a reason points to it.
-type gate struct {
+type gatewayDetector struct {
 	calls steps.Counter // a call has worked if the handler itself has responded
 	lines loglimit.Limiter
 }
 
-// observe records a response. It logs each kind of suspicious rejection once in gateTime.
-func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Response, body []byte) {
+// observe records a response. It logs each kind of suspicious rejection once in gatewayLogTime.
+func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *http.Response, body []byte) {
 	rejects := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
 	csrf := rejects && bytes.Contains(body, []byte("CSRF"))
 	switch {
 	case csrf, rejects && (reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""): // API Gateway of AWS sends JSON
 		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
 		g.calls.Failed("no reason", func() string { return text })
-		if !g.lines.Allow(text, loglimit.Rule{Interval: gateTime, Keys: maxGateLines}) {
+		if !g.lines.Allow(text, loglimit.Rule{Interval: gatewayLogTime, Keys: maxGatewayLines}) {
 			return
 		}
 		if csrf {
@@ -50,7 +50,7 @@ func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Respons
 // Otherwise it returns "".
 func (c *Conn) Blocked() string {
 	var calls steps.Summary
-	calls.Add(c.gate.calls.Report())
+	calls.Add(c.gateway.calls.Report())
 	cause, _ := calls.Fails()
 	return cause.Example
 }
