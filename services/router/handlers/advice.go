@@ -21,7 +21,8 @@ func adviceForTimeout(problem string, uses []string) string {
 			"timeout of the namespace, or move the slow work to a job."
 	}
 	advice := "It is reachable, but slow."
-	if slices.ContainsFunc(uses, func(use string) bool { return use != usedForSockets && use != usedForEvents }) {
+	isNamespace := func(use string) bool { return use != usedForSockets && use != usedForEvents }
+	if slices.ContainsFunc(uses, isNamespace) {
 		advice += " " + raiseTimeout
 	}
 	if slices.Contains(uses, usedForSockets) {

@@ -43,7 +43,11 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
 		f.backend.unreachable.Store(unsent)
 		pause := backoff.Next()
-		if !unsent || !f.kind.Resent || f.stayedOpen || time.Until(f.ticket.Latest) < pause || !wait.Sleep(ctx, pause) {
+		mayResend := unsent && f.kind.Resent && !f.stayedOpen
+		if !mayResend || time.Until(f.ticket.Latest) < pause {
+			return err
+		}
+		if !wait.Sleep(ctx, pause) {
 			return err
 		}
 		f.resent = true
@@ -53,12 +57,14 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 
 // timed makes one attempt. A gRPC backend learns the deadline, so it gets more time only if it has needed that.
 func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
-	switch o := f.overtime; {
-	case o == nil || f.ticket.Overtime == 0:
-	case o.entry != nil && f.backend.overHTTP:
-		return f.withEntryOvertime(ctx, attempt)
-	case f.backend.overHTTP || f.ticket.Retry():
-		return f.withOvertime(ctx, attempt)
+	mayStayOpen := f.overtime != nil && f.ticket.Overtime != 0
+	if mayStayOpen {
+		switch {
+		case f.overtime.entry != nil && f.backend.overHTTP:
+			return f.withEntryOvertime(ctx, attempt)
+		case f.backend.overHTTP || f.ticket.Retry():
+			return f.withOvertime(ctx, attempt)
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)
 	defer cancel()
@@ -70,14 +76,16 @@ func (f *flight) end(ctx context.Context, err error) error {
 	if f.stayedOpen {
 		return f.endLate(ctx, err)
 	}
-	outcome, took := outcomeOf(ctx, err), time.Since(f.sent)
+	outcome := outcomeOf(ctx, err)
+	took := time.Since(f.sent)
 	load := outcome.load(err)
 	early := outcome == timeout && took < f.ticket.Timeout/2
 	if f.resent || early { // not the time of the work
 		load = schedule.Failed
 	}
 	if o := f.overtime; o != nil {
-		o.late, o.nearlyLate = outcome == timeout && !early, took >= f.edgeTimeout()*9/10
+		o.late = outcome == timeout && !early
+		o.nearlyLate = took >= f.edgeTimeout()*9/10
 		o.unanswered = o.late
 	}
 	retryAfter := f.backend.queue.done(f.ticket, load)
@@ -88,14 +96,18 @@ func (f *flight) end(ctx context.Context, err error) error {
 // recordHealth records what a result says about the health of the backend, and returns the error for the edge.
 // retryAfter applies if the backend was busy.
 func (f *flight) recordHealth(ctx context.Context, err error, retryAfter time.Duration) error {
-	b, outcome, class := f.backend, outcomeOf(ctx, err), f.kind.Class
-	if (class == turns.Push || class == turns.Join) && b.foundTooLarge(f.ticket.Bytes-callOverhead, err) {
+	b := f.backend
+	outcome := outcomeOf(ctx, err)
+	class := f.kind.Class
+	hasClientPayload := class == turns.Push || class == turns.Join
+	if hasClientPayload && b.foundTooLarge(f.ticket.Bytes-callOverhead, err) {
 		// The client has chosen the size, so the failure says nothing about the health of the backend.
 		return status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
 	}
 	b.outage.recordCall(outcome)
 	b.health.recordCall(ctx, outcome, err)
-	if (outcome == crashed || outcome == invalidResponse) && class != turns.Background {
+	faulty := outcome == crashed || outcome == invalidResponse
+	if faulty && class != turns.Background {
 		b.health.recordCrash(err)
 	}
 	if err == nil || outcome == skipped {

@@ -190,7 +190,8 @@ func (b *backend) connection() (transport, error) {
 func (b *backend) close() {
 	b.mu.Lock()
 	conn := b.conn
-	b.conn, b.closed = nil, true
+	b.conn = nil
+	b.closed = true
 	b.mu.Unlock()
 	if conn != nil {
 		_ = conn.Close() // it has nothing to flush

@@ -44,7 +44,8 @@ func (bs *backends) hold(target string) (_ *backend, release func()) {
 	return h.backend, func() {
 		bs.mu.Lock()
 		defer bs.mu.Unlock()
-		h.calls, h.used = h.calls-1, true
+		h.calls--
+		h.used = true
 	}
 }
 
@@ -57,14 +58,18 @@ func (bs *backends) getOrAdd(target string) *heldBackend {
 }
 
 func (bs *backends) newBackend(target string) *backend {
-	deps, shown := bs.deps, conf.Redact(target)
+	deps := bs.deps
+	shown := conf.Redact(target)
 	routes := func() *Routes { return deps.Routes().forTarget(target) }
 	base, overHTTP := httpURL(target)
 	dial := func() (transport, error) {
 		if overHTTP {
 			return webhook.New(base, webhook.Config{
-				Settings: func() *webhook.Settings { return &routes().requests },
-				TLS:      deps.TLS, Dial: deps.Limiter.Dial, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
+				Settings:    func() *webhook.Settings { return &routes().requests },
+				TLS:         deps.TLS,
+				Dial:        deps.Limiter.Dial,
+				MaxResponse: MaxResponse,
+				Log:         deps.Log.With("handler", shown),
 				Ignored: func(ctx context.Context, kind *callstream.Kind, body []byte) {
 					bs.mistakes.add(ctx, mistakeInBody(kind, body), source{kind: kind, target: target})
 				},
@@ -74,8 +79,12 @@ func (bs *backends) newBackend(target string) *backend {
 		return grpcTransport{conn, routes}, err
 	}
 	return &backend{
-		target: shown, overHTTP: overHTTP, dial: dial, queue: newQueue(func() schedule.Limits { return deps.Routes().limits }), closed: bs.closed,
-		health: &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
+		target:   shown,
+		overHTTP: overHTTP,
+		dial:     dial,
+		queue:    newQueue(func() schedule.Limits { return deps.Routes().limits }),
+		closed:   bs.closed,
+		health:   &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
 	}
 }
 
@@ -85,7 +94,8 @@ func (bs *backends) run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
-		for _, b := range bs.followRoutes(ctx, &watches) {
+		removed := bs.followRoutes(ctx, &watches)
+		for _, b := range removed {
 			b.close()
 		}
 		wait.For(ctx, ticker.C)
@@ -107,7 +117,8 @@ func (bs *backends) followRoutes(ctx context.Context, watches *sync.WaitGroup) (
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	for target := range uses {
-		if h := bs.getOrAdd(target); h.stopChecks == nil {
+		h := bs.getOrAdd(target)
+		if h.stopChecks == nil {
 			watching, stopChecks := context.WithCancel(ctx)
 			h.stopChecks = stopChecks
 			watches.Go(func() { h.watch(watching) })
@@ -118,7 +129,8 @@ func (bs *backends) followRoutes(ctx context.Context, watches *sync.WaitGroup) (
 			h.stopChecks()
 			h.stopChecks = nil
 		}
-		if h.stopChecks == nil && h.calls == 0 && !h.used {
+		obsolete := h.stopChecks == nil && h.calls == 0 && !h.used
+		if obsolete {
 			delete(bs.byTarget, target)
 			removed = append(removed, h.backend)
 		}

@@ -51,7 +51,8 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 	earlier := map[string]int{} // by topic
 	for _, b := range all {
 		p.reviewBroadcast(ctx, from.caller, b)
-		m, key := from.broadcast(b), b.GetIdempotencyKey()
+		m := from.broadcast(b)
+		key := b.GetIdempotencyKey()
 		if key == "" && from.scopedKey != "" {
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
@@ -94,9 +95,14 @@ func (p *Proxy) countBroadcast(ctx context.Context, from *handlerv1.Caller, topi
 }
 
 func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {
-	m := &meshv1.Broadcast{Topic: destination(o.caller, b), Event: b.GetEvent().GetName(), Encoding: meshv1.Encoding_ENCODING_JSON}
+	m := &meshv1.Broadcast{
+		Topic:    destination(o.caller, b),
+		Event:    b.GetEvent().GetName(),
+		Encoding: meshv1.Encoding_ENCODING_JSON,
+	}
 	if payload := b.GetEvent().GetPayload(); isBinary(payload) {
-		m.Payload, m.Encoding = payload.GetBinary(), meshv1.Encoding_ENCODING_BINARY
+		m.Payload = payload.GetBinary()
+		m.Encoding = meshv1.Encoding_ENCODING_BINARY
 	} else {
 		m.Payload = []byte(cmp.Or(payload.GetJson(), "{}"))
 	}

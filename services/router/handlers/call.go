@@ -73,7 +73,8 @@ func callBackend[Req, Resp any](
 	if ticket == nil {
 		ticket = c.newTicket(ctx)
 	}
-	if decided := b.queue.submit(ticket); decided != nil {
+	decided := b.queue.submit(ticket)
+	if decided != nil {
 		if c.kind.Outlives { // edges before 0.4.0 give it up after the timeout of its namespace
 			ctx = context.WithoutCancel(ctx)
 		}
@@ -89,7 +90,8 @@ func callBackend[Req, Resp any](
 	f.counts = c.metrics.begin(c.kind.Label, b.target)
 	var resp *Resp
 	err = f.send(ctx, func(ctx context.Context) (err error) {
-		resp, err = invoke(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, ctx, req)
+		stub := client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}
+		resp, err = invoke(stub, ctx, req)
 		return err
 	})
 	if rejection := rejectionOf(err); rejection != nil && rules.reject != nil {
@@ -118,21 +120,28 @@ func (c call) edgeTimeout() time.Duration { return min(cmp.Or(c.edge.Timeout, c.
 func (c call) newTicket(ctx context.Context) *schedule.Call {
 	timeout := c.edgeTimeout()
 	ticket := &schedule.Call{
-		Class: c.kind.Class, Kind: schedule.Kind{Method: c.kind.Label, Topics: c.topics}, Bytes: callOverhead + proto.Size(c.edge.Request),
+		Class:   c.kind.Class,
+		Kind:    schedule.Kind{Method: c.kind.Label, Topics: c.topics},
+		Bytes:   callOverhead + proto.Size(c.edge.Request),
 		Caller:  callstream.CallerOf(c.edge.Request, c.routes().settings.TenantClaim),
-		Timeout: timeout, Latest: time.Now().Add(c.kind.Patience(timeout) - c.edge.Waited),
+		Timeout: timeout,
+		Latest:  time.Now().Add(c.kind.Patience(timeout) - c.edge.Waited),
 	}
 	if !c.routes().settings.Compatibility.EndsCallsAtTimeout() {
 		ticket.Overtime = schedule.Overtime
 	}
-	if deadline, unary := ctx.Deadline(); unary && c.kind.Repeatable && !c.kind.Outlives { // an edge before 0.4.0 cannot wait longer
+	deadline, unary := ctx.Deadline()
+	endsAtDeadline := unary && c.kind.Repeatable && !c.kind.Outlives
+	if endsAtDeadline {
 		ticket.Latest = deadline.Add(-timeout / 2)
 	}
 	if push, ok := c.edge.Request.(*handlerv1.PushRequest); ok {
 		ticket.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
-		ticket.Live, ticket.Behind = push.GetKey() == "", c.edge.Behind
+		ticket.Live = push.GetKey() == ""
+		ticket.Behind = c.edge.Behind
 		ticket.Timeout = c.timeout // its broadcasts are published even if the edge has less time
-		ticket.Channel = schedule.Channel{Connection: push.GetCaller().GetConnectionId(), Topic: push.GetCaller().GetTopic()}
+		caller := push.GetCaller()
+		ticket.Channel = schedule.Channel{Connection: caller.GetConnectionId(), Topic: caller.GetTopic()}
 	}
 	return ticket
 }
@@ -152,8 +161,11 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 			retryAfter = <-decided
 		}
 	case <-ctx.Done():
-		if !b.queue.withdraw(ticket) && <-decided == 0 {
-			b.queue.done(ticket, schedule.Failed)
+		if !b.queue.withdraw(ticket) {
+			hasSlot := <-decided == 0
+			if hasSlot {
+				b.queue.done(ticket, schedule.Failed)
+			}
 		}
 		c.metrics.count(ctx, c.kind.Label, b.target, cancelled)
 		return status.FromContextError(ctx.Err()).Err()
@@ -166,5 +178,6 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 		return status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}
 	c.metrics.count(ctx, c.kind.Label, b.target, refused)
-	return callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
+	return callstream.WithRetry(status.Newf(codes.ResourceExhausted,
+		"handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
 }

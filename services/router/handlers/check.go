@@ -47,7 +47,8 @@ func within(path string, err error) error {
 
 func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {
 	code := resp.GetRejection().GetHttpStatus()
-	if code != 0 && (code < 400 || code > 599) {
+	isError := code >= 400 && code <= 599
+	if code != 0 && !isError {
 		return invalidField("rejection.http_status", "must be 400 to 599, got %d", code)
 	}
 	dropNullClaims(resp)
@@ -66,7 +67,8 @@ func dropNullClaims(resp *handlerv1.ConnectResponse) {
 		return
 	}
 	for _, name := range []string{"exp", "nbf", grant.UserClaim} {
-		if claims := []byte(resp.GetClaims()); string(phx.Members(claims, name)[0]) == "null" {
+		claims := []byte(resp.GetClaims())
+		if string(phx.Members(claims, name)[0]) == "null" {
 			resp.Claims = string(phx.WithMember(claims, name, nil))
 		}
 	}

@@ -29,7 +29,8 @@ func (c call) events(
 				wait.For(limited, c.gate.stopping)
 			}
 		}()
-		ctx, c.timeout = limited, min(asked, maxEventsTimeout)
+		ctx = limited
+		c.timeout = min(asked, maxEventsTimeout)
 	}
 	return forward(ctx, c, req, client.HandleEvents,
 		responseRules[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})

@@ -120,9 +120,14 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	}
 	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
 	p := &Proxy{
-		routes: deps.Routes, metrics: m, mistakes: mistakes,
-		backends: &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}},
-		publish:  deps.Publish, delivery: deps.Delivery, log: deps.Log, certificates: deps.Certificates,
+		routes:       deps.Routes,
+		metrics:      m,
+		mistakes:     mistakes,
+		backends:     &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}},
+		publish:      deps.Publish,
+		delivery:     deps.Delivery,
+		log:          deps.Log,
+		certificates: deps.Certificates,
 	}
 	p.gate.stopping = make(chan struct{})
 	return p, p.observe(deps.Meter)
@@ -208,19 +213,26 @@ func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.
 }
 
 // CheckOrigin implements skein.handler.v1.
-func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
+func (p *Proxy) CheckOrigin(
+	ctx context.Context, req *handlerv1.CheckOriginRequest,
+) (*handlerv1.CheckOriginResponse, error) {
 	return callstream.ServeUnary[handlerv1.CheckOriginResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (c call) checkOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
-	return forward(ctx, c, req, client.CheckOrigin, responseRules[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+func (c call) checkOrigin(
+	ctx context.Context, req *handlerv1.CheckOriginRequest,
+) (*handlerv1.CheckOriginResponse, error) {
+	rules := responseRules[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
 			return &handlerv1.CheckOriginResponse{Rejection: rejection}
 		},
-	})
+	}
+	return forward(ctx, c, req, client.CheckOrigin, rules)
 }
 
 // HandleEvents implements skein.handler.v1. Presence instances call it.
-func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
+func (p *Proxy) HandleEvents(
+	ctx context.Context, req *handlerv1.HandleEventsRequest,
+) (*handlerv1.HandleEventsResponse, error) {
 	return callstream.ServeUnary[handlerv1.HandleEventsResponse](ctx, p, &callstream.Call{Request: req})
 }

@@ -33,7 +33,8 @@ func (d Deps) dial(target string, routes func() *Routes) (*grpc.ClientConn, erro
 	if d.DialWith == nil {
 		return d.Dial(target)
 	}
-	return d.DialWith(target, grpc.WithPerRPCCredentials(sentMetadata(func() map[string]string { return routes().metadata })))
+	current := sentMetadata(func() map[string]string { return routes().metadata })
+	return d.DialWith(target, grpc.WithPerRPCCredentials(current))
 }
 
 // sentMetadata has the form of credentials, because these also reach the health checks that gRPC

@@ -69,12 +69,17 @@ func (h *backendHealth) recordCall(ctx context.Context, o outcome, err error) {
 	switch o {
 	case answered:
 		h.current.succeeded++
-		h.works, h.faulty = true, false
+		h.works = true
+		h.faulty = false
 	case timeout, unavailable, overloaded, crashed, invalidResponse:
 		h.current.failed++
-		h.problem, h.cause = reasonOf(err), o
+		h.problem = reasonOf(err)
+		h.cause = o
 		h.ownError = errors.As(err, new(reachedError)) && status.Code(err) != codes.Unimplemented
-		h.works, h.faulty = false, h.faulty || o == crashed || o == invalidResponse
+		h.works = false
+		if o == crashed || o == invalidResponse {
+			h.faulty = true
+		}
 	case cancelled, unconfigured, skipped, refused:
 		return
 	}
@@ -89,7 +94,8 @@ func (h *backendHealth) recordCrash(err error) {
 		h.crashes = 0
 	}
 	h.crashes++
-	h.crashedAt, h.crashReason = time.Now(), reasonOf(err)
+	h.crashedAt = time.Now()
+	h.crashReason = reasonOf(err)
 }
 
 // recordCheck records the result of a health check.
@@ -100,7 +106,9 @@ func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 	switch {
 	case err != nil:
 		h.current.failed++
-		h.problem, h.cause, h.works = reasonOf(err), unavailable, false
+		h.problem = reasonOf(err)
+		h.cause = unavailable
+		h.works = false
 		h.ownError = false
 	case h.checkFailed: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
@@ -119,23 +127,27 @@ func (h *backendHealth) advance(now time.Time) {
 	if now.Sub(h.tallyEnds) >= tallyTime {
 		h.previous = tally{}
 	}
-	h.current, h.tallyEnds = tally{}, now.Add(tallyTime)
+	h.current = tally{}
+	h.tallyEnds = now.Add(tallyTime)
 }
 
 // update logs when the backend begins to fail, and when it recovers. The caller
 // holds mu.
 func (h *backendHealth) update(ctx context.Context) {
-	failed, succeeded := h.current.failed+h.previous.failed, h.current.succeeded+h.previous.succeeded
+	failed := h.current.failed + h.previous.failed
+	succeeded := h.current.succeeded + h.previous.succeeded
 	fails := failed > 0 && failed >= succeeded
+	recovered := !fails && h.works && !h.outageBegan.IsZero()
 	switch {
 	case fails && h.failingSince.IsZero():
 		h.failingSince = time.Now()
 		h.outageBegan = cmp.Or(h.outageBegan, h.failingSince)
 		h.log.WarnContext(ctx, "handler fails", "handler", h.target, "topics", h.topics(), "error", h.problem)
-	case !fails && h.works && !h.outageBegan.IsZero():
+	case recovered:
 		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics(),
 			"after", time.Since(h.outageBegan))
-		h.failingSince, h.outageBegan = time.Time{}, time.Time{}
+		h.failingSince = time.Time{}
+		h.outageBegan = time.Time{}
 	case !fails:
 		h.failingSince = time.Time{}
 	}
@@ -145,9 +157,14 @@ func (h *backendHealth) update(ctx context.Context) {
 func (h *backendHealth) failing() (fails, busy bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	busy = h.cause == overloaded
-	fails = !h.failingSince.IsZero() && (!busy || time.Since(h.tallyEnds) < tallyTime)
-	return fails, fails && busy
+	if h.failingSince.IsZero() {
+		return false, false
+	}
+	if h.cause != overloaded {
+		return true, false
+	}
+	recent := time.Since(h.tallyEnds) < tallyTime
+	return recent, recent
 }
 
 // findings describes the failure of the backend, or else its latest crashes.

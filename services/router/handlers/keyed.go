@@ -122,17 +122,21 @@ func (ps *keyedPushes) remember(p *keyedPush) {
 		p.forgetTimer.Stop()
 		*p.budget -= p.bytes
 	}
-	p.budget, p.bytes = &ps.spareBytes, 0
+	p.bytes = 0
+	p.budget = &ps.spareBytes
 	if p.calls.Unfinished || p.awaited {
 		p.budget = &ps.bytes
 	}
-	if !p.calls.Unfinished && p.last.caller == nil || *p.budget+pushOverhead > maxRemembered {
+	usefulToRetry := p.calls.Unfinished || p.last.caller != nil
+	budgetIsFull := *p.budget+pushOverhead > maxRemembered
+	if !usefulToRetry || budgetIsFull {
 		delete(ps.byKey, p.key)
 		return
 	}
 	p.bytes = pushOverhead + p.once.bytes()
 	// Large results use only half of the memory, so that the pushes themselves are still remembered.
-	if size := proto.Size(p.last.resp) + proto.Size(p.last.caller); *p.budget+size <= maxRemembered/2 {
+	size := proto.Size(p.last.resp) + proto.Size(p.last.caller)
+	if *p.budget+size <= maxRemembered/2 {
 		p.bytes += size
 	} else {
 		p.last = pushResult{}
@@ -160,15 +164,18 @@ func (r pushResult) temporary() bool {
 // succeeded reports whether the handler has accepted the push, and its broadcasts are published.
 func (r pushResult) succeeded() bool {
 	reply := r.resp.GetReply().GetStatus()
-	return r.resp != nil && r.receipt.Failed == nil && (reply == "" || reply == "ok")
+	accepted := reply == "" || reply == "ok"
+	return r.resp != nil && r.receipt.Failed == nil && accepted
 }
 
 // isFor reports whether a caller may receive the result. Two clients without a user can choose the same key, and a
 // response that changes its channel was made for that channel alone.
 func (r pushResult) isFor(caller *handlerv1.Caller) bool {
 	sameSocket := r.caller != nil && r.caller.GetConnectionId() == caller.GetConnectionId()
-	if r.resp.GetAssigns() != "" || r.resp.GetStop() || r.resp.GetPresence() != nil {
+	changesChannel := r.resp.GetAssigns() != "" || r.resp.GetStop() || r.resp.GetPresence() != nil
+	if changesChannel {
 		return sameSocket && r.caller.GetJoinRef() == caller.GetJoinRef()
 	}
-	return r.caller.GetUser() == caller.GetUser() && (sameSocket || caller.GetUser() != "")
+	identified := sameSocket || caller.GetUser() != ""
+	return identified && r.caller.GetUser() == caller.GetUser()
 }

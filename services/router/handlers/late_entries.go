@@ -61,7 +61,8 @@ func (f *flight) withEntryOvertime(ctx context.Context, attempt func(context.Con
 	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	stop := context.AfterFunc(ctx, func() {
-		if time.Since(f.sent) < f.ticket.Timeout/2 || !f.backend.queue.overtaken(f.ticket) {
+		leftEarly := time.Since(f.sent) < f.ticket.Timeout/2
+		if leftEarly || !f.backend.queue.overtaken(f.ticket) {
 			cancel(context.Cause(ctx))
 		}
 	})
@@ -81,7 +82,8 @@ func (e *entry) heldBack() bool {
 
 // tryStayOpen reports whether a call that has timed out stays open, and counts it until [entry.end].
 func (e *entry) tryStayOpen() bool {
-	caller, late := e.caller(), e.late
+	caller := e.caller()
+	late := e.late
 	late.mu.Lock()
 	defer late.mu.Unlock()
 	if caller == "" || late.total.Load() >= maxLateEntries {

@@ -28,12 +28,15 @@ func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv
 			c.metrics.count(ctx, c.kind.Label, b.target, skipped)
 			return &handlerv1.LeaveResponse{}, nil
 		}
-		invoke = func(stub client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {
+		invoke = func(
+			stub client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption,
+		) (*handlerv1.LeaveResponse, error) {
 			if b.leaves.skips(c.topics) { // that became known while it waited
 				return &handlerv1.LeaveResponse{}, errSkipped
 			}
 			resp, err := stub.Leave(ctx, req, opts...)
-			if b.leaves.record(c.topics, err) {
+			missing := b.leaves.record(c.topics, err)
+			if missing {
 				return &handlerv1.LeaveResponse{}, nil
 			}
 			return resp, err
@@ -58,8 +61,9 @@ type missingRoute struct {
 }
 
 type misses struct {
-	inARow        int
-	latest, found time.Time
+	inARow int
+	latest time.Time // of the latest miss
+	found  time.Time // of the latest success
 }
 
 // skips reports whether calls of a namespace should not be sent now.
@@ -74,9 +78,11 @@ func (m *missingRoute) skips(topics string) bool {
 func (m *missingRoute) record(topics string, err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	known, missing := m.byTopics[topics], status.Code(err) == codes.Unimplemented
+	known := m.byTopics[topics]
+	missing := status.Code(err) == codes.Unimplemented
 	if missing {
-		known.inARow, known.latest = known.inARow+1, time.Now()
+		known.inARow++
+		known.latest = time.Now()
 	} else if err == nil {
 		known = misses{found: time.Now()}
 	}

@@ -32,12 +32,16 @@ func (p *Proxy) LoadService() meshv1.HandlerLoadServiceServer {
 }
 
 // GetHandlerLoad implements skein.mesh.v1.
-func (s *handlerLoad) GetHandlerLoad(_ context.Context, req *meshv1.GetHandlerLoadRequest) (*meshv1.GetHandlerLoadResponse, error) {
+func (s *handlerLoad) GetHandlerLoad(
+	_ context.Context, req *meshv1.GetHandlerLoadRequest,
+) (*meshv1.GetHandlerLoadResponse, error) {
 	if err := cluster.CheckID(req.GetEdge()); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
 	}
 	s.handlers.ExpectMoves(movingTime)
-	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.handlers.States(), MovingEdges: s.recordMoving(req.GetEdge(), time.Now())}
+	states := s.handlers.States()
+	movingEdges := s.recordMoving(req.GetEdge(), time.Now())
+	resp := &meshv1.GetHandlerLoadResponse{Handlers: states, MovingEdges: movingEdges}
 	for _, h := range resp.GetHandlers() {
 		h.BusiestTenants = nil
 	}

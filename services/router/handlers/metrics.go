@@ -79,7 +79,8 @@ func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 	ended := c.outcomes[o]
 	if ended == nil {
 		ended = []metric.AddOption{
-			metric.WithAttributes(attribute.String("method", method), attribute.String("target", target), attribute.String("outcome", string(o))),
+			metric.WithAttributes(attribute.String("method", method), attribute.String("target", target),
+				attribute.String("outcome", string(o))),
 		}
 		c.outcomes[o] = ended
 	}
@@ -93,7 +94,9 @@ func (m *metrics) begin(method, target string) *counts {
 	defer m.mu.Unlock()
 	c := m.countsOf(series{method, target})
 	if c.labels == nil {
-		c.labels = []metric.RecordOption{metric.WithAttributes(attribute.String("method", method), attribute.String("target", target))}
+		c.labels = []metric.RecordOption{
+			metric.WithAttributes(attribute.String("method", method), attribute.String("target", target)),
+		}
 	}
 	c.inFlight++
 	return c

@@ -19,7 +19,11 @@ import (
 
 // mistake is a kind of valid response that is probably a mistake. Only the developer knows, so Skein follows the
 // response, and names it. The texts quote no response, because it can contain anything.
-type mistake struct{ what, meaning, advice string }
+type mistake struct {
+	what    string
+	meaning string
+	advice  string
+}
 
 const howToReject = `return {"rejection": {"reason": "..."}}`
 
@@ -115,7 +119,11 @@ type sightings struct {
 
 // add records a response, unless m is nil.
 func (ms *recentMistakes) add(ctx context.Context, m *mistake, from source) {
-	if m != nil && ms.record(sightingKey{m, from}, time.Now()) {
+	if m == nil {
+		return
+	}
+	shouldLog := ms.record(sightingKey{m, from}, time.Now())
+	if shouldLog {
 		ms.log.WarnContext(ctx, "response of a handler is probably a mistake",
 			"call", from.String(), "problem", m.what, "effect", m.meaning, "fix", m.advice)
 	}
@@ -130,7 +138,8 @@ func (ms *recentMistakes) record(s sightingKey, now time.Time) bool {
 		ms.recent[s] = &sightings{}
 	}
 	seen := ms.recent[s]
-	seen.count, seen.latest = seen.count+1, now
+	seen.count++
+	seen.latest = now
 	return seen.lines.Take(now, reportTime, 1)
 }
 

@@ -23,7 +23,8 @@ func (o *outage) recordCall(result outcome) {
 	defer o.mu.Unlock()
 	switch result {
 	case unavailable, crashed:
-		o.failed, o.latest = o.failed+1, time.Now()
+		o.failed++
+		o.latest = time.Now()
 	case answered:
 		o.failed = 0
 	default:

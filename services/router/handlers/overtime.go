@@ -28,7 +28,8 @@ type overtime struct {
 	isCopy bool
 
 	// When the call has ended, late says whether it has had its whole timeout, and stayedOpen whether it has stayed open.
-	late, stayedOpen bool
+	late       bool
+	stayedOpen bool
 	// nearlyLate says that it has used most of the edge's time, which began earlier. Its result may come too late there.
 	nearlyLate bool
 	// unanswered says that it was late and has ended without a response, although the backend may finish it.
@@ -75,8 +76,13 @@ var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 // outlast is called at the timeout, and returns when the call has ended or has to end. progress may be nil.
 func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 	// If the whole backend hangs, no caller is to blame, and each must get in as soon as it recovers.
-	if e := f.overtime.entry; e != nil && (!f.backend.queue.overtaken(f.ticket) || !e.tryStayOpen()) {
-		return
+	if e := f.overtime.entry; e != nil {
+		if !f.backend.queue.overtaken(f.ticket) {
+			return
+		}
+		if !e.tryStayOpen() {
+			return
+		}
 	}
 	// A late call keeps its descriptor, so these calls together leave as many free as they take.
 	closed := f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare())
@@ -88,7 +94,8 @@ func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 		err = progress.Detach()
 	}
 	err = f.end(ctx, err)
-	f.stayedOpen, f.overtime.stayedOpen = true, true
+	f.stayedOpen = true
+	f.overtime.stayedOpen = true
 	f.overtime.onTimeout(err)
 	f.gate.late.Add(1)
 	defer f.gate.late.Add(-1)
@@ -102,14 +109,17 @@ func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 
 // endLate is [flight.end] for a call that has stayed open.
 func (f *flight) endLate(ctx context.Context, err error) error {
-	outcome, retryAfter := outcomeOf(ctx, err), callstream.RetryAfter(err)
+	outcome := outcomeOf(ctx, err)
+	retryAfter := callstream.RetryAfter(err)
 	f.backend.queue.ended(f.ticket, outcome == answered)
 	f.overtime.unanswered = outcome == timeout
 	if outcome == timeout { // its health has counted that
 		return outcome.edgeError(f.backend.target, err, retryAfter)
 	}
 	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
-	if err = f.recordHealth(ctx, err, 0); status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout {
+	err = f.recordHealth(ctx, err, 0)
+	crashedLate := status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout
+	if crashedLate {
 		return callstream.WithRetry(status.New(codes.DeadlineExceeded, status.Convert(err).Message()), retryAfter)
 	}
 	return err

@@ -69,11 +69,13 @@ func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 	}
 
 	edgeWaits := ctx.Err() == nil && !o.late
-	if len(result.resp.GetBroadcasts()) == 0 || !c.edge.Publish && edgeWaits { // an edge of an earlier version publishes them
+	edgePublishes := !c.edge.Publish && edgeWaits
+	if len(result.resp.GetBroadcasts()) == 0 || edgePublishes {
 		return result
 	}
 	result.receipt = from.once.do(ctx, func() callstream.Receipt {
-		return awaitOutcomes(c.publishAll(ctx, from, result.resp.GetBroadcasts()), c.extendWait)
+		outcomes := c.publishAll(ctx, from, result.resp.GetBroadcasts())
+		return awaitOutcomes(outcomes, c.extendWait)
 	})
 	result.resp.Broadcasts = nil
 	if result.receipt.Failed != nil && !edgeWaits {
@@ -89,7 +91,10 @@ var unansweredLines = loglimit.Rule{Interval: time.Minute, Keys: 64} //nolint:go
 
 // warnUnanswered names a push that has timed out, and whose response has not followed.
 func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, err error) {
-	if status.Code(err) == codes.Internal || !c.unansweredLog.Allow(c.topics, unansweredLines) { // a crash has its own line
+	if status.Code(err) == codes.Internal { // a crash has its own line
+		return
+	}
+	if !c.unansweredLog.Allow(c.topics, unansweredLines) {
 		return
 	}
 	c.log.WarnContext(ctx, "push timed out without a late response, so its broadcasts are lost unless a retry succeeds",

@@ -120,12 +120,18 @@ func (q *queue) decide(now time.Time) {
 		decided <- d.RetryAfter
 	}
 	clear(decisions)
-	if wake.IsZero() || !q.wake.IsZero() && !wake.Before(q.wake) {
+	if wake.IsZero() {
+		return
+	}
+	firesInTime := !q.wake.IsZero() && !wake.Before(q.wake)
+	if firesInTime {
 		return
 	}
 	q.wake = wake
 	if q.timer == nil {
-		q.timer = time.AfterFunc(wake.Sub(now), func() { q.step(func(time.Time) { q.wake = time.Time{} }) })
+		q.timer = time.AfterFunc(wake.Sub(now), func() {
+			q.step(func(time.Time) { q.wake = time.Time{} })
+		})
 	} else {
 		q.timer.Reset(wake.Sub(now))
 	}

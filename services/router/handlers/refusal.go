@@ -44,7 +44,10 @@ func onlyRefuses(text []byte) (refuses bool) {
 // hasRefusal reports whether any member of a JSON object says no, or that the call has failed.
 func hasRefusal(object []byte) bool {
 	for name, value := range phx.Each(object) {
-		if no, _ := saysNo(name, value); no || string(name) == "status" && bytes.HasPrefix(value, []byte(`"fail`)) {
+		if no, _ := saysNo(name, value); no {
+			return true
+		}
+		if string(name) == "status" && bytes.HasPrefix(value, []byte(`"fail`)) {
 			return true
 		}
 	}
@@ -78,7 +81,10 @@ func isRefusalWord(value []byte) bool {
 
 // isErrorStatus reports whether a JSON value is a number from 400 to 599.
 func isErrorStatus(value []byte) bool {
-	return len(value) == 3 && (value[0] == '4' || value[0] == '5') && value[1] != '.'
+	if len(value) != 3 || value[1] == '.' {
+		return false
+	}
+	return value[0] == '4' || value[0] == '5'
 }
 
 // isBlank reports whether a JSON value is one with which languages write "none".

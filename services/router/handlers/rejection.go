@@ -44,7 +44,8 @@ func (b *backend) gatewayFindings() []*adminv1.Finding {
 	if !ok {
 		return nil
 	}
-	all, response := web.LooseFindings(b.target), web.Blocked()
+	all := web.LooseFindings(b.target)
+	response := web.Blocked()
 	if response == "" {
 		return all
 	}

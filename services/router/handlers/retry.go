@@ -26,7 +26,8 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 	defer release()
 	// Until slowUntil, the edge asks again by itself. Then the client learns of each timeout, and its retries do not
 	// wait, because each would take a place of its edge.
-	slowUntil, deadline := p.began.Add(2*c.timeout+schedule.Overtime), time.Now().Add(c.edgeTimeout())
+	slowUntil := p.began.Add(2*c.timeout + schedule.Overtime)
+	deadline := time.Now().Add(c.edgeTimeout())
 	pendingOr := func(err error) error {
 		if time.Now().Before(slowUntil) {
 			return callstream.ErrPending
@@ -37,20 +38,24 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 	for {
 		o := &overtime{ticket: c.newTicket(ctx)}
 		result, callEnded := c.keyed.next(ctx, p, b.queue, req.GetCaller(), o)
-		if o.ctx != nil {
+		permitted := o.ctx != nil
+		if permitted {
 			o.onTimeout = c.failEarly(ctx)
 			if o.ticket.Retry() {
 				o.onTimeout = func(err error) { c.edge.FailEarly(ctx, pendingOr(err)) }
 			}
-			if result = c.pushOnce(ctx, req, from, o); c.keyed.end(p, b.queue, o, result) {
+			result = c.pushOnce(ctx, req, from, o)
+			over := c.keyed.end(p, b.queue, o, result)
+			if over {
 				return result
 			}
 			continue
 		}
-		switch {
-		case callEnded == nil:
+		if callEnded == nil {
 			return result
-		case ctx.Err() != nil || !time.Now().Before(deadline) || time.Now().After(slowUntil):
+		}
+		mayWait := ctx.Err() == nil && time.Now().Before(deadline) && !time.Now().After(slowUntil)
+		if !mayWait {
 			return pushResult{err: pendingOr(errNoResponse)}
 		}
 		extendWait()
@@ -87,14 +92,20 @@ func (ps *keyedPushes) next(
 	case p.last.isFor(caller) && p.last.succeeded():
 		return p.last, nil
 	case p.last.isFor(caller) && p.calls.Open == 0: // the user may correct the cause, and send the message again
-		result, p.last = p.last, pushResult{}
+		result = p.last
+		p.last = pushResult{}
 		return result, nil
-	case q.permit(&p.calls, o.ticket):
-		if o.ctx, o.isCopy = context.WithoutCancel(ctx), p.calls.Open > 1; o.isCopy {
+	}
+	permitted := q.permit(&p.calls, o.ticket)
+	if permitted {
+		o.ctx = context.WithoutCancel(ctx)
+		o.isCopy = p.calls.Open > 1
+		if o.isCopy {
 			o.ctx, p.abortCopy = context.WithCancel(o.ctx)
 		}
 		return pushResult{}, nil
-	case p.callEnded == nil:
+	}
+	if p.callEnded == nil {
 		p.callEnded = make(chan struct{})
 	}
 	return pushResult{}, p.callEnded
@@ -112,24 +123,32 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	}
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
 	p.unanswered = p.unanswered || o.unanswered
-	// A copy can fail only because of the first call, for example at a unique index, or share that call's late crash.
-	final := !result.temporary() && !result.succeeded()
-	ignored := final && o.isCopy
-	settles := result.succeeded() || final && !ignored && !p.last.succeeded()
-	// An edge that gives up just before a success arrives repeats the push. A retry has spent some of its time waiting.
-	mayMissEdge := result.succeeded() && (o.nearlyLate || o.ticket.Retry())
+	succeeded := result.succeeded()
+	finalFailure := !result.temporary() && !succeeded
+	ignored := finalFailure && o.isCopy
+	failureCounts := finalFailure && !ignored && !p.last.succeeded()
+	settles := succeeded || failureCounts
 	p.settled = p.settled || settles
-	if settles && (o.stayedOpen || p.calls.Open > 0) {
-		p.last, p.awaited = result, true
-	} else if mayMissEdge {
+	retryExpected := o.stayedOpen || p.calls.Open > 0
+	mayMissEdge := o.nearlyLate || o.ticket.Retry()
+	switch {
+	case settles && retryExpected:
+		p.last = result
+		p.awaited = true
+	case succeeded && mayMissEdge:
 		p.last = result
 	}
-	if p.abortCopy != nil && (o.isCopy || result.succeeded()) {
+	copyIsOver := o.isCopy || succeeded
+	if copyIsOver && p.abortCopy != nil {
 		p.abortCopy()
 	}
 	if p.callEnded != nil {
 		close(p.callEnded)
 		p.callEnded = nil
 	}
-	return o.stayedOpen || result.succeeded() || p.calls.Open == 0 && !p.last.isFor(result.caller) && !ignored
+	if o.stayedOpen || succeeded {
+		return true
+	}
+	mayGetOtherResult := p.calls.Open != 0 || p.last.isFor(result.caller) || ignored
+	return !mayGetOtherResult
 }

@@ -48,10 +48,13 @@ func mistakeIn(resp proto.Message) *mistake {
 // mistakeInBody is mistakeIn for the HTTP response to a call that decides nothing, and whose body is not decoded.
 func mistakeInBody(kind *callstream.Kind, body []byte) *mistake {
 	members := phx.Members(body, "broadcasts", "pushes", "reply")
+	broadcasts, pushes, reply := members[0], members[1], members[2]
 	switch {
-	case !isBlank(members[0]), !isBlank(members[1]):
+	case !isBlank(broadcasts), !isBlank(pushes):
 		return ignoredMessages
-	case kind.Durable && (hasRefusal(body) || hasRefusal(members[2])):
+	case !kind.Durable:
+		return nil
+	case hasRefusal(body), hasRefusal(reply):
 		return refusedEvents
 	}
 	return nil
@@ -67,7 +70,11 @@ func (p *Proxy) reviewBroadcast(ctx context.Context, from *handlerv1.Caller, b *
 		return
 	}
 	n := p.routes().topics.Of(destination(from, b))
-	if n != nil && (!n.History.Enabled() || n.SkipsHistory(b.GetEvent().GetName())) {
+	if n == nil {
+		return
+	}
+	stored := n.History.Enabled() && !n.SkipsHistory(b.GetEvent().GetName())
+	if !stored {
 		p.mistakes.add(ctx, ineffectiveKey, p.sourceOfPush(from))
 	}
 }

@@ -50,8 +50,14 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 		return nil, err
 	}
 	r := &Routes{
-		settings: cfg.Settings, topics: topics, patterns: map[string]bool{}, uses: cfg.uses(), metadata: metadataOf(headers),
-		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Strict: cfg.Strict, Calls: cfg.Calls},
+		settings: cfg.Settings,
+		topics:   topics,
+		patterns: map[string]bool{},
+		uses:     cfg.uses(),
+		metadata: metadataOf(headers),
+		requests: webhook.Settings{
+			Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Strict: cfg.Strict, Calls: cfg.Calls,
+		},
 		limits: schedule.Limits{
 			Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
 			Cautious: cfg.Compatibility.StartsCautiously(),
@@ -67,11 +73,13 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 		return nil, fmt.Errorf("handler-secret or handler-secret-file: %w", err)
 	}
 	if !reflect.DeepEqual(previous.settings, r.settings) {
-		replaced := *previous
-		replaced.replaced, replaced.expires = nil, time.Now().Add(replacedTime)
-		r.replaced = []*Routes{&replaced}
+		old := *previous
+		old.replaced = nil
+		old.expires = time.Now().Add(replacedTime)
+		r.replaced = []*Routes{&old}
 	}
-	r.replaced = slices.DeleteFunc(append(r.replaced, previous.replaced...), (*Routes).expired)
+	r.replaced = append(r.replaced, previous.replaced...)
+	r.replaced = slices.DeleteFunc(r.replaced, (*Routes).expired)
 	r.replaced = r.replaced[:min(len(r.replaced), maxReplaced)]
 	return r, nil
 }
@@ -139,7 +147,11 @@ func (r *Routes) topic(kind *callstream.Kind, topic string) route {
 // that one may decide.
 func (r *Routes) join(topic string, atEdge callstream.Namespace) route {
 	to := r.topic(callstream.Join, topic)
-	if to.target == "" || atEdge.Topics == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
+	if to.target == "" || atEdge.Topics == "" {
+		return to
+	}
+	knownHere := r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil
+	if knownHere || atEdge.Calls(to.target) {
 		return to
 	}
 	return route{kind: to.kind, missing: fmt.Sprintf("namespace %q", atEdge.Topics)}

@@ -71,7 +71,8 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 	var anyURL, remote, plain bool
 	for target := range c.uses() {
 		if u, ok := httpURL(target); ok {
-			anyURL, plain = true, plain || u.Scheme == "http"
+			anyURL = true
+			plain = plain || u.Scheme == "http"
 			remote = remote || !cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
 		}
 	}
@@ -93,5 +94,8 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 // httpURL parses a target, and reports whether it is called over HTTP.
 func httpURL(target string) (*url.URL, bool) {
 	u, err := url.Parse(target)
-	return u, err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+	if err != nil || u.Host == "" {
+		return u, false
+	}
+	return u, u.Scheme == "http" || u.Scheme == "https"
 }

@@ -31,8 +31,10 @@ func (c call) timedPush(
 ) (*handlerv1.PushResponse, error) {
 	sent := time.Now()
 	resp, err := stub.Push(ctx, req, opts...)
-	if took := time.Since(sent); err == nil && took > c.timeout {
-		if c.backends.configured(c.target).slow.add(c.route, took) {
+	took := time.Since(sent)
+	if err == nil && took > c.timeout {
+		shouldLog := c.backends.configured(c.target).slow.add(c.route, took)
+		if shouldLog {
 			c.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
 				"call", c.source().String(), "took", took, "timeout", c.timeout)
 		}
@@ -49,7 +51,9 @@ func (s *slowPushes) add(r route, took time.Duration) bool {
 		s.count = 0
 	}
 	s.count++
-	s.latest, s.took, s.route = now, took, r
+	s.latest = now
+	s.took = took
+	s.route = r
 	return s.lines.Take(now, reportTime, 1)
 }
 

@@ -37,19 +37,34 @@ func (p *Proxy) ExpectMoves(d time.Duration) {
 func (b *backend) state() *fleetv1.HandlerState {
 	s, limits := b.queue.state()
 	state := &fleetv1.HandlerState{
-		Target: b.target, Uses: b.health.topics(), Condition: fleetv1.HandlerCondition_HANDLER_CONDITION_OK,
-		Capacity: s.Capacity, Ceiling: clampUint32(limits.Calls), InFlight: clampUint32(s.InFlight), Rate: s.Rate, LatencyMs: milliseconds(s.Latency),
-		WaitingPushes: clampUint32(s.Waiting[turns.Push]), WaitingJoins: clampUint32(s.Waiting[turns.Join]),
-		WaitingConnects: clampUint32(s.Waiting[turns.Connect]), WaitingBackground: clampUint32(s.Waiting[turns.Background]),
-		WaitingBytes: uint64(max(s.Bytes, 0)), OldestWaitMs: milliseconds(s.Oldest), Deferred: clampUint32(s.Deferred), Refused: s.Refused,
+		Target:            b.target,
+		Uses:              b.health.topics(),
+		Condition:         fleetv1.HandlerCondition_HANDLER_CONDITION_OK,
+		Capacity:          s.Capacity,
+		Ceiling:           clampUint32(limits.Calls),
+		InFlight:          clampUint32(s.InFlight),
+		Rate:              s.Rate,
+		LatencyMs:         milliseconds(s.Latency),
+		WaitingPushes:     clampUint32(s.Waiting[turns.Push]),
+		WaitingJoins:      clampUint32(s.Waiting[turns.Join]),
+		WaitingConnects:   clampUint32(s.Waiting[turns.Connect]),
+		WaitingBackground: clampUint32(s.Waiting[turns.Background]),
+		WaitingBytes:      uint64(max(s.Bytes, 0)),
+		OldestWaitMs:      milliseconds(s.Oldest),
+		Deferred:          clampUint32(s.Deferred),
+		Refused:           s.Refused,
 	}
-	if fails, busy := b.health.failing(); fails && !busy || b.outage.ongoing() {
+	fails, busy := b.health.failing()
+	broken := fails && !busy
+	if broken || b.outage.ongoing() {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN
 	} else if s.Saturated || busy {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED
 	}
 	for _, t := range s.Busiest {
-		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: clampUint32(t.Waiting)})
+		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{
+			Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: clampUint32(t.Waiting),
+		})
 	}
 	return state
 }
@@ -77,7 +92,8 @@ func saturatedFinding(s *fleetv1.HandlerState) *adminv1.Finding {
 		if t.GetTenant() == "" {
 			kind = "user"
 		}
-		busiest = append(busiest, fmt.Sprintf("%s %s (%.1f/s)", kind, quoted(cmp.Or(t.GetTenant(), t.GetUser())), t.GetCallsPerSecond()))
+		name := quoted(cmp.Or(t.GetTenant(), t.GetUser()))
+		busiest = append(busiest, fmt.Sprintf("%s %s (%.1f/s)", kind, name, t.GetCallsPerSecond()))
 	}
 	if len(busiest) > 0 {
 		f.Text += "; the most calls come from " + strings.Join(busiest, ", ")
@@ -111,20 +127,31 @@ func shedsLoadFinding(target string, limit int) *adminv1.Finding {
 // observe registers the metrics of the schedulers.
 func (p *Proxy) observe(meter metric.Meter) error {
 	all := gauges.New(meter)
-	capacity := all.Gauge("skein.router.handler.capacity", "", "concurrent calls that the router allows for a handler now, by target")
-	rate := all.Gauge("skein.router.handler.rate", "", "calls per second that this capacity allows, by target")
-	waiting := all.Gauge("skein.router.handler.waiting", "", "calls in the queue of a handler, by target and class: push, join, connect or background")
-	bytes := all.Gauge("skein.router.handler.waiting.bytes", "", "bytes of the calls in the queue of a handler, by target")
-	wait := all.Seconds("skein.router.handler.wait", "longest time for which a client has been in the queue of a handler, by target")
-	full := all.Gauge("skein.router.handler.saturated", "", "1 if a handler responds but has more calls than it can serve, by target")
-	broken := all.Gauge("skein.router.handler.broken", "", "1 if a handler is unreachable or fails at least half of its calls, by target")
-	tenants := all.Gauge("skein.router.handler.tenant.calls", "", "calls per second of the five busiest tenants of a handler, by target and tenant")
+	capacity := all.Gauge("skein.router.handler.capacity", "",
+		"concurrent calls that the router allows for a handler now, by target")
+	rate := all.Gauge("skein.router.handler.rate", "",
+		"calls per second that this capacity allows, by target")
+	waiting := all.Gauge("skein.router.handler.waiting", "",
+		"calls in the queue of a handler, by target and class: push, join, connect or background")
+	bytes := all.Gauge("skein.router.handler.waiting.bytes", "",
+		"bytes of the calls in the queue of a handler, by target")
+	wait := all.Seconds("skein.router.handler.wait",
+		"longest time for which a client has been in the queue of a handler, by target")
+	full := all.Gauge("skein.router.handler.saturated", "",
+		"1 if a handler responds but has more calls than it can serve, by target")
+	broken := all.Gauge("skein.router.handler.broken", "",
+		"1 if a handler is unreachable or fails at least half of its calls, by target")
+	tenants := all.Gauge("skein.router.handler.tenant.calls", "",
+		"calls per second of the five busiest tenants of a handler, by target and tenant")
 	return all.Observe(func(o metric.Observer) {
 		for _, s := range p.States() {
 			target := s.GetTarget()
 			gauges.Int(o, capacity, int(math.Ceil(s.GetCapacity())), "target", target)
 			gauges.Int(o, rate, int(math.Round(s.GetRate())), "target", target)
-			for class, n := range [turns.Classes]uint32{s.GetWaitingPushes(), s.GetWaitingJoins(), s.GetWaitingConnects(), s.GetWaitingBackground()} {
+			byClass := [turns.Classes]uint32{
+				s.GetWaitingPushes(), s.GetWaitingJoins(), s.GetWaitingConnects(), s.GetWaitingBackground(),
+			}
+			for class, n := range byClass {
 				gauges.Int(o, waiting, int64(n), "target", target, "class", turns.Class(class).String())
 			}
 			gauges.Int(o, bytes, s.GetWaitingBytes(), "target", target)

@@ -62,7 +62,8 @@ func withRetryAfter(s *status.Status, h http.Header) *status.Status {
 	} else if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
 		pause = time.Until(at)
 	}
-	if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(pause)}); err == nil && pause > 0 {
+	detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(pause)})
+	if err == nil && pause > 0 {
 		return detailed
 	}
 	return s

@@ -30,7 +30,7 @@ func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *h
 	rejects := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
 	csrf := rejects && bytes.Contains(body, []byte("CSRF"))
 	switch {
-	case csrf, rejects && (reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""): // API Gateway of AWS sends JSON
+	case csrf, rejects && lacksOwnReason(resp, body):
 		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
 		g.calls.Failed("no reason", func() string { return text })
 		if !g.lines.Allow(text, loglimit.Rule{Interval: gatewayLogTime, Keys: maxGatewayLines}) {
@@ -40,10 +40,18 @@ func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *h
 			log.WarnContext(ctx, "handler requires a CSRF token, exempt its routes from this check")
 			return
 		}
-		log.WarnContext(ctx, "handler rejected a call without a reason, which may come from a host check, a login or a gateway", "response", text)
+		log.WarnContext(ctx,
+			"handler rejected a call without a reason, which may come from a host check, a login or a gateway",
+			"response", text)
 	case rejects, resp.StatusCode/100 == 2:
 		g.calls.Worked("")
 	}
+}
+
+// lacksOwnReason reports whether a rejection has no reason that the application has written. The API Gateway of AWS
+// sends a reason in JSON too, so only its header reveals it.
+func lacksOwnReason(resp *http.Response, body []byte) bool {
+	return reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""
 }
 
 // Blocked describes the latest response if all recent calls were rejected without a reason.

@@ -23,7 +23,11 @@ const timeLayout = "2006-01-02T15:04:05.000Z"
 
 // encode returns the body of a request.
 func encode(m protoreflect.Message) []byte {
-	style := jsonform.Style{TimeLayout: timeLayout, Quote: phx.AppendText, Embed: func(b []byte, text string) []byte { return append(b, text...) }}
+	style := jsonform.Style{
+		TimeLayout: timeLayout,
+		Quote:      phx.AppendText,
+		Embed:      func(b []byte, text string) []byte { return append(b, text...) },
+	}
 	return style.Append(make([]byte, 0, 512), m)
 }
 
@@ -76,7 +80,7 @@ func (d dialect) Object(m protoreflect.Message, text []byte) error {
 			continue // the last value counts
 		case v.Proto == nil:
 			return InvalidError{"." + v.Name, unknownField + fieldNames(m)}
-		case i > 0 && !v.IsNull() && (m.Has(v.Proto) || v.Excluded(m)):
+		case i > 0 && !v.IsNull() && conflicts(m, v):
 			return InvalidError{"." + v.Name, "conflicts with another field; set only one of them"}
 		case v.Proto.IsList() && len(v.Value) > maxElements && phx.LongerThan(v.Value, maxElements):
 			return InvalidError{"." + v.Name, fmt.Sprintf("has too many elements: more than %d", maxElements)}
@@ -86,6 +90,11 @@ func (d dialect) Object(m protoreflect.Message, text []byte) error {
 		}
 	}
 	return nil
+}
+
+// conflicts reports whether m already has the field of a member, or another field that excludes it.
+func conflicts(m protoreflect.Message, v jsonform.Member) bool {
+	return m.Has(v.Proto) || v.Excluded(m)
 }
 
 // locate adds a member to the path of its error.
@@ -102,7 +111,8 @@ func locate(err error, m protoreflect.Message, v jsonform.Member) error {
 
 // Other implements [jsonform.Dialect].
 func (d dialect) Other(m protoreflect.Message, v jsonform.Member) error {
-	if string(v.Value) == emptyArray && (v.Kind == jsonform.Object || v.Kind == jsonform.ObjectText) {
+	wantsObject := v.Kind == jsonform.Object || v.Kind == jsonform.ObjectText
+	if wantsObject && string(v.Value) == emptyArray {
 		v.Value = []byte("{}")
 		return v.ReadOne(d, m)
 	}

@@ -52,8 +52,11 @@ func (p *pool) current() *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := time.Now(); now.After(p.expires) || p.transport.MaxConnsPerHost != size {
-		p.expires, p.transport = now.Add(renewTime), p.newTransport()
-		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = size, size, idleTime
+		p.expires = now.Add(renewTime)
+		p.transport = p.newTransport()
+		p.transport.MaxConnsPerHost = size
+		p.transport.MaxIdleConnsPerHost = size
+		p.transport.IdleConnTimeout = idleTime
 	}
 	return p.transport
 }
@@ -125,9 +128,13 @@ func (p *pool) sendShared(
 ) (sent bool, _ error) {
 	var reused atomic.Bool
 	progress.transport = p.current()
-	resp, err := progress.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) { progress.connected.Store(true); reused.Store(info.Reused) },
-	})))
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) {
+			progress.connected.Store(true)
+			reused.Store(info.Reused)
+		},
+	})
+	resp, err := progress.transport.RoundTrip(req.WithContext(traced))
 	if err != nil {
 		sent = progress.Connected() && !unprocessed(err)
 		if ctx.Err() == nil && !atLimit(err) {

@@ -35,7 +35,8 @@ func WithProgress(ctx context.Context) (context.Context, *Progress) {
 func beginAttempt(ctx context.Context, path string, connections *pool) *Progress {
 	p, watched := ctx.Value(progressKey{}).(*Progress)
 	if watched && p.pool == nil {
-		p.path, p.pool = path, connections
+		p.path = path
+		p.pool = connections
 		return p
 	}
 	attempt := &Progress{path: path, pool: connections}

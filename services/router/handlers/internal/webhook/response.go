@@ -81,7 +81,8 @@ func (c *Conn) readLarge(ctx context.Context, body io.Reader) ([]byte, error) {
 // mayBeCut reports whether a body may have ended early. Without a length or chunks, the end of the
 // response looks like a failure of the connection, so only complete JSON proves it.
 func mayBeCut(resp *http.Response, body []byte) bool {
-	if resp.ProtoMajor > 1 || resp.ContentLength >= 0 || len(resp.TransferEncoding) > 0 || !resp.Close {
+	hasExplicitEnd := resp.ProtoMajor > 1 || resp.ContentLength >= 0 || len(resp.TransferEncoding) > 0
+	if hasExplicitEnd || !resp.Close {
 		return false
 	}
 	err := json.NewDecoder(bytes.NewReader(body)).Decode(new(json.RawMessage))
@@ -91,7 +92,8 @@ func mayBeCut(resp *http.Response, body []byte) bool {
 // failure returns the status that a gRPC backend would use instead of an HTTP status. rejectable
 // is false for calls that decide nothing.
 func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) error {
-	code, detail := codes.Internal, summary(body)
+	code := codes.Internal
+	detail := summary(body)
 	switch s := resp.StatusCode; {
 	case s == http.StatusUnauthorized && rejectable:
 		return status.Error(codes.Unauthenticated, reason(body))
@@ -113,7 +115,8 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		}
 		detail = fmt.Sprintf("a redirect to %.100s; redirects are not followed, so %s", to, advice)
 	}
-	return withRetryAfter(status.Newf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail), resp.Header).Err()
+	failed := status.Newf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail)
+	return withRetryAfter(failed, resp.Header).Err()
 }
 
 func isPage(body []byte) bool { return bytes.HasPrefix(body, []byte("<")) }

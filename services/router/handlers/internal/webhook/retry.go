@@ -33,7 +33,11 @@ func (r *retries) do(ctx context.Context, once bool, attempt func() error) error
 	backoff := wait.Backoff{First: initialBackoff, Max: maxBackoff, Factor: backoffFactor, Shorter: 0.2, Longer: 0.2}
 	for n := 1; ; n++ {
 		err := attempt()
-		if !r.record(err) || once || n == maxAttempts || !wait.Sleep(ctx, backoff.Next()) {
+		mayRetry := r.record(err)
+		if !mayRetry || once || n == maxAttempts {
+			return err
+		}
+		if !wait.Sleep(ctx, backoff.Next()) {
 			return err
 		}
 	}

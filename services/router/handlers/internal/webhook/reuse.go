@@ -51,9 +51,12 @@ type idleConn interface {
 func (r *reuse) next(now time.Time) usage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	mayTest := !r.hasWitness && !now.Before(r.barredUntil)
+	needsProof := !r.proved || !now.Before(r.nextWitness)
 	switch {
-	case !r.hasWitness && !now.Before(r.barredUntil) && (!r.proved || !now.Before(r.nextWitness)):
-		r.hasWitness, r.nextWitness = true, now.Add(renewTime)
+	case mayTest && needsProof:
+		r.hasWitness = true
+		r.nextWitness = now.Add(renewTime)
 		return witness
 	case r.proved:
 		return shared
@@ -65,7 +68,9 @@ func (r *reuse) next(now time.Time) usage {
 func (r *reuse) closed(how usage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hasWitness = r.hasWitness && how != witness
+	if how == witness {
+		r.hasWitness = false
+	}
 }
 
 // responded takes over a new connection after its response.
@@ -95,9 +100,11 @@ func (r *reuse) conclude() {
 	if conn == nil {
 		return
 	}
-	kept, now := conn.Err() == nil, time.Now()
+	kept := conn.Err() == nil
+	now := time.Now()
 	r.mu.Lock()
-	r.proved, r.hasWitness = kept && !now.Before(r.barredUntil), false
+	r.proved = kept && !now.Before(r.barredUntil)
+	r.hasWitness = false
 	r.mu.Unlock()
 	_ = conn.Close() // it has no call
 }

@@ -26,7 +26,8 @@ func ParseSecrets(texts []string) (Secrets, error) {
 	var keys Secrets
 	number := 0
 	for _, text := range texts {
-		for encoded := range strings.SplitSeq(strings.TrimPrefix(strings.TrimSpace(text), secretPrefix), secretPrefix) {
+		trimmed := strings.TrimPrefix(strings.TrimSpace(text), secretPrefix)
+		for encoded := range strings.SplitSeq(trimmed, secretPrefix) {
 			found := readings(strings.TrimRight(encoded, ", \t\r\n"))
 			number++
 			if found == nil {

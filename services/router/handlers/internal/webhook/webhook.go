@@ -87,7 +87,13 @@ func New(base *url.URL, cfg Config) *Conn {
 			urls[path] = to
 		}
 	}
-	return &Conn{cfg: cfg, base: base, urls: urls, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, largeReads: make(chan struct{}, largeResponses)}
+	return &Conn{
+		cfg:        cfg,
+		base:       base,
+		urls:       urls,
+		pool:       pool{tls: cfg.TLS, dial: cfg.Dial, size: size},
+		largeReads: make(chan struct{}, largeResponses),
+	}
 }
 
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
@@ -114,7 +120,11 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	})
 }
 
-var userAgent, jsonType = []string{"skein/" + version.Version}, []string{"application/json"} //nolint:gochecknoglobals // constant values of headers
+//nolint:gochecknoglobals // constant values of headers
+var (
+	userAgent = []string{"skein/" + version.Version}
+	jsonType  = []string{"application/json"}
+)
 
 // header returns the header for all attempts of a call.
 func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body []byte) http.Header {
@@ -170,13 +180,20 @@ func addClientHeaders(h http.Header, info *handlerv1.ConnectInfo) {
 func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body []byte, into proto.Message) error {
 	// With GetBody, net/http would repeat a request without a limit after a reset with PROTOCOL_ERROR,
 	// although the backend may have processed it.
-	req := http.Request{Method: http.MethodPost, URL: c.urls[at.path], Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body))}
+	req := http.Request{
+		Method:        http.MethodPost,
+		URL:           c.urls[at.path],
+		Header:        header,
+		Body:          io.NopCloser(bytes.NewReader(body)),
+		ContentLength: int64(len(body)),
+	}
 	if host := at.settings.Headers["Host"]; host != nil {
 		req.Host = host[0]
 	}
 	span := beginSpan(ctx, at, &req)
+	progress := beginAttempt(ctx, at.path, &c.pool)
 	var result error
-	sent, err := c.pool.send(ctx, &req, beginAttempt(ctx, at.path, &c.pool), func(resp *http.Response) {
+	sent, err := c.pool.send(ctx, &req, progress, func(resp *http.Response) {
 		span.responded(resp)
 		result = c.receive(ctx, at, resp, into)
 	})
