@@ -20,6 +20,7 @@ func adviceForTimeout(problem string, uses []string) string {
 		return "The handler, or a proxy in front of it, has given up by itself. Raise the time limit there, and the " +
 			"timeout of the namespace, or move the slow work to a job."
 	}
+
 	advice := "It is reachable, but slow."
 	isNamespace := func(use string) bool { return use != usedForSockets && use != usedForEvents }
 	if slices.ContainsFunc(uses, isNamespace) {
@@ -45,12 +46,13 @@ func adviceForResponse(problem string) string {
 	return ""
 }
 
-// adviceFor returns what an operator can do about the error of a failing handler. gRPC keeps only the text of an
-// error of its transport.
+// adviceFor returns what an operator can do about the error of a failing handler. It has to match texts, because
+// gRPC does not preserve the types of transport errors.
 func adviceFor(problem string) string {
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(problem, part) })
 	}
+
 	switch {
 	// Responses come first, because they can quote the errors of the backend's own connections.
 	case has("returned status 500", "NOT_SERVING"):

@@ -15,7 +15,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// flight is a call from the moment at which the scheduler allows it.
+// flight is a call from the moment at which the scheduler allows it. It holds a slot of the scheduler until
+// [flight.end] is first called. If the call stays open after its timeout, end is called twice: at the timeout, and
+// when the attempt returns.
+//
+// The goroutine of the call owns the flight. While an attempt is blocked, the timer of [flight.withOvertime] may
+// change it, and that method waits for the timer before it returns.
 type flight struct {
 	call
 
@@ -23,9 +28,9 @@ type flight struct {
 	ticket     *schedule.Call
 	overtime   *overtime // nil if the call ends with its timeout
 	counts     *counts
-	sent       time.Time
-	resent     bool
-	stayedOpen bool // it has stayed open after its timeout, which is recorded already
+	sent       time.Time // when the first attempt began
+	resent     bool      // an attempt found no connection, and another one followed
+	stayedOpen bool      // the call has stayed open after its timeout, which is recorded already
 }
 
 // Pauses between the attempts of a call that finds no connection.
@@ -42,6 +47,7 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 		err := f.timed(ctx, attempt)
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
 		f.backend.unreachable.Store(unsent)
+
 		pause := backoff.Next()
 		mayResend := unsent && f.kind.Resent && !f.stayedOpen
 		if !mayResend || time.Until(f.ticket.Latest) < pause {
@@ -50,12 +56,14 @@ func (f *flight) send(ctx context.Context, attempt func(context.Context) error) 
 		if !wait.Sleep(ctx, pause) {
 			return err
 		}
+
 		f.resent = true
 		f.extendWait()
 	}
 }
 
-// timed makes one attempt. A gRPC backend learns the deadline, so it gets more time only if it has needed that.
+// timed makes one attempt within its time limit. A gRPC backend learns its deadline, and many stop at it. So it gets
+// overtime only for a retry, when the usual timeout has proved too short.
 func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
 	mayStayOpen := f.overtime != nil && f.ticket.Overtime != 0
 	if mayStayOpen {
@@ -66,6 +74,7 @@ func (f *flight) timed(ctx context.Context, attempt func(context.Context) error)
 			return f.withOvertime(ctx, attempt)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)
 	defer cancel()
 	return attempt(ctx)
@@ -76,18 +85,24 @@ func (f *flight) end(ctx context.Context, err error) error {
 	if f.stayedOpen {
 		return f.endLate(ctx, err)
 	}
+
 	outcome := outcomeOf(ctx, err)
 	took := time.Since(f.sent)
+
+	// The scheduler learns from durations. Neither a wait for a connection nor a timeout that the backend reports
+	// early shows how long the work takes.
 	load := outcome.load(err)
 	early := outcome == timeout && took < f.ticket.Timeout/2
-	if f.resent || early { // not the time of the work
+	if f.resent || early {
 		load = schedule.Failed
 	}
+
 	if o := f.overtime; o != nil {
 		o.late = outcome == timeout && !early
 		o.nearlyLate = took >= f.edgeTimeout()*9/10
 		o.unanswered = o.late
 	}
+
 	retryAfter := f.backend.queue.done(f.ticket, load)
 	f.metrics.end(ctx, f.counts, outcome, took)
 	return f.recordHealth(ctx, err, retryAfter)
@@ -99,17 +114,20 @@ func (f *flight) recordHealth(ctx context.Context, err error, retryAfter time.Du
 	b := f.backend
 	outcome := outcomeOf(ctx, err)
 	class := f.kind.Class
+
 	hasClientPayload := class == turns.Push || class == turns.Join
 	if hasClientPayload && b.foundTooLarge(f.ticket.Bytes-callOverhead, err) {
 		// The client has chosen the size, so the failure says nothing about the health of the backend.
 		return status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
 	}
+
 	b.outage.recordCall(outcome)
 	b.health.recordCall(ctx, outcome, err)
 	faulty := outcome == crashed || outcome == invalidResponse
 	if faulty && class != turns.Background {
 		b.health.recordCrash(err)
 	}
+
 	if err == nil || outcome == skipped {
 		return nil
 	}

@@ -98,21 +98,27 @@ type grpcTransport struct {
 	routes func() *Routes // with the headers that the connection sends
 }
 
-// Invoke implements transport. Like an HTTP connection, it marks the calls that were not sent.
+// Invoke implements transport. Like an HTTP connection, it returns [webhook.UnsentError] for a call that was not
+// sent, so that even a push can be repeated safely.
 func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	var p peer.Peer
 	headers := t.routes().requests.Headers
 	if trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.WithCallee(ctx, tracing.Callee{Target: t.CanonicalTarget(), Hide: headers.Hide})
 	}
+
 	err := t.ClientConn.Invoke(ctx, method, args, reply, append(opts, grpc.Peer(&p))...)
 	if err == nil {
 		return nil
 	}
+
+	// gRPC sets the peer's address only if the call had a connection.
 	s := status.Convert(err).Proto()
 	if status.Code(err) == codes.Unavailable && p.Addr == nil {
 		return webhook.UnsentError{Message: s.GetMessage()}
 	}
+
+	// A gateway may quote a secret header that it rejects.
 	s.Message = headers.Hide(s.GetMessage())
 	if p.Addr == nil {
 		return status.ErrorProto(s)
@@ -149,8 +155,11 @@ type client struct {
 	handlerv1.EventServiceClient
 }
 
-// backend is one target. Each has its own scheduler, so that a backend that does not respond
+// backend is the router's state for one target. Each has its own scheduler, so that a backend that does not respond
 // cannot block calls to other backends.
+//
+// It begins without a connection, and creates one for its first call or health check. Once it is closed, it never
+// connects again.
 type backend struct {
 	// Static after construction.
 	target   string // without passwords
@@ -159,6 +168,7 @@ type backend struct {
 	health   *backendHealth
 	queue    *queue
 
+	// These record what the calls have shown. Each is safe for concurrent use.
 	outage      outage
 	leaves      missingRoute
 	slow        slowPushes
@@ -166,7 +176,7 @@ type backend struct {
 	unreachable atomic.Bool // the latest attempt found no connection
 
 	mu     sync.Mutex // guards the fields below
-	conn   transport  // nil until the first call
+	conn   transport  // nil before the first use, and after close
 	closed bool
 }
 
@@ -174,6 +184,7 @@ type backend struct {
 func (b *backend) connection() (transport, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	switch {
 	case b.closed:
 		return nil, callstream.ErrStopping
@@ -193,6 +204,7 @@ func (b *backend) close() {
 	b.conn = nil
 	b.closed = true
 	b.mu.Unlock()
+
 	if conn != nil {
 		_ = conn.Close() // it has nothing to flush
 	}

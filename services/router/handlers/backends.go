@@ -16,7 +16,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// backends has the connections and the health of the targets. They outlive a change of the routes.
+// backends has one backend for each target. It is separate from the routes, so that a reload keeps the connections,
+// the health, and all that the schedulers have learned.
+//
+// A configured backend stays, and has health checks. After a reload has removed its target, it loses the checks, but
+// is closed only after a round of followRoutes without calls. When run ends, all backends are closed, and later
+// ones are created closed.
 type backends struct {
 	deps     Deps // with Routes
 	mistakes *recentMistakes
@@ -30,8 +35,8 @@ type backends struct {
 type heldBackend struct {
 	*backend
 
-	calls      int
-	used       bool               // since the last round of followRoutes
+	calls      int                // holds that have not been released
+	used       bool               // a hold was released since the last round of followRoutes
 	stopChecks context.CancelFunc // ends its health checks; nil without them
 }
 
@@ -39,6 +44,7 @@ type heldBackend struct {
 func (bs *backends) hold(target string) (_ *backend, release func()) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
+
 	h := bs.getOrAdd(target)
 	h.calls++
 	return h.backend, func() {
@@ -62,6 +68,7 @@ func (bs *backends) newBackend(target string) *backend {
 	shown := conf.Redact(target)
 	routes := func() *Routes { return deps.Routes().forTarget(target) }
 	base, overHTTP := httpURL(target)
+
 	dial := func() (transport, error) {
 		if overHTTP {
 			return webhook.New(base, webhook.Config{
@@ -78,6 +85,7 @@ func (bs *backends) newBackend(target string) *backend {
 		conn, err := deps.dial(target, routes)
 		return grpcTransport{conn, routes}, err
 	}
+
 	return &backend{
 		target:   shown,
 		overHTTP: overHTTP,
@@ -93,6 +101,7 @@ func (bs *backends) run(ctx context.Context) {
 	var watches sync.WaitGroup
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
+
 	for ctx.Err() == nil {
 		removed := bs.followRoutes(ctx, &watches)
 		for _, b := range removed {
@@ -100,22 +109,25 @@ func (bs *backends) run(ctx context.Context) {
 		}
 		wait.For(ctx, ticker.C)
 	}
+
 	watches.Wait()
 	bs.mu.Lock()
 	bs.closed = true
 	all := slices.Collect(maps.Values(bs.byTarget))
 	bs.mu.Unlock()
+
 	for _, h := range all {
 		h.close()
 	}
 }
 
-// followRoutes checks the health of exactly the configured backends. It removes and returns the others
-// when they have no calls any more.
+// followRoutes starts and stops health checks, so that exactly the configured backends have them. It removes the
+// other backends once they are idle, and returns them for the caller to close outside the lock.
 func (bs *backends) followRoutes(ctx context.Context, watches *sync.WaitGroup) (removed []*backend) {
 	uses := bs.deps.Routes().uses
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
+
 	for target := range uses {
 		h := bs.getOrAdd(target)
 		if h.stopChecks == nil {
@@ -124,11 +136,13 @@ func (bs *backends) followRoutes(ctx context.Context, watches *sync.WaitGroup) (
 			watches.Go(func() { h.watch(watching) })
 		}
 	}
+
 	for target, h := range bs.byTarget {
 		if uses[target] == nil && h.stopChecks != nil {
 			h.stopChecks()
 			h.stopChecks = nil
 		}
+
 		obsolete := h.stopChecks == nil && h.calls == 0 && !h.used
 		if obsolete {
 			delete(bs.byTarget, target)
@@ -154,6 +168,7 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
 			all = append(all, saturatedFinding(state))
 		}
+
 		s, limits := b.queue.state()
 		if s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
 			all = append(all, queuedFinding(b.target, s.Workers))
@@ -161,6 +176,7 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		if s.ShedsLoad {
 			all = append(all, shedsLoadFinding(b.target, limits.Calls))
 		}
+
 		all = append(all, b.slow.findings(b.target)...)
 		all = append(all, b.losses.findings(b.target)...)
 		all = append(all, b.gatewayFindings()...)

@@ -45,13 +45,16 @@ type publishOutcome struct {
 	err   error
 }
 
-// publishAll publishes broadcasts in their order. The capacity of the result is their number.
+// publishAll starts to publish broadcasts in their order. The returned channel receives one outcome for each, and
+// has exactly that capacity, so that no callback blocks.
 func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Broadcast) <-chan publishOutcome {
 	outcomes := make(chan publishOutcome, len(all))
-	earlier := map[string]int{} // by topic
+	earlier := map[string]int{} // the number of broadcasts so far, by topic
 	for _, b := range all {
 		p.reviewBroadcast(ctx, from.caller, b)
 		m := from.broadcast(b)
+
+		// A retry of the push derives the same keys, so that its broadcasts are recognized as duplicates.
 		key := b.GetIdempotencyKey()
 		if key == "" && from.scopedKey != "" {
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
@@ -61,6 +64,7 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			outcomes <- publishOutcome{}
 			continue
 		}
+
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
 		keys.Stored = from.once
 		counted := p.countBroadcast(ctx, from.caller, m.GetTopic())
@@ -81,12 +85,13 @@ func (p *Proxy) CountBroadcasts(count func(ctx context.Context, topic, warning s
 	p.broadcastCounter = count
 }
 
-// countBroadcast begins to count a broadcast as a publish. The sender's own topic needs no warning, because a client has
-// joined it, however odd its name is.
+// countBroadcast begins to count a broadcast as a publish. The sender's own topic needs no warning, because a client
+// has joined it, however odd its name is.
 func (p *Proxy) countBroadcast(ctx context.Context, from *handlerv1.Caller, topic string) (done func(error)) {
 	if p.broadcastCounter == nil {
 		return func(error) {}
 	}
+
 	var warning string
 	if strings.TrimSuffix(topic, channel.PrivateSuffix) != from.GetTopic() {
 		warning = topicrules.Warning(p.routes().topics, topic)
@@ -106,6 +111,7 @@ func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {
 	} else {
 		m.Payload = []byte(cmp.Or(payload.GetJson(), "{}"))
 	}
+
 	if b.GetExcludeSender() {
 		m.Except = &meshv1.Connection{Edge: o.sender.Edge, Incarnation: o.sender.Incarnation, Id: o.sender.Number}
 	}
@@ -127,13 +133,15 @@ func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
 	return topic
 }
 
-// awaitOutcomes returns the result of [Proxy.publishAll]. It calls publishing before it waits.
+// awaitOutcomes collects the outcomes of [Proxy.publishAll] into a receipt with the first error. If it has to wait,
+// it first calls publishing, so that the edge does not time out meanwhile.
 func awaitOutcomes(outcomes <-chan publishOutcome, publishing func()) (r callstream.Receipt) {
 	var timedOut <-chan time.Time
 	if len(outcomes) < cap(outcomes) {
 		publishing()
 		timedOut = time.After(callstream.PublishTime)
 	}
+
 	for range cap(outcomes) {
 		select {
 		case o := <-outcomes:

@@ -17,20 +17,21 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// call is one call of a proxy.
+// call is one request to the proxy, with the route that was selected for it. The route stays the same if the
+// configuration is reloaded meanwhile.
 type call struct {
 	*Proxy
 	route
 
-	edge       *callstream.Call
-	extendWait func() // makes the edge wait longer
+	edge       *callstream.Call // the request and its terms, as the edge has sent them
+	extendWait func()           // makes the edge wait longer
 }
 
 // responseRules defines how to handle the response of a method. All fields may be nil.
 type responseRules[Req, Resp any] struct {
 	check    func(*Req, *Resp) error          // reports why a response is invalid
 	reject   func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
-	overtime *overtime                        // awaits it beyond the timeout
+	overtime *overtime                        // lets the call stay open after its timeout
 }
 
 // method is a method of [client].
@@ -47,8 +48,8 @@ func forward[Req, Resp any](
 	return callBackend(ctx, c, req, invoke, rules)
 }
 
-// callBackend calls the backend of a route when the scheduler allows it. The timeout begins then. The caller has
-// entered the gate.
+// callBackend waits until the scheduler allows a call, sends it, and validates its response. The timeout begins after
+// the wait, so that the queue takes none of the handler's time. The caller has entered the gate.
 func callBackend[Req, Resp any](
 	ctx context.Context, c call, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
 ) (*Resp, error) {
@@ -57,6 +58,7 @@ func callBackend[Req, Resp any](
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", c.missing)
 	}
+
 	b, release := c.backends.hold(c.target)
 	defer release()
 	conn, err := b.connection()
@@ -66,6 +68,8 @@ func callBackend[Req, Resp any](
 		b.health.recordCall(ctx, outcome, err)
 		return nil, err
 	}
+
+	// A push with a key brings its ticket, whose times the scheduler has set when it permitted the call.
 	var ticket *schedule.Call
 	if rules.overtime != nil {
 		ticket = rules.overtime.ticket
@@ -73,9 +77,11 @@ func callBackend[Req, Resp any](
 	if ticket == nil {
 		ticket = c.newTicket(ctx)
 	}
+
 	decided := b.queue.submit(ticket)
 	if decided != nil {
-		if c.kind.Outlives { // edges before 0.4.0 give it up after the timeout of its namespace
+		// Edges before 0.4.0 cancel a leave after the timeout of its namespace, but the backend still needs it.
+		if c.kind.Outlives {
 			ctx = context.WithoutCancel(ctx)
 		}
 		waited := tracing.Wait(ctx, "router await handler")
@@ -86,6 +92,7 @@ func callBackend[Req, Resp any](
 		}
 		c.extendWait()
 	}
+
 	f := &flight{call: c, backend: b, ticket: ticket, overtime: rules.overtime, sent: time.Now()}
 	f.counts = c.metrics.begin(c.kind.Label, b.target)
 	var resp *Resp
@@ -94,12 +101,14 @@ func callBackend[Req, Resp any](
 		resp, err = invoke(stub, ctx, req)
 		return err
 	})
+
 	if rejection := rejectionOf(err); rejection != nil && rules.reject != nil {
 		resp, err = rules.reject(rejection), nil
 	}
 	if err == nil && rules.check != nil {
 		err = rules.check(req, resp)
 	}
+
 	if err = f.end(ctx, err); err != nil {
 		return nil, err
 	}
@@ -116,7 +125,7 @@ const (
 // edgeTimeout returns the timeout of a call, or less if its edge has less time.
 func (c call) edgeTimeout() time.Duration { return min(cmp.Or(c.edge.Timeout, c.timeout), c.timeout) }
 
-// newTicket returns what the scheduler knows about a call.
+// newTicket returns the ticket of a call, which describes it to the scheduler and identifies it there.
 func (c call) newTicket(ctx context.Context) *schedule.Call {
 	timeout := c.edgeTimeout()
 	ticket := &schedule.Call{
@@ -130,11 +139,14 @@ func (c call) newTicket(ctx context.Context) *schedule.Call {
 	if !c.routes().settings.Compatibility.EndsCallsAtTimeout() {
 		ticket.Overtime = schedule.Overtime
 	}
+
+	// An edge before 0.4.0 makes unary calls, and cannot extend their deadline. The wait must leave the handler time.
 	deadline, unary := ctx.Deadline()
 	endsAtDeadline := unary && c.kind.Repeatable && !c.kind.Outlives
 	if endsAtDeadline {
 		ticket.Latest = deadline.Add(-timeout / 2)
 	}
+
 	if push, ok := c.edge.Request.(*handlerv1.PushRequest); ok {
 		ticket.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
 		ticket.Live = push.GetKey() == ""
@@ -146,13 +158,14 @@ func (c call) newTicket(ctx context.Context) *schedule.Call {
 	return ticket
 }
 
-// await returns when a call may be sent, or else with the error for the edge. A router that stops
-// returns the calls that would outlive their callers.
+// await returns nil when a queued call may be sent, or else the error for the edge. A router that stops hands queued
+// leaves back to their edges, because no caller would cancel them, and they would delay the stop.
 func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, decided verdict) error {
 	var stopping <-chan struct{}
 	if c.kind.Outlives {
 		stopping = c.gate.stopping
 	}
+
 	retryAfter := time.Second
 	select {
 	case retryAfter = <-decided:
@@ -162,6 +175,7 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 		}
 	case <-ctx.Done():
 		if !b.queue.withdraw(ticket) {
+			// The verdict has crossed the cancellation. A slot that is not returned would be lost for good.
 			hasSlot := <-decided == 0
 			if hasSlot {
 				b.queue.done(ticket, schedule.Failed)
@@ -173,7 +187,9 @@ func (c call) await(ctx context.Context, b *backend, ticket *schedule.Call, deci
 	if retryAfter == 0 {
 		return nil
 	}
-	if ticket.Class != turns.Background && b.unreachable.Load() { // the calls before it wait for a connection
+
+	// If the calls ahead of this one wait for a connection, the cause is an outage, and not the load.
+	if ticket.Class != turns.Background && b.unreachable.Load() {
 		c.metrics.count(ctx, c.kind.Label, b.target, unavailable)
 		return status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}

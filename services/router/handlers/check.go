@@ -37,7 +37,7 @@ func invalidField(field, format string, args ...any) error {
 	return responseError{Field: field, Problem: fmt.Sprintf(format, args...)}
 }
 
-// within puts the path of an object before the field of its error. Valid responses thus need no paths.
+// within puts the path of an object before the field of its error. Paths are thus built only for invalid responses.
 func within(path string, err error) error {
 	if invalid, ok := errors.AsType[responseError](err); ok {
 		return responseError{Field: path + invalid.Field, Problem: invalid.Problem}
@@ -45,12 +45,14 @@ func within(path string, err error) error {
 	return err
 }
 
+// checkConnect validates the response to a connect. It also removes the claims for which null means "missing".
 func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {
 	code := resp.GetRejection().GetHttpStatus()
 	isError := code >= 400 && code <= 599
 	if code != 0 && !isError {
 		return invalidField("rejection.http_status", "must be 400 to 599, got %d", code)
 	}
+
 	dropNullClaims(resp)
 	return cmp.Or(
 		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
@@ -66,6 +68,7 @@ func dropNullClaims(resp *handlerv1.ConnectResponse) {
 	if !strings.Contains(resp.GetClaims(), "null") || checkObject("claims", resp.GetClaims()) != nil {
 		return
 	}
+
 	for _, name := range []string{"exp", "nbf", grant.UserClaim} {
 		claims := []byte(resp.GetClaims())
 		if string(phx.Members(claims, name)[0]) == "null" {
@@ -79,6 +82,7 @@ func checkClaims(text string) error {
 	if err := checkObject("claims", text); err != nil || text == "" {
 		return err
 	}
+
 	g, err := grant.Parse([]byte(text))
 	if err != nil {
 		return invalidField("claims", "%s", strings.TrimPrefix(err.Error(), grant.ErrInvalid.Error()+": "))
@@ -175,6 +179,7 @@ func checkPushes(topic string, pushes []*handlerv1.Event) error {
 	if len(pushes) > MaxEvents {
 		return invalidField("pushes", "must be at most %d, got %d", MaxEvents, len(pushes))
 	}
+
 	for i, e := range pushes {
 		if err := checkEvent(topic, e); err != nil {
 			return within(fmt.Sprintf("pushes[%d]", i), err)
@@ -187,6 +192,7 @@ func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) 
 	if len(broadcasts) > MaxEvents {
 		return invalidField("broadcasts", "must be at most %d, got %d", MaxEvents, len(broadcasts))
 	}
+
 	for i, b := range broadcasts {
 		if err := checkBroadcast(destination(from, b), b); err != nil {
 			return within(fmt.Sprintf("broadcasts[%d]", i), err)

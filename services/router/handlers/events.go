@@ -15,23 +15,27 @@ const (
 	eventsMargin = 2 * time.Second
 )
 
-// events forwards a batch of events. A presence instance gives an event that has timed out a later deadline, so that
-// it can succeed, and its copies do not pile up in the backend. A router that stops waits only for the usual timeout.
+// events forwards a batch of events. After a timeout, the presence instance requests more time for the next attempt,
+// so that a slow event can succeed, and its copies do not pile up in the backend.
 func (c call) events(
 	ctx context.Context, req *handlerv1.HandleEventsRequest,
 ) (*handlerv1.HandleEventsResponse, error) {
 	if asked := c.edge.Timeout - eventsMargin; asked > c.timeout {
 		limited, cancel := context.WithCancel(ctx)
 		defer cancel()
+
+		// A router that stops waits only for the usual timeout.
 		go func() {
 			defer cancel()
 			if wait.Sleep(limited, eventsTimeout) {
 				wait.For(limited, c.gate.stopping)
 			}
 		}()
+
 		ctx = limited
 		c.timeout = min(asked, maxEventsTimeout)
 	}
+
 	return forward(ctx, c, req, client.HandleEvents,
 		responseRules[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 }

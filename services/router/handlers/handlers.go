@@ -10,6 +10,10 @@
 // slow backend does not delay calls to other backends.
 //
 // The router publishes the broadcasts of a response, so that they survive the sender's edge.
+//
+// A call begins in [Proxy.Serve], which selects its route (routes.go). It waits for the scheduler (call.go), is sent
+// (attempts.go), and has its response validated (check.go). The broadcasts of a push are then published (push.go).
+// A slow call may stay open after its timeout (overtime.go), and the retries of a push share its result (retry.go).
 package handlers
 
 import (
@@ -54,7 +58,7 @@ type Config struct {
 // Deps are the dependencies of a proxy.
 type Deps struct {
 	Dial    func(target string) (*grpc.ClientConn, error) // see [Dial]
-	TLS     func() *tls.Config                            // for https:// handlers; nil trusts the authorities of the system
+	TLS     func() *tls.Config                            // for https:// handlers; nil trusts the system's CAs
 	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
 	Meter   metric.Meter
 	Log     *slog.Logger
@@ -84,16 +88,20 @@ type Proxy struct {
 	handlerv1.UnimplementedEventServiceServer
 
 	// Static after construction.
-	routes           func() *Routes
-	backends         *backends
-	metrics          *metrics
-	mistakes         *recentMistakes
-	publish          func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
+	routes   func() *Routes
+	backends *backends
+	metrics  *metrics
+	mistakes *recentMistakes
+
+	// These are static too. Without publish, the edges publish the broadcasts of responses.
+	publish func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
+	// broadcastCounter is set by [Proxy.CountBroadcasts], before the first call.
 	broadcastCounter func(ctx context.Context, topic, warning string) (done func(error)) // may be nil
 	delivery         func(edge string) *meshv1.Position                                  // may be nil
 	log              *slog.Logger
 	certificates     func() []tlsfiles.Expiry // nil for none
 
+	// Each of these has its own lock.
 	gate          gate
 	keyed         keyedPushes
 	entries       lateEntries
@@ -114,10 +122,12 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 		}
 		deps.Routes = func() *Routes { return fixed }
 	}
+
 	m, err := newMetrics(deps.Meter)
 	if err != nil {
 		return nil, err
 	}
+
 	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
 	p := &Proxy{
 		routes:       deps.Routes,
@@ -141,7 +151,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	return nil
 }
 
-// Findings returns the backends that fail, and their doubtful responses, for operators.
+// Findings describes the backends that fail, and the responses that are probably mistakes, for operators.
 func (p *Proxy) Findings() []*adminv1.Finding {
 	return append(p.backends.findings(), p.mistakes.findings()...)
 }
@@ -154,6 +164,7 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extendWait func()
 		chosen = r
 		return call{p, r, c, extendWait}
 	}
+
 	switch req := c.Request.(type) {
 	case *handlerv1.PushRequest:
 		c.Response, c.Receipt, err = callTo(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
@@ -170,6 +181,7 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extendWait func()
 	default:
 		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
 	}
+
 	if err == nil {
 		p.mistakes.add(ctx, mistakeIn(c.Response), chosen.source())
 	}
@@ -200,6 +212,7 @@ func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.
 	if c.routes().settings.Strict {
 		check = checkStrictJoin
 	}
+
 	resp, err := forwardEntry(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check: check,
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.JoinResponse {

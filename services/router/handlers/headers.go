@@ -18,6 +18,7 @@ func (c Config) headers() (webhook.Headers, error) {
 	return headers, nil
 }
 
+// metadataOf converts the configured headers to the metadata of gRPC calls.
 func metadataOf(headers webhook.Headers) map[string]string {
 	metadata := map[string]string{}
 	for name, values := range headers {
@@ -37,8 +38,8 @@ func (d Deps) dial(target string, routes func() *Routes) (*grpc.ClientConn, erro
 	return d.DialWith(target, grpc.WithPerRPCCredentials(current))
 }
 
-// sentMetadata has the form of credentials, because these also reach the health checks that gRPC
-// makes by itself.
+// sentMetadata returns the metadata for each call. It poses as credentials, because gRPC also adds those to the health
+// checks that it makes by itself.
 type sentMetadata func() map[string]string
 
 // GetRequestMetadata implements credentials.PerRPCCredentials.

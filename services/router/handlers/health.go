@@ -34,6 +34,12 @@ type tally struct{ succeeded, failed int }
 // A failed health check counts as a failed call, so that the failure of a backend
 // without calls is detected, too. A successful one does not count as a call, because a
 // backend can respond to health checks while its handlers hang.
+//
+// A backend is in one of three states:
+//   - Healthy: failingSince and outageBegan are zero.
+//   - Failing: both are set, and the failure has been logged.
+//   - Unconfirmed: only outageBegan is set. The failures no longer prevail, but they also expire when the calls
+//     merely stop, so the recovery is not logged until works is set.
 type backendHealth struct {
 	// Static after construction.
 	target string
@@ -41,30 +47,31 @@ type backendHealth struct {
 	log    *slog.Logger
 
 	mu           sync.Mutex // guards the fields below
-	current      tally
-	previous     tally
-	tallyEnds    time.Time // of the current tally
+	current      tally      // the calls until tallyEnds
+	previous     tally      // the calls of the period before; both tallies count
+	tallyEnds    time.Time
 	checkFailed  bool      // the latest health check failed
 	failingSince time.Time // when the backend began to fail; zero while it does not
 	problem      string    // of the latest failed call
 	cause        outcome   // of that call
 	ownError     bool      // that call has reached a gRPC backend that knows its method
 
-	// Failures also expire when the calls stop, so the log waits for a sign of recovery.
+	// These fields decide when a recovery is logged.
 	outageBegan time.Time // when the first failure since the last recovery was logged
 	works       bool      // a call has succeeded since the latest failure, or a backend that was only unreachable is back
 	faulty      bool      // the latest response was an error or invalid, which a health check cannot disprove
 
 	// A crash repeats with the same input, so it is reported however many other calls succeed.
-	crashes     int       // without a pause of crashTime
-	crashedAt   time.Time // of the latest one
-	crashReason string    // its cause
+	crashes     int       // since the last pause of crashTime
+	crashedAt   time.Time // of the latest crash
+	crashReason string    // of the latest crash
 }
 
 // recordCall records the result of a call.
 func (h *backendHealth) recordCall(ctx context.Context, o outcome, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.advance(time.Now())
 	switch o {
 	case answered:
@@ -83,6 +90,7 @@ func (h *backendHealth) recordCall(ctx context.Context, o outcome, err error) {
 	case cancelled, unconfigured, skipped, refused:
 		return
 	}
+
 	h.update(ctx)
 }
 
@@ -90,6 +98,7 @@ func (h *backendHealth) recordCall(ctx context.Context, o outcome, err error) {
 func (h *backendHealth) recordCrash(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if time.Since(h.crashedAt) >= crashTime {
 		h.crashes = 0
 	}
@@ -102,6 +111,7 @@ func (h *backendHealth) recordCrash(err error) {
 func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.advance(time.Now())
 	switch {
 	case err != nil:
@@ -115,6 +125,7 @@ func (h *backendHealth) recordCheck(ctx context.Context, err error) {
 		h.works = !h.faulty
 	}
 	h.checkFailed = err != nil
+
 	h.update(ctx)
 }
 
@@ -123,6 +134,7 @@ func (h *backendHealth) advance(now time.Time) {
 	if now.Before(h.tallyEnds) {
 		return
 	}
+
 	h.previous = h.current
 	if now.Sub(h.tallyEnds) >= tallyTime {
 		h.previous = tally{}
@@ -131,13 +143,13 @@ func (h *backendHealth) advance(now time.Time) {
 	h.tallyEnds = now.Add(tallyTime)
 }
 
-// update logs when the backend begins to fail, and when it recovers. The caller
-// holds mu.
+// update derives the state from the tallies, and logs a new failure or a recovery. The caller holds mu.
 func (h *backendHealth) update(ctx context.Context) {
 	failed := h.current.failed + h.previous.failed
 	succeeded := h.current.succeeded + h.previous.succeeded
 	fails := failed > 0 && failed >= succeeded
 	recovered := !fails && h.works && !h.outageBegan.IsZero()
+
 	switch {
 	case fails && h.failingSince.IsZero():
 		h.failingSince = time.Now()
@@ -157,12 +169,15 @@ func (h *backendHealth) update(ctx context.Context) {
 func (h *backendHealth) failing() (fails, busy bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.failingSince.IsZero() {
 		return false, false
 	}
 	if h.cause != overloaded {
 		return true, false
 	}
+
+	// Only a call or a health check updates failingSince, so an overload must also expire without them.
 	recent := time.Since(h.tallyEnds) < tallyTime
 	return recent, recent
 }
@@ -171,12 +186,14 @@ func (h *backendHealth) failing() (fails, busy bool) {
 func (h *backendHealth) findings() []*adminv1.Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	switch {
 	case !h.failingSince.IsZero() && h.cause != overloaded:
 		return []*adminv1.Finding{h.downFinding()}
 	case time.Since(h.crashedAt) >= crashTime:
 		return nil
 	}
+
 	return checks.HandlerCrashes.Findings(checks.Details{
 		Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
@@ -241,6 +258,7 @@ func (b *backend) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	return conn.Check(ctx)

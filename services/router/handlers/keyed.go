@@ -14,26 +14,35 @@ import (
 )
 
 const (
-	// rememberTime covers the longest pause of a client.
+	// rememberTime is how long a push without requests is kept. It covers a client's longest pause between retries.
 	rememberTime = 2 * time.Minute
-	// retryTime covers the usual pauses of a client, and a reconnect.
+	// retryTime is how long an unanswered push waits for a retry before it counts as lost. It covers the usual pauses
+	// of a client, and a reconnect.
 	retryTime = 20 * time.Second
 	// maxRemembered limits each of the two budgets for the pushes that have no call, and their results, in bytes.
 	maxRemembered = 32 << 20
-	pushOverhead  = 1 << 10
+	// pushOverhead estimates the memory of a push without its result, in bytes.
+	pushOverhead = 1 << 10
 )
 
-// keyedPushes has the pushes with a key that have a call now, or whose client will probably repeat them. The zero
-// value is ready.
+// keyedPushes lets the retries of a push with a key find its open calls and its result. Otherwise each retry of a slow
+// message would start the same work again, and time out again. The zero value is ready.
 type keyedPushes struct {
-	mu    sync.Mutex // guards the fields below, and those of the pushes; the lock of a queue may follow it
+	// mu guards the fields below, and those of the pushes. It is taken before the lock of a queue.
+	mu    sync.Mutex
 	byKey map[string]*keyedPush
-	// bytes counts the pushes whose client has no result. spareBytes counts those whose result has probably reached
-	// its edge. A slow backend produces many of those, and they must not crowd out the others.
+	// These are the used parts of two memory budgets. bytes is for the pushes whose client has no result. spareBytes is
+	// for those whose result has probably reached its edge. A slow backend produces many of those, and they must not
+	// crowd out the others.
 	bytes, spareBytes int
 }
 
-// keyedPush is one message of a client, with all its calls.
+// keyedPush is one message of a client. Edges send requests for it, and some of these lead to calls of the handler.
+// It is in one of three states:
+//   - Active: it has requests, and stays in byKey whatever the budgets are.
+//   - Remembered: it has no request, but a retry may need it. The next request makes it active again.
+//   - Forgotten: it has left byKey, because no retry needs it, its budget is full, or rememberTime has passed. A
+//     later retry begins as a new push.
 type keyedPush struct {
 	// Static after construction.
 	key   string
@@ -42,41 +51,46 @@ type keyedPush struct {
 
 	// The mutex of keyedPushes guards the other fields. requests counts the requests of edges for this push.
 	requests int
-	calls    schedule.Message
-	// last is the result of the latest call, for the next retry. A failure replaces no success.
+	// calls is the scheduler's record of the calls, including the number of open ones.
+	calls schedule.Message
+	// last is the result that is kept for the next retry, if any. A failure never replaces a success.
 	last pushResult
 	// awaited is set once a result was kept because its call was late, or ran beside another one.
 	awaited bool
 	// unanswered is set once a call has ended without a response. settled is set once the push has a final result, or
-	// was counted as lost. Between the two, only a retry can bring its broadcasts, and retryTimer waits for that.
+	// was counted as lost. While it is unanswered and not settled, only a retry can bring its broadcasts, and
+	// retryTimer counts the loss if none arrives.
 	unanswered, settled bool
 	retryTimer          *time.Timer
-	// abortCopy ends the latest call that has begun beside another one, when that one succeeds. It may be nil.
+	// abortCopy cancels the latest copy, which is a call that has begun while another one was open. It may be nil.
 	abortCopy context.CancelFunc
 	// callEnded is closed when a call ends. It is nil unless a retry waits.
 	callEnded chan struct{}
-	// While the push has no users, it takes bytes of a budget of keyedPushes, and forgetTimer removes it.
+	// Once the push has been remembered, its bytes are included in *budget, which is one of the two counters of
+	// keyedPushes. forgetTimer removes the push, unless it is active again.
 	budget      *int
 	bytes       int
 	forgetTimer *time.Timer
 }
 
-// arrive returns the push with a key. The caller must call depart.
+// arrive begins a request, and returns the push with its key, which may be new. The caller must call depart.
 func (ps *keyedPushes) arrive(key string) *keyedPush {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+
 	if ps.byKey == nil {
 		ps.byKey = map[string]*keyedPush{}
 	}
 	if ps.byKey[key] == nil {
 		ps.byKey[key] = &keyedPush{key: key, began: time.Now(), once: publishedOnce{turn: make(chan struct{}, 1)}}
 	}
+
 	ps.byKey[key].requests++
 	return ps.byKey[key]
 }
 
-// depart forgets a push without users, at once unless a retry will need it. forgotten reports that there was no
-// memory for what the retry needs. After needsRetry, call awaitRetry.
+// depart ends a request. After the last one, the push is remembered or forgotten. forgotten reports that there was no
+// memory for something that a retry needs. If needsRetry is set, the caller must call awaitRetry.
 func (ps *keyedPushes) depart(p *keyedPush) (forgotten, needsRetry bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -116,23 +130,27 @@ func (ps *keyedPushes) awaitRetry(p *keyedPush, lost func()) {
 	})
 }
 
-// remember keeps as much of a push without users as a retry needs and its budget allows. The caller holds mu.
+// remember keeps as much of a push without requests as a retry needs and its budget allows. The caller holds mu.
 func (ps *keyedPushes) remember(p *keyedPush) {
+	// A push that was remembered before must not be counted twice.
 	if p.forgetTimer != nil {
 		p.forgetTimer.Stop()
 		*p.budget -= p.bytes
 	}
+
 	p.bytes = 0
 	p.budget = &ps.spareBytes
 	if p.calls.Unfinished || p.awaited {
 		p.budget = &ps.bytes
 	}
+
 	usefulToRetry := p.calls.Unfinished || p.last.caller != nil
 	budgetIsFull := *p.budget+pushOverhead > maxRemembered
 	if !usefulToRetry || budgetIsFull {
 		delete(ps.byKey, p.key)
 		return
 	}
+
 	p.bytes = pushOverhead + p.once.bytes()
 	// Large results use only half of the memory, so that the pushes themselves are still remembered.
 	size := proto.Size(p.last.resp) + proto.Size(p.last.caller)
@@ -142,6 +160,7 @@ func (ps *keyedPushes) remember(p *keyedPush) {
 		p.last = pushResult{}
 	}
 	*p.budget += p.bytes
+
 	p.forgetTimer = time.AfterFunc(rememberTime, func() {
 		ps.mu.Lock()
 		defer ps.mu.Unlock()
@@ -176,6 +195,7 @@ func (r pushResult) isFor(caller *handlerv1.Caller) bool {
 	if changesChannel {
 		return sameSocket && r.caller.GetJoinRef() == caller.GetJoinRef()
 	}
+
 	identified := sameSocket || caller.GetUser() != ""
 	return identified && r.caller.GetUser() == caller.GetUser()
 }

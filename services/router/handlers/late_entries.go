@@ -18,26 +18,31 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
-// Clients repeat an entry, that is a join or a connect, after each timeout, and an HTTP backend finishes every copy.
-// Nobody uses a late response, but the open call shows that a worker is still busy with it.
+// An entry is a join or a connect. Clients retry it after each timeout, and an HTTP backend finishes every copy, so
+// one slow client could occupy all workers. The router therefore keeps such a call open. It does not use the late
+// response, but the open call shows that a worker is still busy, and further copies can be refused.
 const (
-	maxLateOfCaller = 2
-	maxLateEntries  = 256 // pushes need the other late calls
+	maxLateOfCaller = 2   // with so many open entries, a client's next one is refused
+	maxLateEntries  = 256 // of all clients, so that pushes can still become late calls
 )
 
-// lateEntries counts the entries that stay open after their timeout.
+// lateEntries counts the entries that stay open after their timeout. total is the sum of byCaller, which has no zero
+// counts. It is atomic so that calls need no lock while hardly any entry is late.
 type lateEntries struct {
 	total atomic.Int64 // changes under mu
 
-	mu       sync.Mutex
+	mu       sync.Mutex // guards byCaller
 	byCaller map[string]int
 }
 
 // entry is the part of an [overtime] that only joins and connects have.
 type entry struct {
-	late      *lateEntries
-	caller    func() string // "" if other users can make the same request; nearly no call needs it
-	countedAs string        // that caller, while the call counts
+	late *lateEntries
+	// caller identifies the client, or returns "" if other users can make the same request. It is a function because
+	// it is costly, and few calls need it.
+	caller func() string
+	// countedAs is the key under which tryStayOpen has counted the call, or "" if it has not.
+	countedAs string
 }
 
 // forwardEntry is [forward] for an entry. It refuses a caller whose earlier calls still occupy the backend.
@@ -50,6 +55,7 @@ func forwardEntry[Req, Resp any](
 		return nil, callstream.WithRetry(status.Newf(codes.DeadlineExceeded,
 			"handler %s still works on earlier calls of this client; this one was not sent", c.target), c.timeout)
 	}
+
 	defer e.end()
 	rules.overtime = &overtime{onTimeout: c.failEarly(ctx), entry: e}
 	return forward(ctx, c, req, invoke, rules)
@@ -60,6 +66,7 @@ func forwardEntry[Req, Resp any](
 func (f *flight) withEntryOvertime(ctx context.Context, attempt func(context.Context) error) error {
 	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
+
 	stop := context.AfterFunc(ctx, func() {
 		leftEarly := time.Since(f.sent) < f.ticket.Timeout/2
 		if leftEarly || !f.backend.queue.overtaken(f.ticket) {
@@ -67,28 +74,33 @@ func (f *flight) withEntryOvertime(ctx context.Context, attempt func(context.Con
 		}
 	})
 	defer stop()
+
 	return f.withOvertime(own, attempt)
 }
 
+// heldBack reports whether the client has too many late entries to get another call.
 func (e *entry) heldBack() bool {
 	if e.late.total.Load() < maxLateOfCaller {
 		return false
 	}
+
 	caller := e.caller()
 	e.late.mu.Lock()
 	defer e.late.mu.Unlock()
 	return e.late.byCaller[caller] >= maxLateOfCaller
 }
 
-// tryStayOpen reports whether a call that has timed out stays open, and counts it until [entry.end].
+// tryStayOpen counts a call that has timed out, until [entry.end]. It returns false if the call must be closed instead.
 func (e *entry) tryStayOpen() bool {
 	caller := e.caller()
 	late := e.late
 	late.mu.Lock()
 	defer late.mu.Unlock()
+
 	if caller == "" || late.total.Load() >= maxLateEntries {
 		return false
 	}
+
 	if late.byCaller == nil {
 		late.byCaller = map[string]int{}
 	}
@@ -102,6 +114,7 @@ func (e *entry) end() {
 	if e.countedAs == "" {
 		return
 	}
+
 	late := e.late
 	late.mu.Lock()
 	defer late.mu.Unlock()
@@ -131,7 +144,8 @@ func joinCaller(req *handlerv1.JoinRequest) string {
 // perRequestHeader matches the headers that proxies change with each request.
 var perRequestHeader = regexp.MustCompile(`request-(id|start)|trace|^x-b3-`)
 
-// connectCaller returns a digest of all that a handler can take for credentials.
+// connectCaller returns a digest of everything that a handler can use as credentials. It returns "" if there are
+// none, because one anonymous client must not lock out the others.
 func connectCaller(req *handlerv1.ConnectRequest) string {
 	info := req.GetInfo()
 	credentials := len(req.GetClaims()) + len(info.GetAuthToken()) + len(info.GetCookies()) + len(info.GetHeaders())
@@ -143,12 +157,15 @@ func connectCaller(req *handlerv1.ConnectRequest) string {
 	if credentials == 0 {
 		return ""
 	}
+
 	text := fmt.Appendf(nil, "%q", []any{ // fmt sorts maps
 		req.GetParams(), req.GetClaims(), info.GetAuthToken(), info.GetCookies(), info.GetHeaders(),
 		info.GetMount(), info.GetPeerAddress(), info.GetUserAgent(), info.GetOrigin(),
 	})
+
+	// The digests are added up, so that the order of the headers does not matter.
 	var sum [sha256.Size]byte
-	add := func(text []byte) { // in any order, like the headers
+	add := func(text []byte) {
 		for i, b := range sha256.Sum256(text) {
 			sum[i] += b
 		}

@@ -19,6 +19,7 @@ func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handle
 	return callstream.ServeUnary[handlerv1.LeaveResponse](ctx, p, &callstream.Call{Request: req})
 }
 
+// leave forwards a leave, unless the backend has shown that it does not implement this optional call.
 func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
 	invoke := client.Leave
 	if c.target != "" {
@@ -28,12 +29,14 @@ func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv
 			c.metrics.count(ctx, c.kind.Label, b.target, skipped)
 			return &handlerv1.LeaveResponse{}, nil
 		}
+
 		invoke = func(
 			stub client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption,
 		) (*handlerv1.LeaveResponse, error) {
-			if b.leaves.skips(c.topics) { // that became known while it waited
+			if b.leaves.skips(c.topics) { // other leaves have shown this while the call was queued
 				return &handlerv1.LeaveResponse{}, errSkipped
 			}
+
 			resp, err := stub.Leave(ctx, req, opts...)
 			missing := b.leaves.record(c.topics, err)
 			if missing {
@@ -42,6 +45,7 @@ func (c call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv
 			return resp, err
 		}
 	}
+
 	return forward(ctx, c, req, invoke, responseRules[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
 }
 
@@ -54,12 +58,15 @@ const (
 	foundTime    = 10 * time.Minute // after a success, in which 404 is about a room and not about the route
 )
 
-// missingRoute knows the namespaces for which a backend has no route.
+// missingRoute learns for which namespaces a backend does not implement leaves, so that they take none of its
+// capacity. After missesToSkip misses, and foundTime without a success, the leaves of a namespace are skipped. They are
+// tried again skipTime after the latest miss, because a deployment may add the route. The zero value is ready.
 type missingRoute struct {
 	mu       sync.Mutex // guards byTopics
 	byTopics map[string]misses
 }
 
+// misses is the state of one namespace. A miss is a response with 404 or UNIMPLEMENTED.
 type misses struct {
 	inARow int
 	latest time.Time // of the latest miss
@@ -70,14 +77,16 @@ type misses struct {
 func (m *missingRoute) skips(topics string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	known := m.byTopics[topics]
 	return known.inARow >= missesToSkip && time.Since(known.latest) < skipTime && time.Since(known.found) >= foundTime
 }
 
-// record records the result of a call, and reports whether it was 404 or UNIMPLEMENTED.
+// record notes the result of a call, and reports whether it was a miss.
 func (m *missingRoute) record(topics string, err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	known := m.byTopics[topics]
 	missing := status.Code(err) == codes.Unimplemented
 	if missing {
@@ -86,6 +95,7 @@ func (m *missingRoute) record(topics string, err error) bool {
 	} else if err == nil {
 		known = misses{found: time.Now()}
 	}
+
 	if m.byTopics == nil {
 		m.byTopics = map[string]misses{}
 	}

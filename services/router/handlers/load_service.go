@@ -16,7 +16,8 @@ import (
 // movingTime is how long an edge counts as moving clients after its last call.
 const movingTime = time.Second
 
-// handlerLoad reports the queues of the handlers to edges that move clients.
+// handlerLoad reports the queues of the handlers to edges that move clients, because each moved client causes new
+// handler calls. It also counts the edges that poll, so that each can limit itself to its share of the capacity.
 type handlerLoad struct {
 	meshv1.UnimplementedHandlerLoadServiceServer
 
@@ -38,9 +39,11 @@ func (s *handlerLoad) GetHandlerLoad(
 	if err := cluster.CheckID(req.GetEdge()); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
 	}
+
 	s.handlers.ExpectMoves(movingTime)
 	states := s.handlers.States()
 	movingEdges := s.recordMoving(req.GetEdge(), time.Now())
+
 	resp := &meshv1.GetHandlerLoadResponse{Handlers: states, MovingEdges: movingEdges}
 	for _, h := range resp.GetHandlers() {
 		h.BusiestTenants = nil
@@ -52,6 +55,7 @@ func (s *handlerLoad) GetHandlerLoad(
 func (s *handlerLoad) recordMoving(edge string, now time.Time) uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.moving[edge] = now
 	maps.DeleteFunc(s.moving, func(_ string, at time.Time) bool { return now.Sub(at) > movingTime })
 	return uint32(len(s.moving)) //nolint:gosec // the calls of one second

@@ -24,7 +24,8 @@ const (
 	resultForgotten lossReason = "memory"      // there was no memory to keep it for a retry
 )
 
-// losses counts the dropped results of one backend for doctor. The zero value is ready.
+// losses counts, for doctor, the pushes to one backend whose results were dropped. Subscribers see no gap for a
+// broadcast that was never published, so operators need this report. The zero value is ready.
 type losses struct {
 	mu     sync.Mutex         // guards the fields below
 	counts map[lossReason]int // since the last pause of reportTime

@@ -13,7 +13,8 @@ import (
 	gauges "github.com/skein-mesh/skein/pkg/metrics"
 )
 
-// metrics counts the calls of backends.
+// metrics records the calls to backends. A series is created at its first use, and never removed. All methods except
+// countsOf may be called concurrently.
 type metrics struct {
 	calls    metric.Int64Counter
 	duration metric.Float64Histogram
@@ -26,7 +27,8 @@ type metrics struct {
 // series has the attributes of all metrics of calls.
 type series struct{ method, target string }
 
-// counts has the labels of a series, because building them costs more than a measurement.
+// counts is the state of one series. It caches the labels, because building them costs more than a measurement.
+// labels never changes once begin has set it, so end reads it without the lock.
 type counts struct {
 	series
 
@@ -45,6 +47,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	dropped, err4 := meter.Int64Counter("skein.router.handler.results.dropped",
 		metric.WithDescription("results of slow pushes that were lost, by target and reason: "+
 			"plain_push, no_retry, unpublished or memory"))
+
 	m := &metrics{calls: calls, duration: duration, dropped: dropped, series: map[series]*counts{}}
 	_, err5 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
@@ -56,13 +59,14 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		}
 		return nil
 	}, inFlight)
+
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
 	return m, nil
 }
 
-// countsOf needs the lock.
+// countsOf returns the state of a series, and creates it if necessary. The caller holds mu.
 func (m *metrics) countsOf(s series) *counts {
 	c := m.series[s]
 	if c == nil {
@@ -85,6 +89,7 @@ func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 		c.outcomes[o] = ended
 	}
 	m.mu.Unlock()
+
 	m.calls.Add(ctx, 1, ended...)
 }
 
@@ -92,6 +97,7 @@ func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 func (m *metrics) begin(method, target string) *counts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	c := m.countsOf(series{method, target})
 	if c.labels == nil {
 		c.labels = []metric.RecordOption{
@@ -106,6 +112,7 @@ func (m *metrics) end(ctx context.Context, c *counts, o outcome, took time.Durat
 	m.mu.Lock()
 	c.inFlight--
 	m.mu.Unlock()
+
 	m.duration.Record(ctx, took.Seconds(), c.labels...)
 	m.count(ctx, c.method, c.target, o)
 }

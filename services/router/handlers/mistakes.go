@@ -17,12 +17,12 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// mistake is a kind of valid response that is probably a mistake. Only the developer knows, so Skein follows the
-// response, and names it. The texts quote no response, because it can contain anything.
+// mistake is a kind of response that is valid, but probably not what its developer meant. Skein cannot be sure, so it
+// obeys the response, and reports it. The texts quote no response, because it can contain anything.
 type mistake struct {
-	what    string
-	meaning string
-	advice  string
+	what    string // the suspicious part of the response
+	meaning string // its effect
+	advice  string // how to correct it
 }
 
 const howToReject = `return {"rejection": {"reason": "..."}}`
@@ -95,10 +95,12 @@ func (s source) String() string {
 	return text
 }
 
-// reportTime is how long a doubtful response is reported, and the time between two log lines about it.
+// reportTime is how long doctor reports a mistake, a slow push or a lost result. It is also the time between two log
+// lines about the same problem.
 const reportTime = 10 * time.Minute
 
-// recentMistakes remembers the recent doubtful responses. All methods may be called concurrently.
+// recentMistakes counts the mistakes of each source for doctor and the log. It forgets a mistake that has not
+// occurred for reportTime. All methods may be called concurrently.
 type recentMistakes struct {
 	log *slog.Logger
 
@@ -111,8 +113,9 @@ type sightingKey struct {
 	from    source
 }
 
+// sightings sums up the responses of one source that had the same mistake.
 type sightings struct {
-	count  int // without a pause of reportTime
+	count  int // since the last pause of reportTime
 	latest time.Time
 	lines  loglimit.Allowance
 }
@@ -122,6 +125,7 @@ func (ms *recentMistakes) add(ctx context.Context, m *mistake, from source) {
 	if m == nil {
 		return
 	}
+
 	shouldLog := ms.record(sightingKey{m, from}, time.Now())
 	if shouldLog {
 		ms.log.WarnContext(ctx, "response of a handler is probably a mistake",
@@ -129,14 +133,16 @@ func (ms *recentMistakes) add(ctx context.Context, m *mistake, from source) {
 	}
 }
 
-// record reports whether to log the sighting.
+// record counts a sighting, and reports whether to log it.
 func (ms *recentMistakes) record(s sightingKey, now time.Time) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+
 	if known := ms.recent[s]; known == nil || now.Sub(known.latest) >= reportTime {
 		ms.forget(now)
 		ms.recent[s] = &sightings{}
 	}
+
 	seen := ms.recent[s]
 	seen.count++
 	seen.latest = now
@@ -152,6 +158,7 @@ func (ms *recentMistakes) forget(now time.Time) {
 func (ms *recentMistakes) findings() (all []*adminv1.Finding) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+
 	ms.forget(time.Now())
 	for s, seen := range ms.recent {
 		text := fmt.Sprintf("the response to %s is probably a mistake: %s", s.from, s.mistake.what)
@@ -161,6 +168,7 @@ func (ms *recentMistakes) findings() (all []*adminv1.Finding) {
 				s.mistake.meaning, seen.count, time.Since(seen.latest).Round(time.Second)),
 		}))
 	}
+
 	slices.SortFunc(all, func(a, b *adminv1.Finding) int { return cmp.Compare(a.GetText(), b.GetText()) })
 	return all
 }

@@ -11,15 +11,18 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 )
 
-// publishedOnce keeps the calls of one push from publishing a broadcast twice, which only a topic with a history
-// would prevent. A nil one lets everything pass.
+// publishedOnce keeps the calls of one push from publishing a broadcast twice. A history would drop the duplicate,
+// but not every topic has one. A nil value lets every broadcast pass.
+//
+// The calls publish one at a time, in do. Between them, published has only the broadcasts of calls that have
+// published without any failure, so a retry repeats all that may be missing.
 type publishedOnce struct {
-	turn chan struct{} // has an element while a call publishes
+	turn chan struct{} // a lock: it has an element while a call publishes
 
 	// Owned by that call.
 	published []broadcastID
-	earlier   map[broadcastID]bool // of other calls; nil for none
-	owners    []string             // of these
+	earlier   map[broadcastID]bool // what published had when this call began; nil for nothing
+	owners    []string             // the routers that have ordered the published broadcasts
 
 	// publisher is the span of the first call that has published its broadcasts, and cursor is the position of the
 	// first broadcast that a history has stored. Both are nil until then.
@@ -35,8 +38,10 @@ func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receip
 	if o == nil {
 		return publish()
 	}
+
 	o.turn <- struct{}{}
 	defer func() { <-o.turn }()
+
 	before := len(o.published)
 	if before > 0 {
 		o.earlier = map[broadcastID]bool{}
@@ -44,12 +49,14 @@ func (o *publishedOnce) do(ctx context.Context, publish func() callstream.Receip
 			o.earlier[id] = true
 		}
 	}
+
 	receipt := publish()
 	o.earlier = nil
 	if receipt.Failed != nil {
 		o.published = o.published[:before]
 		return receipt
 	}
+
 	for _, owner := range o.owners { // the reply must also follow the broadcasts that were skipped
 		receipt.Owners = withOwner(receipt.Owners, owner)
 	}
@@ -72,6 +79,7 @@ func (o *publishedOnce) linkToPublisher(span trace.Span) {
 	if !span.IsRecording() || publisher == nil || publisher.Equal(span.SpanContext()) {
 		return
 	}
+
 	span.AddLink(trace.Link{SpanContext: *publisher})
 	span.SetAttributes(tracing.Repeated.Bool(true))
 	if cursor := o.cursor.Load(); cursor != nil {
@@ -79,11 +87,13 @@ func (o *publishedOnce) linkToPublisher(span trace.Span) {
 	}
 }
 
-// claim reports whether no other call has published a broadcast. Only the function of do may call it.
+// claim records a broadcast as published, or returns false if an earlier call has published it. Only the function
+// that is passed to do may call it.
 func (o *publishedOnce) claim(topic, key string) bool {
 	if o == nil {
 		return true
 	}
+
 	id := broadcastID{topic, key}
 	if o.earlier[id] {
 		return false
@@ -92,7 +102,7 @@ func (o *publishedOnce) claim(topic, key string) bool {
 	return true
 }
 
-// bytes returns the approximate memory while no call publishes.
+// bytes estimates the memory in use. It must not be called while a call publishes.
 func (o *publishedOnce) bytes() (n int) {
 	const overhead = 64
 	for _, id := range o.published {

@@ -12,15 +12,19 @@ const (
 
 // outage notices at once that a backend is down, so that planned moves wait. [backendHealth] needs
 // seconds, because the earlier successes still count there. It holds no call back.
+//
+// An outage begins with outageCalls failures without a success between them. It ends with a success, or outageTime
+// after the latest failure.
 type outage struct {
 	mu     sync.Mutex // guards the fields below
-	failed int
-	latest time.Time
+	failed int        // calls that were unavailable or crashed since the last success
+	latest time.Time  // of these failures
 }
 
 func (o *outage) recordCall(result outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	switch result {
 	case unavailable, crashed:
 		o.failed++

@@ -39,12 +39,14 @@ func outcomeOf(ctx context.Context, err error) outcome {
 	if errors.Is(err, errSkipped) {
 		return skipped
 	}
+
 	switch status.Code(err) { //nolint:exhaustive // all other codes are failures of the backend
 	case codes.DeadlineExceeded:
 		return timeout
 	case codes.Unavailable:
 		return unavailable
 	case codes.ResourceExhausted:
+		// gRPC also uses this code for a message that is too large, which no retry would repair.
 		if namesSize(err) {
 			return invalidResponse
 		}
@@ -71,6 +73,7 @@ func (o outcome) edgeError(target string, err error, retryAfter time.Duration) e
 		code = codes.Canceled
 	case answered, crashed, invalidResponse, unconfigured, skipped:
 	}
+
 	if bad := (responseError{}); errors.As(err, &bad) {
 		return status.Errorf(code, "handler %s: invalid response: %v", target, bad)
 	}

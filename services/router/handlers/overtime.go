@@ -17,22 +17,27 @@ import (
 // overtime keeps a call open after its timeout, while the scheduler allows it. Many backends finish a push whose
 // caller has left, so closing it would only lose the broadcasts. For the edge and the metrics, the call still ends
 // with its timeout.
+//
+// The caller fills in the first two groups of fields, and reads the last group after the call has returned. In
+// between, the value belongs to the [flight].
 type overtime struct {
 	onTimeout func(error) // receives the error for the edge if the call stays open
 	entry     *entry      // nil for a push
 
 	// The call of a push has its own context, which outlives the edge's. A push with a key also has the ticket that
-	// the scheduler has permitted, and isCopy is set if another call of it was open then.
+	// the scheduler has permitted. isCopy is set if another call of the same push was open at that time.
 	ctx    context.Context
 	ticket *schedule.Call
 	isCopy bool
 
-	// When the call has ended, late says whether it has had its whole timeout, and stayedOpen whether it has stayed open.
-	late       bool
+	// late is set if the call has timed out. A timeout that the backend reports in the first half does not count.
+	late bool
+	// stayedOpen is set if the call has continued after onTimeout.
 	stayedOpen bool
-	// nearlyLate says that it has used most of the edge's time, which began earlier. Its result may come too late there.
+	// nearlyLate is set if the call has used 90% of the edge's timeout. That began earlier, so the edge may miss
+	// the result.
 	nearlyLate bool
-	// unanswered says that it was late and has ended without a response, although the backend may finish it.
+	// unanswered is set if the call was late and has ended without a response. The backend may still finish it.
 	unanswered bool
 }
 
@@ -41,6 +46,7 @@ type overtime struct {
 func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var progress *webhook.Progress
 	var sending context.Context
 	if f.backend.overHTTP {
@@ -50,6 +56,8 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 		sending, stop = context.WithTimeout(ctx, f.ticket.Timeout+f.ticket.Overtime)
 		defer stop()
 	}
+
+	// At the timeout, the timer cancels the attempt, but outlast can delay that.
 	var watch sync.WaitGroup
 	watch.Add(1)
 	timer := time.AfterFunc(f.ticket.Timeout, func() {
@@ -59,10 +67,13 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 			f.outlast(ctx, progress)
 		}
 	})
+
 	err := attempt(sending)
 	if timer.Stop() {
 		return err
 	}
+
+	// The timer has fired. It changes the flight, so it must end before the caller continues.
 	cancel(nil)
 	watch.Wait()
 	if status.Code(err) == codes.Canceled && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
@@ -73,9 +84,10 @@ func (f *flight) withOvertime(ctx context.Context, attempt func(context.Context)
 
 var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 
-// outlast is called at the timeout, and returns when the call has ended or has to end. progress may be nil.
+// outlast runs at the timeout, and blocks for as long as the call may stay open. progress is nil for a gRPC backend.
 func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
-	// If the whole backend hangs, no caller is to blame, and each must get in as soon as it recovers.
+	// An open join or connect holds back the retries of its client. If the whole backend hangs, no client is to blame,
+	// and each must get in as soon as it recovers.
 	if e := f.overtime.entry; e != nil {
 		if !f.backend.queue.overtaken(f.ticket) {
 			return
@@ -84,11 +96,14 @@ func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 			return
 		}
 	}
-	// A late call keeps its descriptor, so these calls together leave as many free as they take.
+
+	// Each late call keeps a file descriptor, so there may be only as many late calls as spare descriptors.
 	closed := f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare())
 	if closed == nil {
 		return
 	}
+
+	// The call gives up its slot, and the edge stops waiting, so that neither is blocked by the overtime.
 	err := errNoResponse
 	if progress != nil {
 		err = progress.Detach()
@@ -97,6 +112,7 @@ func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
 	f.stayedOpen = true
 	f.overtime.stayedOpen = true
 	f.overtime.onTimeout(err)
+
 	f.gate.late.Add(1)
 	defer f.gate.late.Add(-1)
 	select {
@@ -113,9 +129,12 @@ func (f *flight) endLate(ctx context.Context, err error) error {
 	retryAfter := callstream.RetryAfter(err)
 	f.backend.queue.ended(f.ticket, outcome == answered)
 	f.overtime.unanswered = outcome == timeout
-	if outcome == timeout { // its health has counted that
+
+	// The backend's health has already counted the timeout.
+	if outcome == timeout {
 		return outcome.edgeError(f.backend.target, err, retryAfter)
 	}
+
 	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
 	err = f.recordHealth(ctx, err, 0)
 	crashedLate := status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout

@@ -18,16 +18,16 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 	return callstream.ServeUnary[handlerv1.PushResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-// pushResult is the result of a push.
+// pushResult is the result of one handler call for a push. The zero value means that there is none.
 type pushResult struct {
 	resp    *handlerv1.PushResponse // nil after an error
-	receipt callstream.Receipt
+	receipt callstream.Receipt      // the outcome of the broadcasts that this router has published
 	err     error
 	caller  *handlerv1.Caller // of the call that has this result
 }
 
-// push continues if the edge cancels the call or ends, because the handler may have stored a message.
-// This router then publishes the broadcasts.
+// push passes a push to its handler, and publishes the broadcasts of the response. It continues if the edge cancels
+// the call or exits, because the handler may have stored a message that subscribers would otherwise never receive.
 func (c call) push(
 	ctx context.Context, req *handlerv1.PushRequest,
 ) (*handlerv1.PushResponse, callstream.Receipt, error) {
@@ -35,11 +35,14 @@ func (c call) push(
 		return nil, callstream.Receipt{}, callstream.ErrStopping
 	}
 	defer c.gate.leave()
+
+	// Without a connection id, the router cannot exclude the sender, so it leaves the broadcasts to the edge.
 	sender, err := cluster.ParseConnectionID(req.GetCaller().GetConnectionId())
-	if c.publish == nil || err != nil { // without the id, only the caller can exclude the sender
+	if c.publish == nil || err != nil {
 		resp, err := c.callPush(ctx, req, nil)
 		return resp, callstream.Receipt{}, err
 	}
+
 	from := originOf(req, sender, c.edge.Key)
 	var result pushResult
 	if from.scopedKey == "" || c.routes().settings.Compatibility.EndsCallsAtTimeout() {
@@ -47,12 +50,15 @@ func (c call) push(
 	} else {
 		result = c.pushWithKey(ctx, req, from)
 	}
+
+	// The edge holds the reply until it has this delivery, so that the reply cannot overtake the broadcasts.
 	if len(result.receipt.Owners) > 0 && c.delivery != nil {
 		result.receipt.Delivery = c.delivery(sender.Edge)
 	}
 	return result.resp, result.receipt, result.err
 }
 
+// failEarly returns a function that sends an error to the edge while the call continues.
 func (c call) failEarly(ctx context.Context) func(error) {
 	return func(err error) { c.edge.FailEarly(ctx, err) }
 }
@@ -68,16 +74,19 @@ func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 		c.countLoss(ctx, plainPushClosed)
 	}
 
+	// An edge of an earlier version publishes the broadcasts itself, but only if the response still reaches it.
 	edgeWaits := ctx.Err() == nil && !o.late
 	edgePublishes := !c.edge.Publish && edgeWaits
 	if len(result.resp.GetBroadcasts()) == 0 || edgePublishes {
 		return result
 	}
+
 	result.receipt = from.once.do(ctx, func() callstream.Receipt {
 		outcomes := c.publishAll(ctx, from, result.resp.GetBroadcasts())
 		return awaitOutcomes(outcomes, c.extendWait)
 	})
-	result.resp.Broadcasts = nil
+	result.resp.Broadcasts = nil // or the edge would publish them again
+
 	if result.receipt.Failed != nil && !edgeWaits {
 		c.countLoss(ctx, unpublished)
 		c.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
@@ -89,11 +98,12 @@ func (c call) pushOnce(ctx context.Context, req *handlerv1.PushRequest, from ori
 // unansweredLines limits the log lines about pushes without a response, for each namespace.
 var unansweredLines = loglimit.Rule{Interval: time.Minute, Keys: 64} //nolint:gochecknoglobals // a constant
 
-// warnUnanswered names a push that has timed out, and whose response has not followed.
+// warnUnanswered logs a push that has timed out, and whose response has not followed.
 func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, err error) {
 	if status.Code(err) == codes.Internal { // a crash has its own line
 		return
 	}
+
 	if !c.unansweredLog.Allow(c.topics, unansweredLines) {
 		return
 	}
@@ -101,7 +111,8 @@ func (c call) warnUnanswered(ctx context.Context, req *handlerv1.PushRequest, er
 		"topic", req.GetCaller().GetTopic(), "event", quoted(req.GetEvent()), "retried", req.GetKey() != "", "error", err)
 }
 
-// callPush needs a caller that has entered the gate. o may be nil.
+// callPush calls the handler, and turns a rejection into an error reply. The caller has entered the gate. If o is
+// nil, the call ends at its timeout.
 func (c call) callPush(
 	ctx context.Context, req *handlerv1.PushRequest, o *overtime,
 ) (*handlerv1.PushResponse, error) {
@@ -112,6 +123,7 @@ func (c call) callPush(
 		},
 		overtime: o,
 	})
+
 	if rejection := resp.GetRejection(); rejection != nil {
 		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(rejection)}}
 	}

@@ -8,18 +8,21 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
-// queue gives the scheduler of one backend its lock, its clock and its timer.
+// queue gives the scheduler of one backend a lock, a clock and a timer, because the scheduler has none of its own.
+// Calls use it from their own goroutines, and wait for their verdicts outside the lock.
+//
+// The timer fires no later than the scheduler has requested. It is never postponed, because an early step is harmless.
 type queue struct {
 	limits func() schedule.Limits
 
 	mu        sync.Mutex // guards the fields below
 	scheduler *schedule.Scheduler
-	timer     *time.Timer
-	wake      time.Time // of timer; zero if it does not run
+	timer     *time.Timer // nil until it is first needed
+	wake      time.Time   // when timer fires; zero if it does not run
 }
 
-// verdict receives the decision about a call: 0 to send it, or else the time until a retry. Any verdict
-// about a late call closes it.
+// verdict receives the decision about a call: 0 to send it, or else the time until a retry. For a late call, any value
+// means that the call must be closed. The channel has room for its one value, so a send under the lock never blocks.
 type verdict = chan time.Duration
 
 func newQueue(limits func() schedule.Limits) *queue {
@@ -44,13 +47,14 @@ func (q *queue) withdraw(c *schedule.Call) (removed bool) {
 	return removed
 }
 
-// done is [schedule.Scheduler.Done].
+// done returns the slot of a call. If the backend was busy, the result is the time until a retry.
 func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Duration) {
 	q.step(func(now time.Time) { retryAfter = q.scheduler.Done(now, c, o) })
 	return retryAfter
 }
 
-// outlast is [schedule.Scheduler.Outlast]. It returns nil for false, or else the verdict that closes the call.
+// outlast requests that a call stays open after its timeout, as one of at most so many late calls. It returns nil if
+// the scheduler refuses, or else the verdict that closes the call. In that case, call ended as well as done.
 func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
 	q.step(func(now time.Time) {
 		if q.scheduler.Outlast(now, c, most) {
@@ -61,7 +65,7 @@ func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
 	return closed
 }
 
-// permit is [schedule.Scheduler.Permit].
+// permit requests a call for a push with a key. After true, the caller must call finished.
 func (q *queue) permit(m *schedule.Message, c *schedule.Call) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -70,23 +74,25 @@ func (q *queue) permit(m *schedule.Message, c *schedule.Call) bool {
 	if q.scheduler.Permit(now, m, c) {
 		return true
 	}
+
+	// With its refusal, the scheduler may have closed a late call of the same push.
 	q.decide(now)
 	return false
 }
 
-// finished is [schedule.Scheduler.Finished].
+// finished reports the end of a permitted call, even if it was never sent.
 func (q *queue) finished(m *schedule.Message, c *schedule.Call, o schedule.Outcome, retryAfter time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.scheduler.Finished(time.Now(), m, c, o, retryAfter)
 }
 
-// ended is [schedule.Scheduler.Ended].
+// ended reports the end of a call that has stayed open after its timeout.
 func (q *queue) ended(c *schedule.Call, answered bool) {
 	q.step(func(now time.Time) { q.scheduler.Ended(now, c, answered) })
 }
 
-// overtaken is [schedule.Scheduler.Overtaken].
+// overtaken reports whether the backend has answered a later call in time, which shows that it works.
 func (q *queue) overtaken(c *schedule.Call) (overtaken bool) {
 	q.step(func(time.Time) { overtaken = q.scheduler.Overtaken(c) })
 	return overtaken
@@ -102,10 +108,11 @@ func (q *queue) state() (s schedule.State, limits schedule.Limits) {
 	return s, q.limits()
 }
 
-// step reports an event, and carries out the decisions that follow.
+// step runs event under the lock, with the current limits, and carries out the decisions that follow.
 func (q *queue) step(event func(now time.Time)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	now := time.Now()
 	q.scheduler.SetLimits(q.limits())
 	event(now)
@@ -120,6 +127,7 @@ func (q *queue) decide(now time.Time) {
 		decided <- d.RetryAfter
 	}
 	clear(decisions)
+
 	if wake.IsZero() {
 		return
 	}
@@ -127,6 +135,7 @@ func (q *queue) decide(now time.Time) {
 	if firesInTime {
 		return
 	}
+
 	q.wake = wake
 	if q.timer == nil {
 		q.timer = time.AfterFunc(wake.Sub(now), func() {

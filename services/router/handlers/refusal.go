@@ -8,7 +8,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
-// isErrorReply reports whether JSON text has exactly the form of the reply with which a push handler says no.
+// isErrorReply reports whether JSON text has exactly the form of the error reply to a push:
+// {"status": "error", "response": ...}.
 func isErrorReply(text []byte) bool {
 	var failed, responds bool
 	for name, value := range phx.Each(text) {
@@ -25,12 +26,13 @@ func isErrorReply(text []byte) bool {
 	return failed && responds
 }
 
-// onlyRefuses reports whether JSON text says no, and has nothing but an explanation beside that. With any other
-// member, it describes something of the application, such as a job that has failed.
+// onlyRefuses reports whether JSON text is a refusal with at most an explanation, such as {"ok": false, "reason": "x"}.
+// With any other member, it is probably data of the application, such as the state of a job that has failed.
 func onlyRefuses(text []byte) (refuses bool) {
 	if string(text) == "false" || isRefusalWord(text) {
 		return true
 	}
+
 	for name, value := range phx.Each(text) {
 		no, known := saysNo(name, value)
 		if !known {
@@ -54,7 +56,8 @@ func hasRefusal(object []byte) bool {
 	return false
 }
 
-// saysNo reads a member in the ways in which web applications report a failure. known is false for other names.
+// saysNo reports whether a JSON member is one of the usual ways in which web applications report a failure. known is
+// false if its name belongs neither to such a report nor to its explanation.
 func saysNo(name, value []byte) (no, known bool) {
 	switch string(name) {
 	case "ok", "success", "allow", "allowed", "authorized", "accepted":

@@ -32,11 +32,12 @@ func rejectionOf(err error) *handlerv1.Rejection {
 
 // reasonPayload is what the client of a rejected join or push receives.
 func reasonPayload(rejection *handlerv1.Rejection) *payloadv1.Payload {
-	text, _ := json.Marshal(map[string]string{"reason": rejection.GetReason()}) //nolint:errchkjson // strings always have a JSON form
+	text, _ := json.Marshal(map[string]string{"reason": rejection.GetReason()}) //nolint:errchkjson // strings cannot fail
 	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(text)}}
 }
 
-// gatewayFindings describes the responses of an HTTP backend that may come from something in front of it.
+// gatewayFindings describes the responses of an HTTP backend that may not come from the handler, but from a gateway,
+// a web server or middleware in front of it.
 func (b *backend) gatewayFindings() []*adminv1.Finding {
 	b.mu.Lock()
 	web, ok := b.conn.(*webhook.Conn)
@@ -44,6 +45,7 @@ func (b *backend) gatewayFindings() []*adminv1.Finding {
 	if !ok {
 		return nil
 	}
+
 	all := web.LooseFindings(b.target)
 	response := web.Blocked()
 	if response == "" {

@@ -15,17 +15,20 @@ import (
 // permitInterval is how often a retry that waits asks the scheduler for a call.
 const permitInterval = 250 * time.Millisecond
 
-// pushWithKey returns the result of any call of a push, and makes a call itself if the scheduler permits one. It
+// pushWithKey serves one request for a push with a key, which may be the first one or a retry. The request takes the
+// result of an earlier call, makes a call itself if the scheduler permits one, or waits until it can do either. It
 // waits for at most one timeout, so a slow message delays neither a drain nor the leave of its channel.
 func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from origin) pushResult {
 	p := c.keyed.arrive(from.scopedKey + from.content)
 	defer c.depart(ctx, p)
 	defer p.once.linkToPublisher(trace.SpanFromContext(ctx))
 	from.once = &p.once
+
 	b, release := c.backends.hold(c.target)
 	defer release()
-	// Until slowUntil, the edge asks again by itself. Then the client learns of each timeout, and its retries do not
-	// wait, because each would take a place of its edge.
+
+	// Until slowUntil, a retry without a result returns ErrPending, and the edge repeats it without telling the client.
+	// Afterwards, the client receives each timeout, and its retries do not wait, because each would occupy its edge.
 	slowUntil := p.began.Add(2*c.timeout + schedule.Overtime)
 	deadline := time.Now().Add(c.edgeTimeout())
 	pendingOr := func(err error) error {
@@ -35,9 +38,11 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 		return err
 	}
 	extendWait := sync.OnceFunc(c.extendWait)
+
 	for {
 		o := &overtime{ticket: c.newTicket(ctx)}
 		result, callEnded := c.keyed.next(ctx, p, b.queue, req.GetCaller(), o)
+
 		permitted := o.ctx != nil
 		if permitted {
 			o.onTimeout = c.failEarly(ctx)
@@ -51,9 +56,11 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 			}
 			continue
 		}
+
 		if callEnded == nil {
 			return result
 		}
+
 		mayWait := ctx.Err() == nil && time.Now().Before(deadline) && !time.Now().After(slowUntil)
 		if !mayWait {
 			return pushResult{err: pendingOr(errNoResponse)}
@@ -81,21 +88,26 @@ func (c call) depart(ctx context.Context, p *keyedPush) {
 	}
 }
 
-// next returns the result for a retry, or sets o.ctx if the retry has to make the call o, and then to call end.
-// Otherwise it returns a channel that is closed when a call has ended.
+// next decides how a request continues. There are three cases:
+//   - An earlier call has left a result for this caller. next returns it, with a nil channel.
+//   - The scheduler permits a call. next sets o.ctx, and the request must make the call, and then call end.
+//   - Otherwise the request has to wait. next returns a channel that is closed when a call ends.
 func (ps *keyedPushes) next(
 	ctx context.Context, p *keyedPush, q *queue, caller *handlerv1.Caller, o *overtime,
 ) (result pushResult, callEnded <-chan struct{}) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+
 	switch {
 	case p.last.isFor(caller) && p.last.succeeded():
 		return p.last, nil
-	case p.last.isFor(caller) && p.calls.Open == 0: // the user may correct the cause, and send the message again
+	case p.last.isFor(caller) && p.calls.Open == 0:
+		// A failure is returned only once, because the user may correct its cause, and send the message again.
 		result = p.last
 		p.last = pushResult{}
 		return result, nil
 	}
+
 	permitted := q.permit(&p.calls, o.ticket)
 	if permitted {
 		o.ctx = context.WithoutCancel(ctx)
@@ -105,16 +117,19 @@ func (ps *keyedPushes) next(
 		}
 		return pushResult{}, nil
 	}
+
 	if p.callEnded == nil {
 		p.callEnded = make(chan struct{})
 	}
 	return pushResult{}, p.callEnded
 }
 
-// end records the result of a call, and reports whether its request is over.
+// end records the result of a call, keeps it if a retry may need it, and wakes the waiting requests. It returns false
+// if the request that has made the call should go back to next, instead of returning this result.
 func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResult) (over bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+
 	outcome := schedule.Answered
 	if result.temporary() && o.late {
 		outcome = schedule.TimedOut
@@ -123,12 +138,18 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	}
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
 	p.unanswered = p.unanswered || o.unanswered
+
+	// The failure of a copy proves nothing. The first call may have caused it, for example at a unique index, or the
+	// copy may share that call's late crash.
 	succeeded := result.succeeded()
 	finalFailure := !result.temporary() && !succeeded
 	ignored := finalFailure && o.isCopy
 	failureCounts := finalFailure && !ignored && !p.last.succeeded()
 	settles := succeeded || failureCounts
 	p.settled = p.settled || settles
+
+	// A kept result saves the retry a second call. An edge also retries if it gives up just before a success arrives,
+	// which is likely if the call was nearly late, or if the request has spent some of its time waiting.
 	retryExpected := o.stayedOpen || p.calls.Open > 0
 	mayMissEdge := o.nearlyLate || o.ticket.Retry()
 	switch {
@@ -138,6 +159,7 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	case succeeded && mayMissEdge:
 		p.last = result
 	}
+
 	copyIsOver := o.isCopy || succeeded
 	if copyIsOver && p.abortCopy != nil {
 		p.abortCopy()
@@ -146,6 +168,8 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 		close(p.callEnded)
 		p.callEnded = nil
 	}
+
+	// If the call has stayed open, the edge has had its answer at the timeout.
 	if o.stayedOpen || succeeded {
 		return true
 	}

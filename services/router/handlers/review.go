@@ -13,14 +13,17 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
-// mistakeIn returns what a valid response probably meant to do otherwise, or nil.
+// mistakeIn returns the probable mistake in a valid response, or nil.
 func mistakeIn(resp proto.Message) *mistake {
 	if len(resp.ProtoReflect().GetUnknown()) > 0 { // only over gRPC
 		return unknownFields
 	}
+
 	switch resp := resp.(type) {
 	case *handlerv1.ConnectResponse:
-		if strings.HasPrefix(resp.GetUser(), "\n") { // the reply of a JoinResponse has the same number, and begins so
+		// The handler has probably returned a JoinResponse. Its reply has the same field number as user, and begins
+		// with this byte when it is encoded.
+		if strings.HasPrefix(resp.GetUser(), "\n") {
 			return unknownFields
 		}
 	case *handlerv1.JoinResponse:
@@ -60,12 +63,14 @@ func mistakeInBody(kind *callstream.Kind, body []byte) *mistake {
 	return nil
 }
 
-// reviewBroadcast notes what a publish would be rejected for. A handler's broadcast is delivered all the same.
+// reviewBroadcast records the mistakes for which the API would reject a publish. A handler's broadcast is delivered
+// despite them.
 func (p *Proxy) reviewBroadcast(ctx context.Context, from *handlerv1.Caller, b *handlerv1.Broadcast) {
 	payload := b.GetEvent().GetPayload().GetJson()
 	if strings.HasPrefix(payload, `"{`) && strings.HasSuffix(payload, `}"`) {
 		p.mistakes.add(ctx, encodedTwice, p.sourceOfPush(from))
 	}
+
 	if b.GetIdempotencyKey() == "" {
 		return
 	}

@@ -25,6 +25,9 @@ const (
 )
 
 // Routes says which backend receives a call, and how. It is immutable.
+//
+// A reload creates new routes. These keep the replaced ones for some time, and fall back on them for a call that has
+// no handler any more, because the processes of a fleet do not reload at the same moment.
 type Routes struct {
 	settings namespace.Settings
 	topics   *namespace.Set
@@ -34,8 +37,8 @@ type Routes struct {
 	limits   schedule.Limits
 	metadata map[string]string // the headers for gRPC
 
-	replaced []*Routes // the latest first; they have no replaced ones
-	expires  time.Time // of replaced routes
+	replaced []*Routes // the latest first; their own lists are empty
+	expires  time.Time // set only in the elements of such a list
 }
 
 // NewRoutes reads the secrets of a valid configuration. topics are its effective namespaces. previous
@@ -49,6 +52,7 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Routes{
 		settings: cfg.Settings,
 		topics:   topics,
@@ -69,9 +73,11 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	if previous == nil {
 		return r, nil
 	}
+
 	if err := keyfile.CheckChange(previous.requests.Secrets, secrets); err != nil {
 		return nil, fmt.Errorf("handler-secret or handler-secret-file: %w", err)
 	}
+
 	if !reflect.DeepEqual(previous.settings, r.settings) {
 		old := *previous
 		old.replaced = nil
@@ -86,7 +92,7 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 
 func (r *Routes) expired() bool { return time.Now().After(r.expires) }
 
-// latest returns r or the latest replaced routes that fit, or else nil.
+// latest returns the newest routes that fit, among r and the replaced ones that have not expired, or else nil.
 func (r *Routes) latest(fits func(*Routes) bool) *Routes {
 	if fits(r) {
 		return r
@@ -131,6 +137,7 @@ func (r *Routes) events() route {
 	return route{kind: callstream.Events, missing: "events_handler"}
 }
 
+// topic returns the route to the handler of a topic's namespace.
 func (r *Routes) topic(kind *callstream.Kind, topic string) route {
 	var n *namespace.Namespace
 	handles := func(r *Routes) bool {
@@ -143,13 +150,15 @@ func (r *Routes) topic(kind *callstream.Kind, topic string) route {
 	return route{kind: kind, missing: fmt.Sprintf("handler for topic %q", topic)}
 }
 
-// join is topic for a join. If its edge names a namespace that is unknown here, only the handler of
-// that one may decide.
+// join returns the route of a join. The edge may already have a namespace that this router lacks, so that the topic
+// matches another one here. The join is then routed only if both have the same handler, because the wrong handler
+// could admit a client that the right one rejects.
 func (r *Routes) join(topic string, atEdge callstream.Namespace) route {
 	to := r.topic(callstream.Join, topic)
 	if to.target == "" || atEdge.Topics == "" {
 		return to
 	}
+
 	knownHere := r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil
 	if knownHere || atEdge.Calls(to.target) {
 		return to

@@ -31,12 +31,13 @@ func (c Config) secrets() (webhook.Secrets, error) {
 	return keys, nil
 }
 
-// allSecrets adds the secrets of the file.
+// allSecrets returns the secrets of the option, followed by those of the secret file.
 func (c Config) allSecrets() (webhook.Secrets, error) {
 	given, err := c.secrets()
 	if err != nil || c.SecretFile == "" {
 		return given, err
 	}
+
 	lines, err := keyfile.Lines(c.SecretFile)
 	if err != nil {
 		return nil, fmt.Errorf("handler-secret-file: %w", err)
@@ -54,7 +55,7 @@ const (
 	usedForEvents  = "events"
 )
 
-// uses returns what each target decides about, for operators.
+// uses returns, for each configured target, the topic patterns and the other purposes that it serves.
 func (c Config) uses() map[string][]string {
 	uses := map[string][]string{c.ConnectHandler: {usedForSockets}}
 	for _, n := range c.Namespaces {
@@ -76,6 +77,7 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 			remote = remote || !cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
 		}
 	}
+
 	var all []conf.Warning
 	signs := len(c.Secrets) > 0 || c.SecretFile != ""
 	warn := func(applies bool, option, text, fix string) {
@@ -83,6 +85,7 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 			all = append(all, conf.Warning{Option: option, Text: text, Fix: fix})
 		}
 	}
+
 	warn(remote && !signs, "handler-secret", "it is empty, so HTTP handlers cannot distinguish Skein from other callers",
 		"Set it, and verify the signatures in the backend.")
 	warn(!anyURL && signs, "handler-secret", "it signs only HTTP requests, and no handler is a URL",

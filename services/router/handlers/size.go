@@ -30,13 +30,16 @@ func (b *backend) foundTooLarge(bytes int, err error) bool {
 	if err == nil {
 		return false
 	}
+
 	s := status.Convert(err)
 	if b.overHTTP {
 		return s.Code() == codes.OutOfRange
 	}
+
 	switch s.Code() { //nolint:exhaustive // no library uses another code for it
 	case codes.ResourceExhausted, codes.OutOfRange, codes.Unknown: // the last one with the error page of a proxy
-		ownLimit := strings.Contains(s.Message(), strconv.Itoa(rpc.MaxMessageSize)) // a response has exceeded it
+		// An error that quotes the router's own limit, or that is about sending, concerns the response.
+		ownLimit := strings.Contains(s.Message(), strconv.Itoa(rpc.MaxMessageSize))
 		return namesSize(err) && !aboutSending.MatchString(s.Message()) && !ownLimit
 	case codes.Canceled: // grpc-java resets the stream, and gives its reason only to its own log
 		return bytes > usualLimit && strings.Contains(s.Message(), "RST_STREAM")

@@ -17,20 +17,21 @@ import (
 // slowPushes remembers the pushes that a backend has answered after their timeout. They succeed, so they soon
 // vanish from its health. Unlike a timeout alone, they prove that the backend is slow, and not unreachable.
 type slowPushes struct {
-	mu     sync.Mutex // guards the fields below
-	count  int        // without a pause of reportTime
-	latest time.Time
-	took   time.Duration
-	route  route
+	mu     sync.Mutex    // guards the fields below
+	count  int           // since the last pause of reportTime
+	latest time.Time     // when the latest slow push was answered
+	took   time.Duration // by that push
+	route  route         // of that push
 	lines  loglimit.Allowance
 }
 
-// timedPush is the method Push of a client, and notes a late response.
+// timedPush sends a push, and records a response that arrives after the timeout of its namespace.
 func (c call) timedPush(
 	stub client, ctx context.Context, req *handlerv1.PushRequest, opts ...grpc.CallOption, //nolint:revive // as the method
 ) (*handlerv1.PushResponse, error) {
 	sent := time.Now()
 	resp, err := stub.Push(ctx, req, opts...)
+
 	took := time.Since(sent)
 	if err == nil && took > c.timeout {
 		shouldLog := c.backends.configured(c.target).slow.add(c.route, took)
@@ -42,14 +43,16 @@ func (c call) timedPush(
 	return resp, err
 }
 
-// add reports whether to log the push.
+// add records a slow push, and reports whether to log it.
 func (s *slowPushes) add(r route, took time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
 	if now.Sub(s.latest) >= reportTime {
 		s.count = 0
 	}
+
 	s.count++
 	s.latest = now
 	s.took = took
@@ -60,6 +63,7 @@ func (s *slowPushes) add(r route, took time.Duration) bool {
 func (s *slowPushes) findings(target string) []*adminv1.Finding {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if time.Since(s.latest) >= reportTime {
 		return nil
 	}

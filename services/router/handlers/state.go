@@ -34,6 +34,8 @@ func (p *Proxy) ExpectMoves(d time.Duration) {
 	}
 }
 
+// state describes the load and the condition of a backend. One that fails only because of its load counts as
+// saturated, and not as broken.
 func (b *backend) state() *fleetv1.HandlerState {
 	s, limits := b.queue.state()
 	state := &fleetv1.HandlerState{
@@ -54,6 +56,7 @@ func (b *backend) state() *fleetv1.HandlerState {
 		Deferred:          clampUint32(s.Deferred),
 		Refused:           s.Refused,
 	}
+
 	fails, busy := b.health.failing()
 	broken := fails && !busy
 	if broken || b.outage.ongoing() {
@@ -61,6 +64,7 @@ func (b *backend) state() *fleetv1.HandlerState {
 	} else if s.Saturated || busy {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED
 	}
+
 	for _, t := range s.Busiest {
 		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{
 			Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: clampUint32(t.Waiting),
@@ -86,6 +90,7 @@ func saturatedFinding(s *fleetv1.HandlerState) *adminv1.Finding {
 	if s.GetCapacity() >= float64(s.GetCeiling()) {
 		f.Advice = fmt.Sprintf("The capacity has reached handler_calls, which is %d. Raise it if the backend can serve more calls at a time.", s.GetCeiling())
 	}
+
 	var busiest []string
 	for _, t := range s.GetBusiestTenants()[:min(len(s.GetBusiestTenants()), 3)] {
 		kind := "tenant"
@@ -105,7 +110,8 @@ func saturatedFinding(s *fleetv1.HandlerState) *adminv1.Finding {
 func queuedFinding(target string, workers int) *adminv1.Finding {
 	return checks.HandlerQueues.Finding(checks.Details{
 		Subject: target,
-		Text:    fmt.Sprintf("a burst has queued inside handler %s, which worked on about %d calls at a time", target, workers),
+		Text: fmt.Sprintf("a burst has queued inside handler %s, which worked on about %d calls at a time",
+			target, workers),
 		Meaning: "This was within the last 10 minutes. Pages that share these workers have waited too.",
 		Advice: fmt.Sprintf("Set handler_calls: %d. The estimate is low if calls differ much in duration, "+
 			"so prefer the number of your workers, divided by the number of routers.", workers),
@@ -143,11 +149,13 @@ func (p *Proxy) observe(meter metric.Meter) error {
 		"1 if a handler is unreachable or fails at least half of its calls, by target")
 	tenants := all.Gauge("skein.router.handler.tenant.calls", "",
 		"calls per second of the five busiest tenants of a handler, by target and tenant")
+
 	return all.Observe(func(o metric.Observer) {
 		for _, s := range p.States() {
 			target := s.GetTarget()
 			gauges.Int(o, capacity, int(math.Ceil(s.GetCapacity())), "target", target)
 			gauges.Int(o, rate, int(math.Round(s.GetRate())), "target", target)
+
 			byClass := [turns.Classes]uint32{
 				s.GetWaitingPushes(), s.GetWaitingJoins(), s.GetWaitingConnects(), s.GetWaitingBackground(),
 			}
@@ -156,8 +164,10 @@ func (p *Proxy) observe(meter metric.Meter) error {
 			}
 			gauges.Int(o, bytes, s.GetWaitingBytes(), "target", target)
 			o.ObserveFloat64(wait, s.GetOldestWaitMs()/1000, metric.WithAttributes(attribute.String("target", target)))
+
 			gauges.Bool(o, full, s.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED, "target", target)
 			gauges.Bool(o, broken, s.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN, "target", target)
+
 			for _, t := range s.GetBusiestTenants() {
 				if t.GetTenant() != "" { // users would be too many series
 					gauges.Int(o, tenants, int(math.Ceil(t.GetCallsPerSecond())), "target", target, "tenant", t.GetTenant())

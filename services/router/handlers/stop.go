@@ -15,6 +15,7 @@ func (p *Proxy) Finish() {
 	}
 	p.gate.refusing = true
 	p.gate.mu.Unlock()
+
 	p.gate.running.Wait()
 }
 
@@ -30,21 +31,23 @@ func (r *Routes) Any() bool { return len(r.uses) > 0 || len(r.replaced) > 0 }
 // Stopping implements [callstream.Handler].
 func (p *Proxy) Stopping() <-chan struct{} { return p.gate.stopping }
 
-// gate counts the calls in flight.
+// gate counts the calls in flight, so that a stopping router can wait for them and their broadcasts. It admits calls
+// until [Proxy.Finish], and refuses all calls from then on.
 type gate struct {
 	mu       sync.Mutex // guards refusing, and orders Add before Wait
 	refusing bool
 	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
-	count    atomic.Int64 // of running
-	late     atomic.Int64 // of these, the ones in overtime
-	ended    atomic.Uint64
+	count    atomic.Int64  // the calls in running, whose number a WaitGroup does not reveal
+	late     atomic.Int64  // of these, the ones in overtime
+	ended    atomic.Uint64 // the calls that have left
 }
 
 // enter begins a call. If it returns true, the caller must call leave after the call.
 func (g *gate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if !g.refusing {
 		g.running.Add(1)
 		g.count.Add(1)

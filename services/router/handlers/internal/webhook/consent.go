@@ -34,18 +34,20 @@ func (c *Conn) acknowledge(ctx context.Context, at endpoint, code int, body []by
 	if object && c.cfg.Ignored != nil {
 		c.cfg.Ignored(ctx, at.Kind, body)
 	}
+
 	if object || !at.Durable {
 		return nil
 	}
 	return c.consent(ctx, at, code, cmp.Or(emptyForm(code, body), "no JSON object"))
 }
 
-// consent decides about a success without a JSON object, whose body form describes. Web servers
-// send these by themselves, such as Caddy for a host that it does not know.
+// consent decides whether a successful response without a JSON object counts as a yes. form describes its body. Web
+// servers send such responses without calling the handler, as Caddy does for an unknown host, so strict rejects them.
 func (c *Conn) consent(ctx context.Context, at endpoint, code int, form string) error {
 	if code == http.StatusNoContent {
 		return nil
 	}
+
 	response := fmt.Sprintf("POST %s returned status %d with %s", at.path, code, form)
 	if at.settings.Strict {
 		return InvalidError{"body", "strict requires a JSON object or status 204, but " + response}

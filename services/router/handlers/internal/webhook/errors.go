@@ -25,7 +25,8 @@ func (e UnsentError) Error() string { return e.GRPCStatus().String() }
 // GRPCStatus is for [status.FromError].
 func (e UnsentError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Message) }
 
-// unanswered returns the error of an attempt without a response.
+// unanswered returns the error of an attempt without a response. It is an [UnsentError] only if another attempt is
+// both safe and useful.
 func unanswered(ctx context.Context, path string, sent bool, err error) error {
 	switch {
 	case sent, misconfigured(err), ctx.Err() != nil && !expired(ctx):
@@ -36,7 +37,8 @@ func unanswered(ctx context.Context, path string, sent bool, err error) error {
 	return UnsentError{"POST " + path + ": not sent: " + err.Error()}
 }
 
-// expired also recognizes a caller that keeps the time itself.
+// expired reports whether the time of a call is over. It reads the cause, because a call with overtime has no
+// deadline, and is cancelled by a timer instead.
 func expired(ctx context.Context) bool {
 	return errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 }
@@ -62,6 +64,7 @@ func withRetryAfter(s *status.Status, h http.Header) *status.Status {
 	} else if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
 		pause = time.Until(at)
 	}
+
 	detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(pause)})
 	if err == nil && pause > 0 {
 		return detailed

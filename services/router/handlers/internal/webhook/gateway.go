@@ -29,10 +29,12 @@ type gatewayDetector struct {
 func (g *gatewayDetector) observe(ctx context.Context, log *slog.Logger, resp *http.Response, body []byte) {
 	rejects := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
 	csrf := rejects && bytes.Contains(body, []byte("CSRF"))
+
 	switch {
 	case csrf, rejects && lacksOwnReason(resp, body):
 		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
 		g.calls.Failed("no reason", func() string { return text })
+
 		if !g.lines.Allow(text, loglimit.Rule{Interval: gatewayLogTime, Keys: maxGatewayLines}) {
 			return
 		}

@@ -53,11 +53,13 @@ func decode(body []byte, m protoreflect.Message) error {
 	if !bytes.HasPrefix(body, []byte("{")) {
 		return InvalidError{"body", "must be a JSON object"}
 	}
+
 	err := dialect{}.Object(m, body)
 	invalid, ok := errors.AsType[InvalidError](err)
 	if !ok {
 		return err
 	}
+
 	path := strings.TrimPrefix(invalid.Field, ".")
 	if strings.HasPrefix(invalid.Problem, unknownField) {
 		path = fmt.Sprintf("%.100q", path)
@@ -74,6 +76,7 @@ func (d dialect) Object(m protoreflect.Message, text []byte) error {
 	if !complete {
 		return InvalidError{"", fmt.Sprintf("has more than %d fields; use %s", maxMembers, fieldNames(m))}
 	}
+
 	for i, v := range members {
 		switch {
 		case slices.ContainsFunc(members[i+1:], func(later jsonform.Member) bool { return later.Name == v.Name }):
@@ -85,6 +88,7 @@ func (d dialect) Object(m protoreflect.Message, text []byte) error {
 		case v.Proto.IsList() && len(v.Value) > maxElements && phx.LongerThan(v.Value, maxElements):
 			return InvalidError{"." + v.Name, fmt.Sprintf("has too many elements: more than %d", maxElements)}
 		}
+
 		if err := v.Read(d, m); err != nil {
 			return locate(err, m, v)
 		}
@@ -116,6 +120,7 @@ func (d dialect) Other(m protoreflect.Message, v jsonform.Member) error {
 		v.Value = []byte("{}")
 		return v.ReadOne(d, m)
 	}
+
 	value, err := convert(v)
 	if err == nil {
 		v.Store(m, protoreflect.ValueOf(value))

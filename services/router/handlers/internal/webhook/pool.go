@@ -32,7 +32,9 @@ const (
 // DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// pool has the connections to one backend.
+// pool has the connections to one backend. reuse decides whether a call shares them, or gets its own. The shared
+// ones belong to a transport, which is replaced after renewTime, when the limit of calls changes, or when it is
+// retired. Calls in flight finish on their old transport.
 type pool struct {
 	// Static after construction.
 	tls  func() *tls.Config // may be nil
@@ -41,9 +43,9 @@ type pool struct {
 
 	reuse reuse
 
-	mu        sync.Mutex // guards the fields below
-	transport *http.Transport
-	expires   time.Time
+	mu        sync.Mutex      // guards the fields below
+	transport *http.Transport // nil before the first use
+	expires   time.Time       // of transport; zero if there is none, or if it is retired
 }
 
 // current returns the transport for a call. The connections of earlier ones end after idleTime.
@@ -51,6 +53,7 @@ func (p *pool) current() *http.Transport {
 	size := p.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if now := time.Now(); now.After(p.expires) || p.transport.MaxConnsPerHost != size {
 		p.expires = now.Add(renewTime)
 		p.transport = p.newTransport()
@@ -61,7 +64,8 @@ func (p *pool) current() *http.Transport {
 	return p.transport
 }
 
-// retire gives later calls another transport than t, whose limit counts all its connections.
+// retire gives later calls another transport than t. A late call would otherwise keep one of the connections that
+// the limit of t allows, and delay a call that the scheduler has admitted.
 func (p *pool) retire(t *http.Transport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,12 +108,14 @@ func (p *pool) send(
 	if how == shared {
 		return p.sendShared(ctx, req, progress, read)
 	}
+
 	conn, err := p.newTransport().NewClientConn(ctx, req.URL.Scheme, address(req.URL))
 	if err != nil {
 		p.reuse.closed(how)
 		return false, err
 	}
 	progress.connected.Store(true)
+
 	req.Close = how == single
 	resp, err := conn.RoundTrip(req.WithContext(ctx))
 	if err != nil {
@@ -117,6 +123,7 @@ func (p *pool) send(
 		p.reuse.closed(how)
 		return !unprocessed(err), err
 	}
+
 	read(resp)
 	_ = resp.Body.Close() // it was only read
 	p.reuse.responded(how, conn, resp)
@@ -134,6 +141,7 @@ func (p *pool) sendShared(
 			reused.Store(info.Reused)
 		},
 	})
+
 	resp, err := progress.transport.RoundTrip(req.WithContext(traced))
 	if err != nil {
 		sent = progress.Connected() && !unprocessed(err)
@@ -142,6 +150,7 @@ func (p *pool) sendShared(
 		}
 		return sent, err
 	}
+
 	read(resp)
 	_ = resp.Body.Close() // it was only read
 	return true, nil
@@ -177,6 +186,7 @@ func (p *pool) probe(ctx context.Context, to *url.URL) error {
 	if to.Scheme == "https" {
 		dial = (&tls.Dialer{Config: p.tlsConfig()}).DialContext
 	}
+
 	conn, err := dial(ctx, "tcp", address(to))
 	if err == nil {
 		_ = conn.Close() // nothing was sent

@@ -12,6 +12,9 @@ import (
 
 // Progress lets a caller watch a call, and keep it open for longer than others. Its methods may be called
 // while the call runs.
+//
+// The value that the caller holds describes the first attempt. Each later attempt has its own, so that the plain
+// fields are written only once, and can be read without a lock as soon as connected is set.
 type Progress struct {
 	connected atomic.Bool
 	detached  atomic.Bool
@@ -39,6 +42,7 @@ func beginAttempt(ctx context.Context, path string, connections *pool) *Progress
 		p.pool = connections
 		return p
 	}
+
 	attempt := &Progress{path: path, pool: connections}
 	if watched {
 		p.retry.Store(attempt)

@@ -34,6 +34,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 		body, err = c.readLarge(ctx, io.MultiReader(bytes.NewReader(body), resp.Body))
 	}
 	size := int64(len(body))
+
 	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) // PHP sends the byte order mark of a source file
 	if !success || isPage(body) {
 		body = []byte(c.basicAuth().Hide(at.settings.Headers.Hide(string(body))))
@@ -41,6 +42,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	if decides(into) {
 		c.gateway.observe(ctx, c.cfg.Log, resp, body)
 	}
+
 	switch {
 	case at.Optional && resp.StatusCode == http.StatusNotFound:
 		return status.Errorf(codes.Unimplemented, "POST %s returned status 404", at.path)
@@ -64,7 +66,8 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	return decode(body, into.ProtoReflect())
 }
 
-// decides reports whether a response has any fields.
+// decides reports whether the type of a response has fields. Those of leaves and events have none, so their handlers
+// can only acknowledge them.
 func decides(resp proto.Message) bool { return resp.ProtoReflect().Descriptor().Fields().Len() > 0 }
 
 // readLarge reads up to one byte more than a response may have.
@@ -85,6 +88,7 @@ func mayBeCut(resp *http.Response, body []byte) bool {
 	if hasExplicitEnd || !resp.Close {
 		return false
 	}
+
 	err := json.NewDecoder(bytes.NewReader(body)).Decode(new(json.RawMessage))
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
@@ -103,7 +107,8 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		code = codes.OutOfRange
 	case s == http.StatusTooManyRequests:
 		code = codes.ResourceExhausted
-	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable, s >= 520 && s <= 523, s == 530: // Cloudflare has its own
+		// The statuses from 520 are Cloudflare's.
+	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable, s >= 520 && s <= 523, s == 530:
 		code = codes.Unavailable
 	case s == http.StatusRequestTimeout, s == http.StatusGatewayTimeout, s == 524:
 		code = codes.DeadlineExceeded
@@ -115,6 +120,7 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		}
 		detail = fmt.Sprintf("a redirect to %.100s; redirects are not followed, so %s", to, advice)
 	}
+
 	failed := status.Newf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail)
 	return withRetryAfter(failed, resp.Header).Err()
 }
@@ -129,6 +135,7 @@ func summary(body []byte) string {
 		first, _, _ := bytes.Cut(body, []byte("\n")) // Django sends its traceback as text
 		return cmp.Or(reason(body), reason(first), "no message")
 	}
+
 	found := title.FindSubmatch(body)
 	if found == nil {
 		return "an HTML page"
@@ -154,6 +161,7 @@ func reason(body []byte) string {
 	case !json.Valid(body) && utf8.Valid(body) && !bytes.ContainsAny(body, "<{\n"):
 		text = string(body)
 	}
+
 	if len(text) > maxReason {
 		return ""
 	}

@@ -22,7 +22,9 @@ const (
 	maxDebt        = 100 * failureCost
 )
 
-// retries repeats calls after UNAVAILABLE, but not while many calls fail.
+// retries repeats calls after UNAVAILABLE, but not while many calls fail, because that would multiply the load of a
+// struggling backend. Each such failure adds failureCost to debt, and any other result takes 1 off. Retries pause
+// while debt is at least half of maxDebt. Attempts that were not sent are exempt from all this.
 type retries struct {
 	mu   sync.Mutex // guards debt
 	debt int
@@ -43,11 +45,12 @@ func (r *retries) do(ctx context.Context, once bool, attempt func() error) error
 	}
 }
 
-// record records the result of an attempt, and reports whether another one may follow.
+// record counts the result of an attempt, and reports whether another one may follow.
 func (r *retries) record(err error) bool {
 	if errors.As(err, new(UnsentError)) { // it was no load for the backend
 		return true
 	}
+
 	unavailable := status.Code(err) == codes.Unavailable
 	r.mu.Lock()
 	defer r.mu.Unlock()

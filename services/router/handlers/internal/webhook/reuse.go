@@ -30,6 +30,12 @@ const (
 // time without notice, and uWSGI does so after each response. A request that crosses this close
 // fails, and nothing shows whether it was processed. So calls share connections only while the
 // backend has proved that it keeps an idle one for longer than the pool does.
+//
+// The proof comes from a witness: the connection of one call, which is left idle for proofTime after its response.
+// There is at most one at a time. HTTP/2 needs no such test. The states are:
+//   - Unproved: each call gets a new connection, and one of these becomes the witness.
+//   - Proved: calls share connections, and a witness repeats the test after each renewTime.
+//   - Barred: a call was lost on a reused connection, so no witness begins or counts until barredUntil.
 type reuse struct {
 	mu          sync.Mutex // guards the fields below
 	proved      bool
@@ -51,6 +57,7 @@ type idleConn interface {
 func (r *reuse) next(now time.Time) usage {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	mayTest := !r.hasWitness && !now.Before(r.barredUntil)
 	needsProof := !r.proved || !now.Before(r.nextWitness)
 	switch {
@@ -77,12 +84,14 @@ func (r *reuse) closed(how usage) {
 func (r *reuse) responded(how usage, conn idleConn, resp *http.Response) {
 	multiplexed := resp.ProtoMajor > 1 // GOAWAY names the requests that were processed
 	watch := how == witness && !multiplexed && !resp.Close
+
 	r.mu.Lock()
 	r.proved = r.proved || multiplexed
 	if watch {
 		r.idle = conn
 	}
 	r.mu.Unlock()
+
 	if watch {
 		time.AfterFunc(proofTime, r.conclude)
 		return
@@ -100,12 +109,14 @@ func (r *reuse) conclude() {
 	if conn == nil {
 		return
 	}
+
 	kept := conn.Err() == nil
 	now := time.Now()
 	r.mu.Lock()
 	r.proved = kept && !now.Before(r.barredUntil)
 	r.hasWitness = false
 	r.mu.Unlock()
+
 	_ = conn.Close() // it has no call
 }
 
@@ -114,10 +125,12 @@ func (r *reuse) conclude() {
 func (r *reuse) failed(lost bool, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.proved = false
 	if !lost || now.Before(r.barredUntil) {
 		return
 	}
+
 	if now.Sub(r.barredUntil) > maxPenalty {
 		r.losses = 0
 	}

@@ -45,6 +45,7 @@ func readings(text string) (keys Secrets) {
 	if key := decodeSecret(text); key != nil {
 		keys = Secrets{key}
 	}
+
 	var each Secrets
 	for line := range strings.FieldsSeq(text) {
 		key := decodeSecret(line)
@@ -70,6 +71,7 @@ func (s Secrets) sign(h http.Header, id string, now time.Time, body []byte) {
 	timestamp := strconv.FormatInt(now.Unix(), 10)
 	h.Set("Webhook-Id", id)
 	h.Set("Webhook-Timestamp", timestamp)
+
 	var signatures []string
 	for _, key := range s {
 		mac := hmac.New(sha256.New, key)

@@ -30,6 +30,7 @@ func beginSpan(ctx context.Context, at endpoint, req *http.Request) *attemptSpan
 	if !parent.IsRecording() {
 		return nil
 	}
+
 	port := map[string]string{"http": "80", "https": "443"}[req.URL.Scheme]
 	number, _ := strconv.Atoi(cmp.Or(req.URL.Port(), port)) // a URL has only digits there
 	ctx, span := parent.TracerProvider().Tracer("skein").Start(ctx, "POST "+at.Path,
@@ -40,6 +41,7 @@ func beginSpan(ctx context.Context, at endpoint, req *http.Request) *attemptSpan
 	if at.resent > 0 {
 		span.SetAttributes(semconv.HTTPRequestResendCount(at.resent))
 	}
+
 	req.Header = req.Header.Clone() // the transport may still read that of the last attempt
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(req.Header))
 	return &attemptSpan{Span: span}
@@ -49,6 +51,7 @@ func (s *attemptSpan) responded(resp *http.Response) {
 	if s == nil {
 		return
 	}
+
 	s.status = resp.StatusCode
 	version := strings.TrimPrefix(resp.Proto, "HTTP/")
 	if resp.ProtoMajor > 1 {
@@ -61,6 +64,7 @@ func (s *attemptSpan) end(err error) {
 	if s == nil {
 		return
 	}
+
 	switch {
 	case err == nil:
 	case s.status >= http.StatusMultipleChoices:

@@ -52,7 +52,7 @@ type Config struct {
 	Ignored func(ctx context.Context, kind *callstream.Kind, body []byte)
 }
 
-// endpoint is the HTTP form of one call.
+// endpoint is the HTTP form of one call. It keeps its settings for all attempts, even across a reload.
 type endpoint struct {
 	*callstream.Kind
 
@@ -61,7 +61,8 @@ type endpoint struct {
 	resent   int // earlier attempts
 }
 
-// Conn calls one backend. All methods may be called concurrently.
+// Conn calls one backend. All methods may be called concurrently: cfg, base and urls never change, and each of the
+// other fields synchronizes itself.
 type Conn struct {
 	cfg        Config
 	base       *url.URL
@@ -87,6 +88,7 @@ func New(base *url.URL, cfg Config) *Conn {
 			urls[path] = to
 		}
 	}
+
 	return &Conn{
 		cfg:        cfg,
 		base:       base,
@@ -105,12 +107,14 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	if kind == nil || !isRequest || !isResponse {
 		return status.Errorf(codes.Unimplemented, "%s has no HTTP form", method)
 	}
+
 	at := endpoint{Kind: kind, path: kind.Path, settings: c.cfg.Settings()}
 	if at.settings.FinalSlash {
 		at.path += "/"
 	}
 	body := encode(req.ProtoReflect())
 	header := c.header(ctx, at, req, body)
+
 	return c.retries.do(ctx, !at.Repeatable, func() error {
 		if at.resent > 0 && isDetached(ctx) {
 			return tooLate(at.path)
@@ -138,6 +142,8 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	maps.Copy(h, at.settings.Headers) // after the headers of the client, which must not replace these
 	maps.Copy(h, c.basicAuth())
+
+	// A durable call keeps its id when its sender repeats it, so that the backend can recognize the duplicate.
 	id := "msg_" + rand.Text()
 	if at.Durable {
 		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
@@ -152,6 +158,7 @@ func (c *Conn) basicAuth() Headers {
 	if user == nil {
 		return nil
 	}
+
 	h := http.Header{}
 	password, _ := user.Password()
 	(&http.Request{Header: h}).SetBasicAuth(user.Username(), password)
@@ -169,6 +176,7 @@ func addClientHeaders(h http.Header, info *handlerv1.ConnectInfo) {
 	for name, value := range info.GetHeaders() {
 		set(name, value)
 	}
+
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(info.GetCookies())) {
 		pairs = append(pairs, name+"="+info.GetCookies()[name])
@@ -190,6 +198,7 @@ func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body [
 	if host := at.settings.Headers["Host"]; host != nil {
 		req.Host = host[0]
 	}
+
 	span := beginSpan(ctx, at, &req)
 	progress := beginAttempt(ctx, at.path, &c.pool)
 	var result error
