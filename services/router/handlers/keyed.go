@@ -64,7 +64,7 @@ type keyedPush struct {
 	retryTimer          *time.Timer
 	// abortCopy cancels the latest copy, which is a call that has begun while another one was open. It may be nil.
 	abortCopy context.CancelFunc
-	// callEnded is closed when a call ends. It is nil unless a retry waits.
+	// callEnded is closed when a call ends. It is nil unless a retry has had to wait since the last one ended.
 	callEnded chan struct{}
 	// Once the push has been remembered, its bytes are included in *budget, which is one of the two counters of
 	// keyedPushes. forgetTimer removes the push, unless it is active again.

@@ -100,7 +100,7 @@ func (s source) String() string {
 const reportTime = 10 * time.Minute
 
 // recentMistakes counts the mistakes of each source for doctor and the log. It forgets a mistake that has not
-// occurred for reportTime. All methods may be called concurrently.
+// occurred for reportTime. All methods except forget may be called concurrently.
 type recentMistakes struct {
 	log *slog.Logger
 

@@ -135,8 +135,9 @@ func (f *flight) endLate(ctx context.Context, err error) error {
 		return outcome.edgeError(f.backend.target, err, retryAfter)
 	}
 
-	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
 	err = f.recordHealth(ctx, err, 0)
+
+	// After its timeout, a handler probably crashes because it has waited for something, so a retry can succeed.
 	crashedLate := status.Code(err) == codes.Internal && time.Since(f.sent) >= f.timeout
 	if crashedLate {
 		return callstream.WithRetry(status.New(codes.DeadlineExceeded, status.Convert(err).Message()), retryAfter)

@@ -117,7 +117,7 @@ func (r *Routes) forTarget(target string) *Routes {
 // route selects the backend and the timeout of one call.
 type route struct {
 	kind    *callstream.Kind
-	target  string // empty if none is configured
+	target  string // with its password, so redact it for output; empty if none is configured
 	missing string // the missing setting, if target is empty
 	timeout time.Duration
 	topics  string // of the namespace; empty for other calls

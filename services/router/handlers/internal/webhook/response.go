@@ -98,6 +98,8 @@ func mayBeCut(resp *http.Response, body []byte) bool {
 func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) error {
 	code := codes.Internal
 	detail := summary(body)
+
+	// The statuses from 520 are Cloudflare's.
 	switch s := resp.StatusCode; {
 	case s == http.StatusUnauthorized && rejectable:
 		return status.Error(codes.Unauthenticated, reason(body))
@@ -107,7 +109,6 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		code = codes.OutOfRange
 	case s == http.StatusTooManyRequests:
 		code = codes.ResourceExhausted
-		// The statuses from 520 are Cloudflare's.
 	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable, s >= 520 && s <= 523, s == 530:
 		code = codes.Unavailable
 	case s == http.StatusRequestTimeout, s == http.StatusGatewayTimeout, s == 524:
