@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/pkg/conf"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
@@ -51,9 +52,10 @@ func forwardEntry[Req, Resp any](
 ) (*Resp, error) {
 	e := &entry{late: &c.entries, caller: func() string { return entryCaller(req) }}
 	if e.heldBack() {
-		c.metrics.count(ctx, c.kind.Label, c.target, refused)
+		shown := conf.Redact(c.target)
+		c.metrics.count(ctx, c.kind.Label, shown, refused)
 		return nil, callstream.WithRetry(status.Newf(codes.DeadlineExceeded,
-			"handler %s still works on earlier calls of this client; this one was not sent", c.target), c.timeout)
+			"handler %s still works on earlier calls of this client; this one was not sent", shown), c.timeout)
 	}
 
 	defer e.end()

@@ -3,9 +3,13 @@ package handlers
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	"google.golang.org/grpc/codes"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -42,6 +46,47 @@ func TestSlowJoinsOfAUserOccupyTwoWorkers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// refusals returns the metric of the refused calls, by target.
+func (w *world) refusals() map[string]int64 {
+	var all metricdata.ResourceMetrics
+	w.expect(w.reader.Collect(w.t.Context(), &all), codes.OK)
+
+	counts := map[string]int64{}
+	for _, m := range all.ScopeMetrics[0].Metrics {
+		if m.Name != "skein.router.handler.calls" {
+			continue
+		}
+		for _, p := range m.Data.(metricdata.Sum[int64]).DataPoints {
+			if result, _ := p.Attributes.Value("outcome"); result.AsString() == string(refused) {
+				target, _ := p.Attributes.Value("target")
+				counts[target.AsString()] += p.Value
+			}
+		}
+	}
+	return counts
+}
+
+func TestRefusalOfASlowClientHidesTheSecretsOfTheHandler(t *testing.T) {
+	const target = "http://skein:hunter2@app:1?code=hunter2"
+	withSlowAppAt(t, target, 8, takes(55*second), func(t *testing.T, a *slowApp) {
+		defer a.chatter()()
+		for i := range maxLateOfCaller {
+			a.expect(a.joinOnce("slow", i, 10*second), codes.DeadlineExceeded)
+			time.Sleep(second) // virtual time
+		}
+
+		refusal := fmt.Sprint(a.joinOnce("slow", maxLateOfCaller, 10*second))
+		if !strings.Contains(refusal, "still works on earlier calls") || strings.Contains(refusal, "hunter2") {
+			t.Errorf("got %q, want a refusal without secrets", refusal)
+		}
+
+		shown := a.backend(target).target
+		if got := a.refusals(); len(got) != 1 || got[shown] != 1 {
+			t.Errorf("got the refusals %v, want one for %s", got, shown)
+		}
+	})
 }
 
 func TestJoinsSucceedRightAfterAHangOfTheWholeApp(t *testing.T) {

@@ -66,6 +66,12 @@ type slowApp struct {
 func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test func(t *testing.T, a *slowApp)) {
 	t.Helper()
 	target := map[string]string{"http": "http://app:1", "grpc": "passthrough:///app:1"}[over]
+	withSlowAppAt(t, target, calls, behave, test)
+}
+
+// withSlowAppAt is withSlowApp for any target with the address app:1.
+func withSlowAppAt(t *testing.T, target string, calls int, behave behaviour, test func(t *testing.T, a *slowApp)) {
+	t.Helper()
 	rooms := []namespace.Namespace{
 		{Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: target},
 	}
@@ -79,7 +85,7 @@ func withSlowApp(t *testing.T, over string, calls int, behave behaviour, test fu
 			keys.Stored.Note(channel.Position{Epoch: 1, Offset: uint64(len(a.published))})
 			done("owner", nil)
 		}
-		if over == "http" {
+		if _, overHTTP := httpURL(target); overHTTP {
 			defer a.serveHTTP(target)()
 		} else {
 			w.serve("app:1", a)
