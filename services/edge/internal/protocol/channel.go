@@ -37,10 +37,10 @@ type Channel struct {
 	ns    *namespace.Namespace // only a [Reload] changes it
 	extra *extra               // nil if the channel has neither handler, token, presence, cursor nor options
 
-	work   *work // nil while nothing waits
-	relays int32 // relayed pushes in flight
-	phase  phase
-	listed bool // the edge was told that the channel occupies its topic
+	work      *work // nil while nothing waits
+	relays    int32 // relayed pushes in flight
+	phase     phase
+	occupying bool // the edge was told that the channel occupies its topic
 
 	// Static after construction.
 	version phx.Version
@@ -60,19 +60,19 @@ const (
 type extra struct {
 	options Options // static after construction
 
-	token    *rights.Token
-	spare    string // the token of the join, while the rules use none
-	user     string // that the handler returned for the join
-	assigns  []byte
-	expires  time.Time     // of the handler's decision; zero for never
-	entry    *Presence     // in the presence list, if it can change; only the key after an untrack
-	replay   *replay       // nil while the channel is not behind its topic
-	announce time.Duration // since Settings.Start: when the cursor is due; 0 for never
-	checksum uint32        // of the latest token that the client sent for this channel alone
-	left     uint8         // the LeaveReason, from the phase detached on
-	warned   bool          // the client knows that the token has expired
-	admitted bool          // the handler expects a Leave
-	watching bool          // the client receives the presence list
+	token          *rights.Token
+	spareToken     string // the token of the join, while the rules use none
+	user           string // that the handler returned for the join
+	assigns        []byte
+	expires        time.Time     // of the handler's decision; zero for never
+	entry          *Presence     // in the presence list, if it can change; only the key after an untrack
+	replay         *replay       // nil while the channel is not behind its topic
+	announceAt     time.Duration // since Settings.Start: when the cursor is due; 0 for never
+	checksum       uint32        // of the latest token that the client sent for this channel alone
+	leaveReason    uint8         // the LeaveReason, from the phase detached on
+	tokenRequested bool          // the client knows that the token has expired
+	owesLeave      bool          // the handler expects a Leave
+	watching       bool          // the client receives the presence list
 }
 
 // Topic returns the topic in the hub and the mesh.
@@ -139,7 +139,7 @@ func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
 func (c *Channel) caller(s *step) Caller {
 	who, token := s.who(), c.trustedToken(s)
 	caller := Caller{
-		Connection: s.Connection.ID, Topic: c.Name(), Private: c.extra.options.Private, JoinRef: plain(c.joinRef()),
+		Connection: s.Connection.ID, Topic: c.Name(), Private: c.extra.options.Private, JoinRef: termText(c.joinRef()),
 		User: c.trustedUser(s), Claims: token.Claims(), Assigns: c.extra.assigns,
 	}
 	if caller.Assigns == nil {
@@ -179,9 +179,9 @@ func (c *Channel) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Fr
 	return f, nil
 }
 
-// plain returns a ref for handlers: the text of a string, "" for null, and otherwise
+// termText returns a ref for handlers: the text of a string, "" for null, and otherwise
 // JSON.
-func plain(ref phx.Term) string {
+func termText(ref phx.Term) string {
 	if s, ok := ref.Text(); ok {
 		return s
 	}

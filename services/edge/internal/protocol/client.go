@@ -59,11 +59,11 @@ type Client struct {
 	identity *identity  // nil if nothing is known
 
 	// Times since Settings.Start.
-	due   time.Duration // The rate limit is a leaky bucket, which is empty at this time.
-	until time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
+	bucketEmptyAt time.Duration // The rate limit is a leaky bucket, which is empty at this time.
+	waitUntil     time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
 
-	pending int32 // messages that wait, and pushes without a result
-	bytes   int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
+	pending      int32 // messages that wait, and pushes without a result
+	pendingBytes int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
 
 	version  phx.Version
 	deflate  bool
@@ -83,14 +83,14 @@ type identity struct {
 	token   *rights.Token // of the socket, not of a join
 	login   *rights.Login // applies to every token of the socket and its channels
 
-	admitted  *rights.Token // The right to be connected rests on this token; see [Connect].
-	unchecked string        // see [Hello]
+	connectToken *rights.Token // The right to be connected rests on this token; see [Connect].
+	unchecked    string        // see [Hello]
 
 	expected *rights.Expectation
 
 	// Pointers keep the struct in its size class.
-	left   *departures
-	pauses *pauses
+	departures *departures
+	pauses     *pauses
 }
 
 // Hello is what the edge knows about a new connection.
@@ -119,8 +119,8 @@ func NewClient(h Hello) Client {
 	}
 	if h.User != "" || h.Grant != nil || h.Login != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" || h.Expected != nil {
 		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, login: h.Login, unchecked: strings.Clone(h.Unchecked)}
-		c.identity.admitted, c.identity.expected = h.Login.Over(h.Grant), h.Expected
-		c.identity.token = cmp.Or(c.identity.admitted, h.Login.Token())
+		c.identity.connectToken, c.identity.expected = h.Login.Over(h.Grant), h.Expected
+		c.identity.token = cmp.Or(c.identity.connectToken, h.Login.Token())
 	}
 	return c
 }
@@ -188,7 +188,7 @@ func (c *Client) Backlog() (bytes int) {
 }
 
 func (c *Client) paused() bool {
-	return !c.closed && (c.intake == throttled || c.intake == blocked || c.until != 0)
+	return !c.closed && (c.intake == throttled || c.intake == blocked || c.waitUntil != 0)
 }
 
 // gone reports whether the client receives nothing any more.
@@ -205,20 +205,20 @@ func (c *Client) who() identity {
 type step struct {
 	*Client
 	Env
-	fx    *Effects
-	known string // see [Frame]
+	fx          *Effects
+	sharedTopic string // see [Frame]
 }
 
 func (s *step) do(e Effect) { s.fx.Queue = append(s.fx.Queue, e) }
 
 func (s *step) send(frames ...wsframe.Frame) {
 	for _, f := range frames {
-		s.report(f, nil)
+		s.sendResult(f, nil)
 	}
 }
 
-// report sends a frame that reports the failure err, unless that is nil.
-func (s *step) report(f wsframe.Frame, err error) {
+// sendResult sends a frame that reports the failure err, unless that is nil.
+func (s *step) sendResult(f wsframe.Frame, err error) {
 	if s.gone() {
 		f = wsframe.Frame{}
 	}
@@ -227,9 +227,9 @@ func (s *step) report(f wsframe.Frame, err error) {
 	}
 }
 
-// reached reports whether a deadline has come. Otherwise it requests a tick. The zero time never
+// reachedOrWake reports whether a deadline has come. Otherwise it requests a tick. The zero time never
 // comes.
-func (s *step) reached(deadline time.Time) bool {
+func (s *step) reachedOrWake(deadline time.Time) bool {
 	switch {
 	case deadline.IsZero():
 		return false
@@ -241,10 +241,10 @@ func (s *step) reached(deadline time.Time) bool {
 	return false
 }
 
-// after returns a new deadline, and requests a tick for it.
-func (s *step) after(d time.Duration) time.Time {
+// wakeAfter returns a new deadline, and requests a tick for it.
+func (s *step) wakeAfter(d time.Duration) time.Time {
 	deadline := s.Now.Add(d)
-	s.reached(deadline)
+	s.reachedOrWake(deadline)
 	return deadline
 }
 
@@ -257,28 +257,28 @@ func (s *step) connectionID() string {
 	return id.Text()
 }
 
-// each calls do for all channels, and then continues their queues.
-func (s *step) each(do func(c *Channel)) {
+// eachChannel calls visit for all channels, and then continues their queues.
+func (s *step) eachChannel(visit func(c *Channel)) {
 	all := append([]*Channel(nil), s.channels...)
 	for _, c := range all {
-		do(c)
+		visit(c)
 	}
 	for _, c := range all {
 		s.advance(c)
 	}
 }
 
-func (s *step) advanceAll() { s.each(func(*Channel) {}) }
+func (s *step) advanceAll() { s.eachChannel(func(*Channel) {}) }
 
 func (Tick) apply(s *step) {
-	if s.until != 0 && s.reached(s.Start.Add(s.until)) {
-		s.until = 0
+	if s.waitUntil != 0 && s.reachedOrWake(s.Start.Add(s.waitUntil)) {
+		s.waitUntil = 0
 		if s.closed {
 			s.dropBacklog(channel.ErrTimeout)
 		}
 	}
-	s.each(func(c *Channel) {
-		if j := c.joining(); j != nil {
+	s.eachChannel(func(c *Channel) {
+		if j := c.pendingJoin(); j != nil {
 			j.tick(s)
 			return
 		}

@@ -37,7 +37,7 @@ func (s *step) renewBy() time.Time {
 	if s.identity == nil || s.Connect == ConnectOpen {
 		return time.Time{}
 	}
-	revoked := s.identity.admitted.Revoked()
+	revoked := s.identity.connectToken.Revoked()
 	if revoked.IsZero() {
 		return revoked
 	}
@@ -49,10 +49,10 @@ func (s *step) mustRenew() bool { return !s.renewBy().IsZero() }
 
 // watchSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
 func (s *step) watchSocket() {
-	if !s.banned && s.reached(s.renewBy()) {
+	if !s.banned && s.reachedOrWake(s.renewBy()) {
 		s.ban(grant.ErrExpired.Error())
 	}
-	if !s.gone() && s.reached(s.who().login.Ends()) {
+	if !s.gone() && s.reachedOrWake(s.who().login.Ends()) {
 		// A cookie arrives only with a handshake. The client usually has a newer one, so it stays online as in a move.
 		Move{}.apply(s)
 		s.do(Close{wsframe.CodeRestart, rights.ErrDecisionExpired.Error()})
@@ -62,7 +62,7 @@ func (s *step) watchSocket() {
 // readmit lets a new token t take the place of the one that has admitted the socket, if that one is
 // revoked or the one that t replaces. It returns the reason if the socket cannot stay open with t.
 func (s *step) readmit(replaced, t *rights.Token) error {
-	old := s.who().admitted
+	old := s.who().connectToken
 	if old == nil || old.Revoked().IsZero() && !old.Equal(replaced) {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (s *step) readmit(replaced, t *rights.Token) error {
 	case s.Connect == ConnectHandler && !s.Volatile.Same(old, t):
 		err = rights.ErrDecisionExpired // The user and the assigns from the handler rest on the old claims.
 	default:
-		s.identity.admitted = t
+		s.identity.connectToken = t
 	}
 	if !s.mustRenew() {
 		return nil

@@ -63,7 +63,7 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 	}
 	c.detach(s, why, last...)
 	if c.phase == detached && c.ns.Push == namespace.PushHandler {
-		c.emptyMailbox(s)
+		c.discardUntilJoin(s)
 	}
 	c.phase = ended
 	c.setLeaveReason(why)
@@ -71,27 +71,27 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 	return true
 }
 
-// explain tells operators why a channel is about to stop receiving.
-func (c *Channel) explain(s *step, why LeaveReason, reason string) {
+// reportEnding tells operators why a channel is about to stop receiving.
+func (c *Channel) reportEnding(s *step, why LeaveReason, reason string) {
 	if user := s.userOf(c); user != "" && c.phase == joined {
 		s.do(Ended{c, why, user, reason})
 	}
 }
 
-// emptyMailbox removes the messages that wait for the handler. As in Phoenix, the end of the
+// discardUntilJoin removes the messages that wait for the handler. As in Phoenix, the end of the
 // channel is their only reply.
-func (c *Channel) emptyMailbox(s *step) {
+func (c *Channel) discardUntilJoin(s *step) {
 	for len(c.waiting()) > 0 && !isJoin(c.waiting()[0]) {
 		s.do(unreplied)
 		if isPush(s.dequeue(c)) {
-			s.report(wsframe.Frame{}, errUnmatched)
+			s.sendResult(wsframe.Frame{}, errUnmatched)
 		}
 	}
 }
 
 func (c *Channel) setLeaveReason(why LeaveReason) {
 	if c.extra != nil {
-		c.extra.left, c.extra.replay = uint8(why), nil //nolint:gosec // a constant
+		c.extra.leaveReason, c.extra.replay = uint8(why), nil //nolint:gosec // a constant
 	}
 }
 
@@ -99,13 +99,13 @@ func (c *Channel) leaveReason() LeaveReason {
 	if c.extra == nil {
 		return LeftClosed
 	}
-	return LeaveReason(c.extra.left)
+	return LeaveReason(c.extra.leaveReason)
 }
 
 // unlist reports the end of a channel to presence.
 func (c *Channel) unlist(s *step, why LeaveReason) {
-	if c.listed {
-		c.listed = false
+	if c.occupying {
+		c.occupying = false
 		s.do(Vacate{c, why == LeftLost || s.moving})
 	}
 	if c.extra != nil && c.extra.watching {
@@ -116,8 +116,8 @@ func (c *Channel) unlist(s *step, why LeaveReason) {
 
 // leaveHandler reports the end of a channel to its handler: once, and after the call in flight.
 func (c *Channel) leaveHandler(s *step) {
-	if c.extra != nil && c.extra.admitted && !c.busy() {
-		c.extra.admitted = false
+	if c.extra != nil && c.extra.owesLeave && !c.busy() {
+		c.extra.owesLeave = false
 		s.do(Leave{c, c.ns, c.caller(s), c.leaveReason()})
 	}
 }
@@ -126,14 +126,14 @@ func (c *Channel) leave(s *step, m phx.Message) {
 	if c.phase == detached {
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	}
-	c.explain(s, LeftByClient, "")
+	c.reportEnding(s, LeftByClient, "")
 	c.noteLeave(s)
 	c.end(s, LeftByClient, c.version.OK(c.ref, m.Ref, m.Topic), c.version.Close(c.joinRef(), m.Topic, ""))
 }
 
 // close ends the channel without a rejoin. The reason may be empty.
 func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
-	c.explain(s, why, reason)
+	c.reportEnding(s, why, reason)
 	topic := phx.Text(c.Name())
 	if reason == "" || !s.CloseReasonEvent {
 		return c.end(s, why, c.version.Close(c.joinRef(), topic, reason))
@@ -143,15 +143,15 @@ func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 }
 
 // fail ends the channel so that the client joins again.
-func (c *Channel) fail(s *step, why LeaveReason, counted Outcome, err error, reason string) {
-	c.explain(s, why, reason)
+func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, reason string) {
+	c.reportEnding(s, why, reason)
 	live := c.phase == joined
 	if !c.end(s, why) {
 		return
 	}
-	s.do(counted)
+	s.do(outcome)
 	if live || s.gone() {
-		s.report(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason), err)
+		s.sendResult(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason), err)
 		c.reconnect(s, why)
 	}
 }
@@ -176,8 +176,8 @@ func (c *Channel) expire(s *step, why error) { c.fail(s, LeftExpired, expired, w
 // or learns that they are lost.
 func (c *Channel) lose(s *step, last ...wsframe.Frame) {
 	if c.phase == joined {
-		c.explain(s, LeftLost, channel.ErrUnavailable.Error())
-		s.do(failed)
+		c.reportEnding(s, LeftLost, channel.ErrUnavailable.Error())
+		s.do(channelLost)
 		c.detach(s, LeftLost, append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))...)
 		c.reconnect(s, LeftLost)
 	}
@@ -192,7 +192,7 @@ func (c *Channel) reconnect(s *step, why LeaveReason) {
 }
 
 func (e TopicLost) apply(s *step) {
-	if j := e.Channel.joining(); j != nil {
+	if j := e.Channel.pendingJoin(); j != nil {
 		j.lost = true
 		return
 	}
@@ -211,16 +211,16 @@ func (Closed) apply(s *step) {
 	if s.closed {
 		return
 	}
-	s.closed, s.until = true, 0
+	s.closed, s.waitUntil = true, 0
 	s.do(Vacate{nil, s.moving})
-	s.each(func(c *Channel) {
-		if j := c.joining(); j != nil {
+	s.eachChannel(func(c *Channel) {
+		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
 		}
 		c.detach(s, LeftClosed)
 	})
 	if s.Backlog() > 0 {
-		s.until = s.after(FinishTime).Sub(s.Start)
+		s.waitUntil = s.wakeAfter(FinishTime).Sub(s.Start)
 	}
 }
 
@@ -229,8 +229,8 @@ func (k Kick) apply(s *step) {
 		s.ban(k.Reason)
 		return
 	}
-	s.each(func(c *Channel) {
-		switch j := c.joining(); {
+	s.eachChannel(func(c *Channel) {
+		switch j := c.pendingJoin(); {
 		case j != nil:
 			j.kick(s, k)
 		case k.matches(s, c):
@@ -262,7 +262,7 @@ func (c *Channel) kick(s *step, reason string) {
 		case channel.EventLeave:
 			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 		default:
-			s.unmatched(m, unmatchedTopic)
+			s.refuseUnmatched(m, unmatchedTopic)
 		}
 	}
 }
@@ -273,12 +273,12 @@ func (s *step) ban(reason string) {
 	s.do(Banned{})
 	s.do(Close{wsframe.CodeGoingAway, reason})
 	s.banned, s.moving = true, false
-	s.each(func(c *Channel) {
+	s.eachChannel(func(c *Channel) {
 		for len(c.waiting()) > 0 {
 			s.dequeue(c)
 			s.do(unreplied)
 		}
-		if j := c.joining(); j != nil {
+		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
 		} else {
 			c.end(s, LeftKicked)

@@ -45,10 +45,10 @@ const maxKicks = 1024
 // join is a join without a reply.
 type join struct {
 	JoinRequest
-	c          *Channel
+	channel    *Channel
 	ref, topic phx.Term // of the message
 	params     Payload  // kept for channels with extra only
-	old        *Channel // The join replaces this channel, whose phx_close follows the reply.
+	replaced   *Channel // The join replaces this channel, whose phx_close follows the reply.
 	span       Span
 	stage      stage
 	arrived    time.Duration // since Settings.Start
@@ -62,7 +62,7 @@ type join struct {
 	// Results of the stages.
 	subscribed    bool
 	pushOnly      bool  // the client must receive nothing of the topic
-	invalid       error // why the token in the parameters was not verified
+	tokenErr      error // why the token in the parameters was not verified
 	head          channel.Position
 	response      JoinResponse
 	page          *hub.Page
@@ -72,10 +72,10 @@ type join struct {
 	rejection     *rejection
 
 	// What has happened in the meantime.
-	kicked  *Kick
-	kicks   []unique.Handle[Kick] // These wait until the user is known. They are interned, because all joins get the same.
-	revoked error                 // why the right of the client has ended
-	lost    bool
+	kicked        *Kick
+	deferredKicks []unique.Handle[Kick] // These wait until the user is known. They are interned, because all joins get the same.
+	revoked       error                 // why the right of the client has ended
+	lost          bool
 }
 
 // startJoin returns the channel of the topic afterwards. old is the current one, or nil.
@@ -90,30 +90,30 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		s.traceRefusal(a, nil, JoinFailed, channel.ErrOverloaded)
 		s.do(JoinFailed)
 		s.do(JoinUnserved{name, s.User(), Reason(errShed())})
-		s.report(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
+		s.sendResult(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
 		return old
 	}
 	ns := s.Namespaces.Of(name)
 	params := Payload{m.Payload, m.Binary}
-	r, counted, err := readJoin(s, old, ns, name, params)
+	r, outcome, err := readJoin(s, old, ns, name, params)
 	if err != nil {
-		s.traceRefusal(a, nil, counted, err)
+		s.traceRefusal(a, nil, outcome, err)
 		s.do(Rejected{name, s.User(), err.Error(), ""})
 		if errors.Is(err, errUnmatched) {
-			s.unmatched(waited, counted)
+			s.refuseUnmatched(waited, outcome)
 		} else {
-			s.do(counted)
-			s.report(s.version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()), err)
+			s.do(outcome)
+			s.sendResult(s.version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()), err)
 		}
 		return old
 	}
 	c := newChannel(s, ns, r, m)
-	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
+	j := &join{JoinRequest: r, channel: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
 	c.work = &j.work
 	c.work.join = j
 	if c.extra != nil {
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
-		s.bytes += int32(len(m.Payload)) //nolint:gosec // of one frame
+		s.pendingBytes += int32(len(m.Payload)) //nolint:gosec // of one frame
 	}
 	j.span.Facts.Since = r.Resume.Since
 	a.topic = c.topic
@@ -124,7 +124,7 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		j.replace(s, old)
 	}
 	if j.stage == started {
-		j.next(s)
+		j.nextStage(s)
 	}
 	return c
 }
@@ -149,7 +149,7 @@ func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, param
 }
 
 func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
-	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, version: r.Format.Version}
+	c := &Channel{topic: s.sharedTopic, ref: m.JoinRef, ns: ns, version: r.Format.Version}
 	if c.topic != r.Topic {
 		c.topic = strings.Clone(r.Topic)
 	}
@@ -175,15 +175,15 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 // replace gives the place and the queue of old to the new channel. The user stays in the presence
 // list until the new channel is there.
 func (j *join) replace(s *step, old *Channel) {
-	s.channels[slices.Index(s.channels, old)] = j.c
-	j.c.work.queue, old.work = old.waiting(), nil
+	s.channels[slices.Index(s.channels, old)] = j.channel
+	j.channel.work.queue, old.work = old.waiting(), nil
 	if old.phase != joined {
 		old.end(s, old.leaveReason())
 		old.leaveHandler(s)
 		return
 	}
-	j.old, old.phase = old, detached
-	if old.topic == j.c.topic {
+	j.replaced, old.phase = old, detached
+	if old.topic == j.channel.topic {
 		j.subscribe(s, takingOver, old)
 	} else { // one is private, the other public
 		old.unlist(s, LeftReplaced)
@@ -194,42 +194,42 @@ func (j *join) replace(s *step, old *Channel) {
 
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.stage, j.subscribed = at, true
-	j.subscription = Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)}
-	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.c.ns.LatestEvents) > 0, j.awaitsHistory
+	j.subscription = Subscribe{Channel: j.channel, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.channel)}
+	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.channel.ns.LatestEvents) > 0, j.awaitsHistory
 	j.subscription.Earlier = j.Resume.Earlier
 	j.subscription.PushOnly = j.pushOnly
 	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
-		j.deadline = s.after(j.OwnerWait)
+		j.deadline = s.wakeAfter(j.OwnerWait)
 	}
 }
 
-// next begins the next stage that the join needs.
-func (j *join) next(s *step) {
-	c := j.c
+// nextStage begins the next stage that the join needs.
+func (j *join) nextStage(s *step) {
+	c := j.channel
 	j.deadline = time.Time{}
-	if j.stage < verifying && !j.abandoned(s) && j.verify(s) {
+	if j.stage < verifying && !j.abandoned(s) && j.startVerifying(s) {
 		return
 	}
 	if j.stage <= verifying && !j.abandoned(s) && !j.authorize(s) {
 		return
 	}
-	handled, reads := c.ns.Join == namespace.JoinHandler, j.Resume.needed() && !s.closed
+	byHandler, reads := c.ns.Join == namespace.JoinHandler, j.Resume.needed() && !s.closed
 	switch {
 	case j.abandoned(s):
 		j.finish(s, dropped, errClosed)
 		c.end(s, j.leaveReason(s, LeftClosed))
 	case !j.subscribed && !s.closed:
 		j.subscribe(s, subscribing, nil)
-	case j.stage < readingHead && handled && reads:
+	case j.stage < readingHead && byHandler && reads:
 		j.stage = readingHead
 		s.do(Read{Channel: c, Span: &j.span})
-	case j.stage < calling && handled && j.givenUp(s):
-		j.turnDown(s, "the client has stopped waiting", rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}, 0)
-	case j.stage < calling && handled:
+	case j.stage < calling && byHandler && j.givenUp(s):
+		j.rejectAfter(s, "the client has stopped waiting", rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}, 0)
+	case j.stage < calling && byHandler:
 		j.stage = calling
 		s.do(CallJoin{c, c.ns, c.caller(s), j.params, &j.span})
-	case j.stage < reading && reads && (!handled || j.Resume.wantsPast()):
+	case j.stage < reading && reads && (!byHandler || j.Resume.wantsPast()):
 		j.stage = reading
 		s.do(j.Resume.read(c, &j.span))
 	default:
@@ -241,7 +241,7 @@ func (j *join) next(s *step) {
 var errClosed = errors.New("socket closed")
 
 // abandoned reports whether the client is gone, and no message needs the channel.
-func (j *join) abandoned(s *step) bool { return s.gone() && len(j.c.waiting()) == 0 }
+func (j *join) abandoned(s *step) bool { return s.gone() && len(j.channel.waiting()) == 0 }
 
 func (j *join) leaveReason(s *step, otherwise LeaveReason) LeaveReason {
 	if s.banned {
@@ -250,9 +250,9 @@ func (j *join) leaveReason(s *step, otherwise LeaveReason) LeaveReason {
 	return otherwise
 }
 
-// verify reports whether the join has a token to wait for.
-func (j *join) verify(s *step) bool {
-	c := j.c
+// startVerifying reports whether the join has a token to wait for.
+func (j *join) startVerifying(s *step) bool {
+	c := j.channel
 	if c.extra == nil {
 		return false
 	}
@@ -268,7 +268,7 @@ func (j *join) verify(s *step) bool {
 
 // authorize applies the rules of the namespace, and reports whether the join continues.
 func (j *join) authorize(s *step) bool {
-	c := j.c
+	c := j.channel
 	j.stage = verifying
 	if c.extra == nil {
 		return true
@@ -276,12 +276,12 @@ func (j *join) authorize(s *step) bool {
 	if c.extra.token == nil {
 		c.extra.token = s.who().token
 	}
-	err := cmp.Or(s.checkToken(c.extra.token), c.rules(s).MayJoin(c.extra.token, j.invalid, s.Now))
+	err := cmp.Or(s.checkToken(c.extra.token), c.rules(s).MayJoin(c.extra.token, j.tokenErr, s.Now))
 	if err == nil && c.ns.Join != namespace.JoinHandler { // a handler can still name the user
 		err = c.checkUser(s)
 	}
 	if errors.Is(err, rights.ErrNotOwnTopic) {
-		c.checkNeeds(s, false)
+		c.reportNeededClaims(s, false)
 	}
 	if err != nil {
 		j.refuse(s, JoinUnauthorized, err)
@@ -295,16 +295,16 @@ func (j *join) authorize(s *step) bool {
 	return true
 }
 
-// identified is called when the user may have changed. It applies the kicks that waited for that.
-func (j *join) identified(s *step, before string) {
-	user := s.userOf(j.c)
+// updateUser is called when the user may have changed. It applies the kicks that waited for that.
+func (j *join) updateUser(s *step, before string) {
+	user := s.userOf(j.channel)
 	if user == before {
 		return
 	}
 	if j.subscribed {
-		s.do(Identify{j.c, user})
+		s.do(Identify{j.channel, user})
 	}
-	for _, kept := range j.kicks {
+	for _, kept := range j.deferredKicks {
 		switch k := kept.Value(); {
 		case k.User != user:
 		case k.Topic == "":
@@ -319,14 +319,14 @@ func (j *join) identified(s *step, before string) {
 // handler can still name that user.
 func (j *join) kick(s *step, k Kick) {
 	switch {
-	case j.stage == delaying || j.kicked != nil || !k.covers(j.c):
-	case k.matches(s, j.c):
+	case j.stage == delaying || j.kicked != nil || !k.covers(j.channel):
+	case k.matches(s, j.channel):
 		j.kicked = new(k)
 		s.do(Kicked)
-		s.do(Banned{j.c, j.stage == opening})
-	case j.c.extra == nil || j.stage > calling:
-	case len(j.kicks) < maxKicks:
-		j.kicks = append(j.kicks, unique.Make(k))
+		s.do(Banned{j.channel, j.stage == opening})
+	case j.channel.extra == nil || j.stage > calling:
+	case len(j.deferredKicks) < maxKicks:
+		j.deferredKicks = append(j.deferredKicks, unique.Make(k))
 	default:
 		j.lost = true
 	}
@@ -334,74 +334,74 @@ func (j *join) kick(s *step, k Kick) {
 
 // disconnect continues a join whose client is gone, without the stages that serve deliveries.
 func (j *join) disconnect(s *step) {
-	s.do(Unsubscribe{j.c})
-	if j.old != nil {
-		j.old.unlist(s, j.leaveReason(s, LeftClosed))
+	s.do(Unsubscribe{j.channel})
+	if j.replaced != nil {
+		j.replaced.unlist(s, j.leaveReason(s, LeftClosed))
 	}
 	switch j.stage {
 	case started, verifying, calling, opening: // their results matter
 	case takingOver, subscribing, readingHead, reading:
-		j.next(s)
+		j.nextStage(s)
 	case delaying:
 		if j.abandoned(s) {
-			j.reply(s)
+			j.sendRejection(s)
 		}
 	}
 }
 
 func (j *join) tick(s *step) {
 	switch {
-	case !s.reached(j.deadline):
+	case !s.reachedOrWake(j.deadline):
 	case j.stage == delaying:
-		j.reply(s)
+		j.sendRejection(s)
 	default:
 		j.fail(s, channel.ErrUnavailable)
 	}
 }
 
-// awaited returns the join of a channel if it is in one of the stages, or else nil.
-func awaited(c *Channel, stages ...stage) *join {
-	if j := c.joining(); j != nil && slices.Contains(stages, j.stage) {
+// joinInStage returns the join of a channel if it is in one of the stages, or else nil.
+func joinInStage(c *Channel, stages ...stage) *join {
+	if j := c.pendingJoin(); j != nil && slices.Contains(stages, j.stage) {
 		return j
 	}
 	return nil
 }
 
 func (e Subscribed) apply(s *step) {
-	switch j := awaited(e.Channel, takingOver, subscribing); {
+	switch j := joinInStage(e.Channel, takingOver, subscribing); {
 	case j == nil:
 		return
 	case e.Err != nil:
 		j.fail(s, e.Err)
 	default:
-		j.next(s)
+		j.nextStage(s)
 	}
 	s.advance(e.Channel)
 }
 
-func (j *join) verified(s *step, e Verified) {
-	before := s.userOf(j.c)
-	j.c.extra.token, j.invalid = j.c.sharedToken(s, s.who().login.Over(e.Grant)), e.Err
-	if errors.Is(e.Err, grant.ErrUnchecked) && j.c.rules(s).Open() { // a reload can add the first keys
-		j.c.keepSpare(s, s.dialect(j.c.ns).JoinToken(j.params.json()))
+func (j *join) handleVerified(s *step, e Verified) {
+	before := s.userOf(j.channel)
+	j.channel.extra.token, j.tokenErr = j.channel.sharedToken(s, s.who().login.Over(e.Grant)), e.Err
+	if errors.Is(e.Err, grant.ErrUnchecked) && j.channel.rules(s).Open() { // a reload can add the first keys
+		j.channel.keepSpare(s, s.dialect(j.channel.ns).JoinToken(j.params.json()))
 	}
-	j.identified(s, before)
-	j.next(s)
+	j.updateUser(s, before)
+	j.nextStage(s)
 }
 
 func (e JoinReplied) apply(s *step) {
-	c, j, r := e.Channel, e.Channel.joining(), e.Response
+	c, j, r := e.Channel, e.Channel.pendingJoin(), e.Response
 	before := s.userOf(c)
 	j.response, c.extra.user, c.extra.assigns = r, r.User, r.Assigns
-	c.extra.admitted = e.Err == nil && !r.Refused
+	c.extra.owesLeave = e.Err == nil && !r.Refused
 	switch unexpected := c.checkUser(s); {
-	case c.extra.admitted && unexpected != nil && !j.abandoned(s):
+	case c.extra.owesLeave && unexpected != nil && !j.abandoned(s):
 		j.refuse(s, JoinUnauthorized, unexpected)
-	case c.extra.admitted:
-		j.identified(s, before)
-		j.next(s)
+	case c.extra.owesLeave:
+		j.updateUser(s, before)
+		j.nextStage(s)
 	case j.abandoned(s):
-		j.next(s)
+		j.nextStage(s)
 	case errors.Is(e.Err, limits.ErrHandler):
 		j.reject(s, limits.ErrHandler.Error(), rejection{j.refusal(errJoinCrashed), errJoinCrashed, JoinRefused})
 	case errors.Is(e.Err, channel.ErrCrashed):
@@ -416,25 +416,25 @@ func (e JoinReplied) apply(s *step) {
 	s.advance(c)
 }
 
-func (j *join) paged(s *step, e Page) {
+func (j *join) handlePage(s *step, e Page) {
 	switch {
 	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil: // the router reloads earlier or later, so the join has no cursor
 		j.awaitsHistory = j.Resume.resumes()
 		j.Resume, j.Format.Cursor = Resume{}, false
-		s.do(Unsubscribe{j.c})
+		s.do(Unsubscribe{j.channel})
 		j.subscribe(s, subscribing, nil)
 	case e.Err != nil:
 		j.fail(s, e.Err)
 	case j.stage == readingHead:
 		j.head, j.page = e.Page.Last, e.Page
-		j.next(s)
+		j.nextStage(s)
 	case j.head.Epoch != 0 && j.head.Epoch != e.Page.Last.Epoch:
 		j.fail(s, channel.ErrUnavailable) // the broadcasts since the snapshot are lost
 	case j.Resume.Since != (channel.Position{}) && j.Resume.Latest > 0 && !e.Page.Recovers(j.Resume.Since) && !j.readsLatest:
 		j.readsLatest = true
-		s.do(Read{Channel: j.c, Latest: j.Resume.Latest, Span: &j.span})
+		s.do(Read{Channel: j.channel, Latest: j.Resume.Latest, Span: &j.span})
 	default:
 		j.page = e.Page
-		j.next(s)
+		j.nextStage(s)
 	}
 }

@@ -19,11 +19,11 @@ const errJoinCrashed crashError = "join crashed"
 
 // accept ends a join that has passed all stages, unless something has happened in the meantime.
 func (j *join) accept(s *step) {
-	c := j.c
+	c := j.channel
 	if c.extra != nil {
 		c.extra.expires = j.response.Expires
 	}
-	if err := cmp.Or(j.revoked, c.overdue(s)); err != nil {
+	if err := cmp.Or(j.revoked, c.watchExpiry(s)); err != nil {
 		j.refuse(s, JoinUnauthorized, err)
 		return
 	}
@@ -57,24 +57,24 @@ func (j *join) accept(s *step) {
 
 // encode returns the reply and the frames that follow it, and sets the entry for the presence list.
 func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) {
-	c := j.c
-	reply, err1 := j.encodeReply(s, j.response.Reply.Payload, start)
-	pushes, err2 := c.encodeEvents(s, j.response.Pushes)
-	err := errors.Join(err1, err2, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
+	c := j.channel
+	reply, replyErr := j.encodeReply(s, j.response.Reply.Payload, start)
+	pushes, pushesErr := c.encodeEvents(s, j.response.Pushes)
+	err := errors.Join(replyErr, pushesErr, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
 	j.entry = j.response.Presence
 	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
 		j.entry, err = rights.PresenceOf(p, j.params.json(), c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s)), s.Now)
 	}
 	frames := append(j.withOldClose(reply), pushes...)
 	if user := s.userOf(c); s.who().expected != nil && user != s.User() {
-		frames = slices.Insert(frames, 0, c.Notice(rights.EventUser, named(user)))
+		frames = slices.Insert(frames, 0, c.Notice(rights.EventUser, userPayload(user)))
 	}
 	return frames, err
 }
 
 // encodeReply adds the cursor start to the response of a client that resumes, unless it is zero.
 func (j *join) encodeReply(s *step, response Payload, start channel.Position) (wsframe.Frame, error) {
-	c := j.c
+	c := j.channel
 	_, err := response.checked()
 	if err == nil {
 		response, err = s.dialect(c.ns).JoinReply(response)
@@ -92,31 +92,31 @@ func (j *join) encodeReply(s *step, response Payload, start channel.Position) (w
 }
 
 func (j *join) withOldClose(reply wsframe.Frame) []wsframe.Frame {
-	if j.old == nil {
+	if j.replaced == nil {
 		return []wsframe.Frame{reply}
 	}
-	return []wsframe.Frame{reply, j.c.version.Close(j.old.joinRef(), j.topic, "")}
+	return []wsframe.Frame{reply, j.channel.version.Close(j.replaced.joinRef(), j.topic, "")}
 }
 
 // replyKicked accepts the join without any data, because a client would repeat a rejected one.
 func (j *join) replyKicked(s *step) {
 	reply, _ := j.encodeReply(s, Payload{}, channel.Position{}) // never fails without a response
-	s.do(Unsubscribe{j.c})
+	s.do(Unsubscribe{j.channel})
 	s.send(j.withOldClose(reply)...)
 	j.admit(s, joined)
 }
 
 func (e Opened) apply(s *step) {
-	c, j := e.Channel, e.Channel.joining()
+	c, j := e.Channel, e.Channel.pendingJoin()
 	switch {
 	case s.gone() && j.abandoned(s) && e.Err != nil:
-		j.next(s)
+		j.nextStage(s)
 	case s.gone():
 		j.admit(s, detached)
 	case e.Err == nil:
 		j.reportResume(s)
 		j.admit(s, joined)
-		c.progressed(s, e.Progressed)
+		c.handleProgress(s, e.Progressed)
 	case j.kicked != nil:
 		j.replyKicked(s)
 	default:
@@ -127,16 +127,16 @@ func (e Opened) apply(s *step) {
 
 // admit ends a successful join, and applies what has happened while the reply was sent.
 func (j *join) admit(s *step, p phase) {
-	c := j.c
+	c := j.channel
 	c.phase = p
-	c.setAdmitted(s)
+	c.prepareLeave(s)
 	if p == joined && j.kicked == nil && j.revoked == nil {
 		c.list(s, j.entry)
 	}
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
 	c.reportLoose(s)
-	c.checkNeeds(s, true)
+	c.reportNeededClaims(s, true)
 	j.finish(s, JoinedOK, nil)
 	switch {
 	case s.banned:
@@ -152,10 +152,10 @@ func (j *join) admit(s *step, p phase) {
 	c.watchCursor(s)
 }
 
-// setAdmitted makes the handler receive the end, also if it was not called for the join.
-func (c *Channel) setAdmitted(s *step) {
+// prepareLeave makes the handler receive the end, also if it was not called for the join.
+func (c *Channel) prepareLeave(s *step) {
 	if c.extra != nil {
-		c.extra.admitted = c.ns.CallsHandler()
+		c.extra.owesLeave = c.ns.CallsHandler()
 	}
 	if s.gone() {
 		c.setLeaveReason(LeftClosed)
@@ -163,15 +163,15 @@ func (c *Channel) setAdmitted(s *step) {
 }
 
 // finish removes the join from its channel.
-func (j *join) finish(s *step, counted Outcome, err error) {
-	j.release(s)
-	j.c.work = nil
+func (j *join) finish(s *step, outcome Outcome, err error) {
+	j.releaseParams(s)
+	j.channel.work = nil
 	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
-		j.c.work = &work{queue: rest.queue}
+		j.channel.work = &work{queue: rest.queue}
 	}
-	s.endSpan(&j.span, j.c, counted, err)
-	if j.old != nil {
-		j.old.unlist(s, LeftReplaced)
+	s.endSpan(&j.span, j.channel, outcome, err)
+	if j.replaced != nil {
+		j.replaced.unlist(s, LeftReplaced)
 	}
 }
 
@@ -179,17 +179,17 @@ func (j *join) finish(s *step, counted Outcome, err error) {
 type rejection struct {
 	frame   wsframe.Frame
 	err     error
-	counted Outcome
+	outcome Outcome
 }
 
 // refuse rejects the join because a token or a handler does not allow it.
-func (j *join) refuse(s *step, counted Outcome, err error) {
-	j.reject(s, Reason(err), rejection{j.refusal(err), err, counted})
+func (j *join) refuse(s *step, outcome Outcome, err error) {
+	j.reject(s, Reason(err), rejection{j.refusal(err), err, outcome})
 }
 
 func (j *join) refuseForHandler(s *step) {
 	reply := Reply{Status: phx.StatusError, Payload: j.response.Reply.Payload}
-	f, err := j.c.encodeReply(j.c.joinRef(), j.ref, j.topic, reply)
+	f, err := j.channel.encodeReply(j.channel.joinRef(), j.ref, j.topic, reply)
 	if err != nil {
 		j.refuse(s, JoinRefused, errJoinCrashed)
 		return
@@ -203,50 +203,50 @@ func (j *join) reject(s *step, logged string, r rejection) {
 	if delay > 0 {
 		s.pauseFor(delay)
 	}
-	j.turnDown(s, logged, r, delay)
+	j.rejectAfter(s, logged, r, delay)
 }
 
-// turnDown is reject for any delay, which only the messages for this topic wait for.
-func (j *join) turnDown(s *step, logged string, r rejection, delay time.Duration) {
-	j.release(s)
+// rejectAfter is reject for any delay, which only the messages for this topic wait for.
+func (j *join) rejectAfter(s *step, logged string, r rejection, delay time.Duration) {
+	j.releaseParams(s)
 	detail := Reason(r.err)
 	if detail == logged {
 		detail = ""
 	}
-	s.do(Rejected{j.c.topic, cmp.Or(s.userOf(j.c), grant.UserOf(j.invalid)), logged, detail})
-	s.do(Unsubscribe{j.c})
+	s.do(Rejected{j.channel.topic, cmp.Or(s.userOf(j.channel), grant.UserOf(j.tokenErr)), logged, detail})
+	s.do(Unsubscribe{j.channel})
 	j.stage = delaying
 	j.rejection = &r
 	j.deadline = time.Time{}
 	j.page = nil
 	if delay > 0 {
-		j.deadline = s.after(delay)
+		j.deadline = s.wakeAfter(delay)
 	} else {
-		j.reply(s)
+		j.sendRejection(s)
 	}
 }
 
 // fail rejects the join because the edge cannot serve it now.
 func (j *join) fail(s *step, err error) {
-	s.do(JoinUnserved{j.c.Name(), s.userOf(j.c), Reason(err)})
-	s.do(Unsubscribe{j.c})
+	s.do(JoinUnserved{j.channel.Name(), s.userOf(j.channel), Reason(err)})
+	s.do(Unsubscribe{j.channel})
 	j.rejection = &rejection{j.refusal(err), err, JoinFailed}
-	j.reply(s)
+	j.sendRejection(s)
 }
 
 func (j *join) refusal(err error) wsframe.Frame {
-	return refusalOf(j.c.version, j.c.joinRef(), j.ref, j.topic, err)
+	return refusalOf(j.channel.version, j.channel.joinRef(), j.ref, j.topic, err)
 }
 
-// reply sends the rejection, and ends the channel. The handler may have accepted the join.
-func (j *join) reply(s *step) {
-	r, c := j.rejection, j.c
+// sendRejection sends the rejection, and ends the channel. The handler may have accepted the join.
+func (j *join) sendRejection(s *step) {
+	r, c := j.rejection, j.channel
 	frames := j.withOldClose(r.frame)
-	s.do(r.counted)
-	s.report(frames[0], r.err)
+	s.do(r.outcome)
+	s.sendResult(frames[0], r.err)
 	s.send(frames[1:]...)
-	j.finish(s, r.counted, r.err)
-	switch r.counted {
+	j.finish(s, r.outcome, r.err)
+	switch r.outcome {
 	case JoinFailed:
 		c.end(s, LeftLost)
 		c.reconnect(s, LeftLost)

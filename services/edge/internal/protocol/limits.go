@@ -56,25 +56,25 @@ const (
 // pauses delay a heartbeat as much as a long one, so they share maxThrottle. The client regains that
 // time while little is pending.
 func (s *step) throttle() {
-	much := s.full()
+	backlogged := s.full()
 	if s.intake != flowing {
-		much = int(s.pending) > s.Limits.Unanswered/2 || int(s.bytes) > s.Limits.Waiting/2
+		backlogged = int(s.pending) > s.Limits.Unanswered/2 || int(s.pendingBytes) > s.Limits.Waiting/2
 	}
 	if s.Crowded && s.Waiting() > crowdedBytes/2 && s.pending > 1 { // small messages wait in the client instead of being refused
-		much = true
+		backlogged = true
 	}
-	if much == (s.intake == flowing) {
-		p, now := s.pauses(), s.Now.Sub(s.Start)
-		p.spent = now + maxThrottle - max(p.spent-now, 0)
+	if backlogged == (s.intake == flowing) {
+		p, now := s.ensurePauses(), s.Now.Sub(s.Start)
+		p.budgetAt = now + maxThrottle - max(p.budgetAt-now, 0)
 		s.intake = flowing
-		if much {
+		if backlogged {
 			s.intake = throttled
 			s.do(Limited{Limit: steps.PushBacklog})
 		}
 	}
 	if (s.intake == throttled || s.intake == shedding) && !s.closed {
 		s.intake = throttled
-		if s.reached(s.pauseEnd()) && !s.holdsLargeJoins() {
+		if s.reachedOrWake(s.pauseEnd()) && !s.holdsLargeJoins() {
 			s.intake = shedding
 		}
 	}
@@ -82,7 +82,7 @@ func (s *step) throttle() {
 
 // pauseEnd returns when the edge reads on behind a backlog. A pause can thus begin again when the room ends.
 func (s *step) pauseEnd() time.Time {
-	latest := s.Start.Add(s.pauses().spent)
+	latest := s.Start.Add(s.ensurePauses().budgetAt)
 	switch {
 	case s.Tight:
 		return latest
@@ -100,7 +100,7 @@ func (s *step) pauseEnd() time.Time {
 func (s *step) holdsLargeJoins() bool {
 	all, largest := 0, 0
 	for _, c := range s.channels {
-		if j := c.joining(); j != nil {
+		if j := c.pendingJoin(); j != nil {
 			all, largest = all+len(j.params.Data), max(largest, len(j.params.Data))
 		}
 	}
@@ -108,7 +108,7 @@ func (s *step) holdsLargeJoins() bool {
 }
 
 func (s *step) full() bool {
-	return int(s.pending) >= s.Limits.Unanswered || int(s.bytes) >= s.Limits.Waiting
+	return int(s.pending) >= s.Limits.Unanswered || int(s.pendingBytes) >= s.Limits.Waiting
 }
 
 // burst limits how many messages a client may send without a pause, as the time that
@@ -125,8 +125,8 @@ func (s *step) pace() {
 		return
 	}
 	now := s.Now.Sub(s.Start)
-	s.due = max(s.due, now) + time.Second/time.Duration(s.Limits.Rate)
-	if ahead := s.due - now - burst; ahead > 0 && !s.paused() {
+	s.bucketEmptyAt = max(s.bucketEmptyAt, now) + time.Second/time.Duration(s.Limits.Rate)
+	if ahead := s.bucketEmptyAt - now - burst; ahead > 0 && !s.paused() {
 		s.do(paced)
 		s.do(Limited{Limit: steps.PushRate})
 		s.pauseFor(max(ahead, minPause))
@@ -135,7 +135,7 @@ func (s *step) pace() {
 
 func (s *step) pauseFor(d time.Duration) {
 	if !s.closed {
-		s.until = max(s.until, s.after(d).Sub(s.Start))
+		s.waitUntil = max(s.waitUntil, s.wakeAfter(d).Sub(s.Start))
 	}
 }
 

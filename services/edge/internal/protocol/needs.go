@@ -40,9 +40,9 @@ func (e ClaimChecked) Explain() string {
 	return text + "; the latest client had " + strings.Join(names, ", ")
 }
 
-// checkNeeds reports the open claims of the channel's rules. A guest says nothing about them. For a rejected join,
+// reportNeededClaims reports the open claims of the channel's rules. A guest says nothing about them. For a rejected join,
 // only the claims in the topics count, because a handler had no chance to name the user.
-func (c *Channel) checkNeeds(s *step, admitted bool) {
+func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 	t, user := c.token(), s.userOf(c)
 	if t == nil {
 		t = s.who().token

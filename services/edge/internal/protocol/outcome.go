@@ -20,7 +20,7 @@ const (
 	TooManyChannels                 // join above the limit
 	staleRef                        // dropped without a reply: the message is for an earlier channel, or for one that is leaving
 	crashed                         // push that is invalid, or whose handler failed: the channel was closed
-	failed                          // channel ended because the mesh lost its topic
+	channelLost                     // channel ended because the mesh lost its topic
 	stopped                         // channel ended by its handler
 	Kicked                          // channel or socket ended by a backend
 	refreshed                       // token replaced by a newer one
@@ -52,7 +52,7 @@ func (o Outcome) String() string {
 		TooManyChannels:  "too_many_channels",
 		staleRef:         "stale_join_ref",
 		crashed:          "channel_crash",
-		failed:           "channel_failed",
+		channelLost:      "channel_failed",
 		stopped:          "channel_stopped",
 		Kicked:           "disconnected",
 		refreshed:        "token_refreshed",

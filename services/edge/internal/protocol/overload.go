@@ -33,10 +33,10 @@ const (
 
 // Waiting returns the approximate memory of what waits for handlers and joins, in bytes.
 func (c *Client) Waiting() int {
-	if c.bytes == 0 {
+	if c.pendingBytes == 0 {
 		return 0
 	}
-	return int(c.bytes) + int(c.pending)*messageOverhead
+	return int(c.pendingBytes) + int(c.pending)*messageOverhead
 }
 
 // burstBytes returns the memory for a backlog while the edge is not tight.
@@ -80,10 +80,10 @@ func exceeds(queue []message, bytes int) bool {
 	return bytes < 0
 }
 
-// shed drops the payload of a message that would have to wait while there is no room for it.
-// The rest keeps its place, so that no later push overtakes its refusal. c may be nil. shed reports
+// shedIfFull drops the payload of a message that would have to wait while there is no room for it.
+// The rest keeps its place, so that no later push overtakes its refusal. c may be nil. It reports
 // false if it has closed the socket instead.
-func (s *step) shed(c *Channel, topic string, m *message) bool {
+func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 	if s.fits(c, *m) {
 		return true
 	}
@@ -113,11 +113,11 @@ func (c *Channel) refusesAtOnce(m message) bool {
 	if !m.shed || c == nil || c.phase != joined || m.JoinRef != c.ref || !isPush(m) {
 		return false
 	}
-	_, _, keyed := pushkey.Parse(plain(m.Ref))
+	_, _, keyed := pushkey.Parse(termText(m.Ref))
 	return !keyed && m.Payload == nil
 }
 
-// errShed is the error for a message that [step.shed] has emptied.
+// errShed is the error for a message that [step.shedIfFull] has emptied.
 func errShed() error { return congestion.RefusalError{RetryAfter: crowdedWait} }
 
 // refusalOf returns the error reply for err, with the time to wait if err has one.
@@ -140,7 +140,7 @@ func (j *join) postpone(s *step, wait time.Duration) {
 		hold = backoff.Hold(wait-backoff.Least, cmp.Or(j.OwnerWait, backoff.Patience)-j.age(s))
 	}
 	err := congestion.RefusalError{RetryAfter: wait - hold}
-	j.turnDown(s, Reason(err), rejection{j.refusal(err), err, JoinRefused}, hold)
+	j.rejectAfter(s, Reason(err), rejection{j.refusal(err), err, JoinRefused}, hold)
 }
 
 // age returns the time since the join has arrived.
@@ -149,15 +149,15 @@ func (j *join) age(s *step) time.Duration { return s.Now.Sub(s.Start) - j.arrive
 // givenUp reports whether the client has stopped waiting for the join. After its timeout,
 // phoenix.js sends a leave, and other clients send the next join.
 func (j *join) givenUp(s *step) bool {
-	if len(j.c.waiting()) == 0 || j.age(s) < staleJoin {
+	if len(j.channel.waiting()) == 0 || j.age(s) < staleJoin {
 		return false
 	}
-	next := j.c.waiting()[0]
-	return isJoin(next) || !isPush(next) && (next.JoinRef == phx.Null || next.JoinRef == j.c.ref)
+	next := j.channel.waiting()[0]
+	return isJoin(next) || !isPush(next) && (next.JoinRef == phx.Null || next.JoinRef == j.channel.ref)
 }
 
-// release frees the parameters of the join.
-func (j *join) release(s *step) {
-	s.bytes -= int32(len(j.params.Data)) //nolint:gosec // of one frame
+// releaseParams frees the parameters of the join.
+func (j *join) releaseParams(s *step) {
+	s.pendingBytes -= int32(len(j.params.Data)) //nolint:gosec // of one frame
 	j.params = Payload{}
 }

@@ -19,19 +19,19 @@ const errNotListed rights.Error = "not in the presence list"
 func (c *Channel) list(s *step, entry *Presence) {
 	if c.ns.Presence.Enabled() || s.Presence && c.options().Watches {
 		c.extra.watching = true
-		c.remember(entry)
+		c.rememberEntry(entry)
 		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
 	}
 	user := s.userOf(c)
 	if entry != nil {
 		user = cmp.Or(user, entry.Key)
 	}
-	c.listed = true
+	c.occupying = true
 	s.do(Occupy{c, user})
 }
 
-// remember keeps the entry of the channel, if the client or its next token can change it.
-func (c *Channel) remember(entry *Presence) {
+// rememberEntry keeps the entry of the channel, if the client or its next token can change it.
+func (c *Channel) rememberEntry(entry *Presence) {
 	p := &c.ns.Presence
 	switch {
 	case len(p.Update) > 0, entry != nil && (c.extra.options.Key != "" && p.Enabled() || rights.ShowsClaims(p)):
@@ -44,12 +44,12 @@ func (c *Channel) remember(entry *Presence) {
 // renewEntry applies the claims of a new token to the entry of the channel. old has the listed claims of the
 // previous token.
 func (c *Channel) renewEntry(s *step, old *rights.Token) error {
-	p, j, entry := &c.ns.Presence, c.joining(), c.extra.entry
+	p, j, entry := &c.ns.Presence, c.pendingJoin(), c.extra.entry
 	if j != nil {
 		entry = j.entry
 	}
-	handled := p.Key == namespace.KeyHandler && c.extra.options.Key == "" // only a track adds claims to such an entry
-	if entry == nil || entry.Meta == nil || handled || !rights.ShowsClaims(p) {
+	byHandler := p.Key == namespace.KeyHandler && c.extra.options.Key == "" // only a track adds claims to such an entry
+	if entry == nil || entry.Meta == nil || byHandler || !rights.ShowsClaims(p) {
 		return nil
 	}
 	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.token(), s.userOf(c)))
@@ -74,10 +74,10 @@ func (change presenceChange) execute(s *step, c *Channel) {
 	switch {
 	case c.phase != joined || change.track == nil && !change.untrack:
 	case c.extra.watching && change.untrack:
-		c.remember(nil)
+		c.rememberEntry(nil)
 		s.do(Track{c, nil})
 	case c.extra.watching:
-		c.remember(change.track)
+		c.rememberEntry(change.track)
 		s.do(Track{c, change.track})
 	case change.watch:
 		c.extra.watching = true
@@ -85,8 +85,8 @@ func (change presenceChange) execute(s *step, c *Channel) {
 	}
 }
 
-// updated returns the change for [UpdatesEntry]. The rule for pushes does not apply to it.
-func updated(s *step, c *Channel, m phx.Message) (presenceChange, error) {
+// changeForUpdate returns the change for [UpdatesEntry]. The rule for pushes does not apply to it.
+func changeForUpdate(s *step, c *Channel, m phx.Message) (presenceChange, error) {
 	allowed := c.ns.Presence.Update
 	switch err := c.rules(s).MayWrite(c.token()); {
 	case err != nil:
@@ -102,9 +102,9 @@ func updated(s *step, c *Channel, m phx.Message) (presenceChange, error) {
 	return presenceChange{track: entry}, err
 }
 
-// tracked returns the change for [Tracks] and [Untracks]. The client chooses neither a key nor
+// changeForTrack returns the change for [Tracks] and [Untracks]. The client chooses neither a key nor
 // fields that the namespace takes from another source.
-func tracked(s *step, c *Channel, r PushRequest) (presenceChange, error) {
+func changeForTrack(s *step, c *Channel, r PushRequest) (presenceChange, error) {
 	p := &c.ns.Presence
 	switch {
 	case !s.Presence:

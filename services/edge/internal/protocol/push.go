@@ -24,7 +24,7 @@ const (
 
 // Push is a push without a result.
 type Push struct {
-	c          *Channel
+	channel    *Channel
 	ref, topic phx.Term
 	quiet      bool  // the client wants no reply
 	keyed      bool  // the client repeats the push until it has a result
@@ -44,7 +44,7 @@ func (p *Push) Span() *Span {
 // replyText replies with an object that has one member.
 func (p *Push) replyText(s *step, member, text string) {
 	response := Payload{Data: phx.WithMember(nil, member, []byte(phx.Text(text)))}
-	f, _ := p.c.encodeReply(p.c.ref, p.ref, p.topic, Reply{Payload: response}) // never fails for text
+	f, _ := p.channel.encodeReply(p.channel.ref, p.ref, p.topic, Reply{Payload: response}) // never fails for text
 	p.reply(s, f, nil)
 }
 
@@ -52,12 +52,12 @@ func (p *Push) replyText(s *step, member, text string) {
 // has to wait.
 func startPush(s *step, c *Channel, event string, waited message) bool {
 	m := waited.Message
-	key, follows, keyed := pushkey.Parse(plain(m.Ref))
+	key, follows, keyed := pushkey.Parse(termText(m.Ref))
 	if !keyed && !m.Binary {
 		m.Payload, key, follows, keyed = pushkey.Take(m.Payload)
 	}
 	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
-	p := &Push{c: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
+	p := &Push{channel: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
 	a := attempt{PushSpan, c.topic, r.Event, key, s.waitOf(waited)}
 	switch w := c.work; {
 	case w != nil && !s.closed && !w.replaceBy.IsZero() && !s.Now.Before(w.replaceBy):
@@ -75,7 +75,7 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	case r.Kind == ReadsEdge:
 		p.replyText(s, "edge", s.PublicEdge)
 	case r.Kind == UpdatesEntry:
-		change, err := updated(s, c, m)
+		change, err := changeForUpdate(s, c, m)
 		p.track(s, change, err)
 	default:
 		return p.decide(s, r, m, a)
@@ -85,7 +85,7 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 
 // decide applies the rules of the namespace to an event for other clients.
 func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
-	c, handled := p.c, p.c.ns.Push == namespace.PushHandler
+	c, byHandler := p.channel, p.channel.ns.Push == namespace.PushHandler
 	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
 	var change presenceChange
 	err := cmp.Or(c.rules(s).MayPush(c.token()), r.Err)
@@ -96,22 +96,22 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 		return p.crash(s, a, rights.Error(invalid.Error()))
 	case err != nil:
 	case r.Kind != Broadcasts:
-		change, err = tracked(s, c, r)
+		change, err = changeForTrack(s, c, r)
 	case !c.ns.AllowsEvent(s.dialect(c.ns).EventName(b)):
 		err = errEventDenied
-	case handled && c.lostUser(s):
+	case byHandler && c.lostUser(s):
 		err = grant.ErrExpired
-	case !handled && (!m.Object && !m.Binary || b.Validate() != nil):
+	case !byHandler && (!m.Object && !m.Binary || b.Validate() != nil):
 		return p.crash(s, a, ErrNoFields)
 	}
 	switch {
 	case err != nil:
 		p.deny(s, a, pushDenied, err)
-	case handled && c.relays > 0: // Pushes that were relayed before a reload are still in flight.
+	case byHandler && c.relays > 0: // Pushes that were relayed before a reload are still in flight.
 		return false
 	case int(c.relays) >= s.Limits.Unanswered: // The queue to the router belongs to all clients.
 		return false
-	case handled:
+	case byHandler:
 		p.callHandler(s, b, a, change)
 	case r.Kind != Broadcasts:
 		p.track(s, change, nil)
@@ -130,33 +130,33 @@ func (p *Push) crash(s *step, a attempt, why error) bool {
 	switch {
 	case p.keyed:
 		p.deny(s, a, pushDenied, why)
-	case p.c.relaying():
+	case p.channel.relaying():
 		return false
 	default:
-		s.traceRefusal(a, p.c, crashed, why)
+		s.traceRefusal(a, p.channel, crashed, why)
 		s.do(PushRejected{a.topic, a.event, Reason(why), ""})
-		p.c.crash(s)
+		p.channel.crash(s)
 	}
 	return true
 }
 
 func (p *Push) track(s *step, change presenceChange, err error) {
 	if err != nil {
-		s.do(PushRejected{Topic: p.c.topic, Reason: Reason(err)})
+		s.do(PushRejected{Topic: p.channel.topic, Reason: Reason(err)})
 		p.refuse(s, pushDenied, err)
 		return
 	}
 	s.do(pushed)
-	s.do(PushWorked{p.c})
-	change.execute(s, p.c)
+	s.do(PushWorked{p.channel})
+	change.execute(s, p.channel)
 	p.reply(s, p.ok(), nil)
 }
 
 // relay publishes a push. The mesh acknowledges it after it has delivered the broadcast to this
 // client. A push with a key makes later ones wait, so that none overtakes it if it fails.
 func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
-	c := p.c
-	b.Key, b.Trace = p.scoped(s, b, a.key), s.who().trace
+	c := p.channel
+	b.Key, b.Trace = p.scopedKey(s, b, a.key), s.who().trace
 	if p.keyed {
 		b.Key += pushkey.Content(b.Event, b.Payload, b.Binary)
 	}
@@ -175,18 +175,18 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 	s.do(Publish{p, b, s.userOf(c), a.key, a.wait})
 	s.pending++
 	if p.keyed {
-		c.working().push = p
+		c.ensureWork().push = p
 	} else {
 		c.relays++
 	}
 }
 
-// scoped returns the key of the push in histories; empty for none.
-func (p *Push) scoped(s *step, b channel.Broadcast, key string) string {
+// scopedKey returns the key of the push in histories; empty for none.
+func (p *Push) scopedKey(s *step, b channel.Broadcast, key string) string {
 	if !p.keyed {
 		return ""
 	}
-	return pushkey.Push{User: s.userOf(p.c), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}.Scoped()
+	return pushkey.Push{User: s.userOf(p.channel), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}.Scoped()
 }
 
 // classify sets whether the history stores b, and whether only its latest value counts. ns is nil
@@ -214,56 +214,56 @@ func (e Published) apply(s *step) {
 	p := e.Push
 	switch {
 	case p.call != nil:
-		p.published(s, e.Err)
+		p.handlePublished(s, e.Err)
 	case e.Err != nil:
-		s.do(PushRejected{Topic: p.c.topic, Reason: Reason(e.Err)})
+		s.do(PushRejected{Topic: p.channel.topic, Reason: Reason(e.Err)})
 		p.refuse(s, PushFailed, e.Err)
 		p.finish(s)
 	default:
-		s.do(PushWorked{p.c})
+		s.do(PushWorked{p.channel})
 		p.reply(s, p.ok(), nil)
 		p.finish(s)
 	}
-	s.advance(p.c)
+	s.advance(p.channel)
 }
 
 // finish ends a push that had to wait, so that the next message can follow.
 func (p *Push) finish(s *step) {
-	s.pending, s.bytes = s.pending-1, s.bytes-p.size
-	if w := p.c.work; w != nil && w.push == p {
+	s.pending, s.pendingBytes = s.pending-1, s.pendingBytes-p.size
+	if w := p.channel.work; w != nil && w.push == p {
 		w.push = nil
 	} else {
-		p.c.relays--
+		p.channel.relays--
 	}
 }
 
-func (p *Push) ok() wsframe.Frame { return p.c.version.OK(p.c.ref, p.ref, p.topic) }
+func (p *Push) ok() wsframe.Frame { return p.channel.version.OK(p.channel.ref, p.ref, p.topic) }
 
 // deny refuses a push that has no span yet.
-func (p *Push) deny(s *step, a attempt, counted Outcome, err error) {
-	s.traceRefusal(a, p.c, counted, err)
+func (p *Push) deny(s *step, a attempt, outcome Outcome, err error) {
+	s.traceRefusal(a, p.channel, outcome, err)
 	s.do(PushRejected{a.topic, a.event, Reason(err), ""})
-	p.refuse(s, counted, err)
+	p.refuse(s, outcome, err)
 }
 
-func (p *Push) refuse(s *step, counted Outcome, err error) {
-	s.do(counted)
-	p.reply(s, refusalOf(p.c.version, p.c.ref, p.ref, p.topic, err), err)
+func (p *Push) refuse(s *step, outcome Outcome, err error) {
+	s.do(outcome)
+	p.reply(s, refusalOf(p.channel.version, p.channel.ref, p.ref, p.topic, err), err)
 }
 
 // reply sends the result of the push, which reports the failure err unless that is nil.
 func (p *Push) reply(s *step, f wsframe.Frame, err error) {
-	c := p.c
+	c := p.channel
 	if repeats := err != nil && Temporary(Reason(err)); p.keyed && (repeats || c.work != nil) {
-		c.working().keyFailed = repeats
+		c.ensureWork().keyFailed = repeats
 	}
 	switch {
 	case p.quiet:
 	case c.phase == joined:
-		s.report(f, err)
+		s.sendResult(f, err)
 	default:
 		s.do(unreplied)
-		s.report(wsframe.Frame{}, err)
+		s.sendResult(wsframe.Frame{}, err)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 //  1. [Push.callHandler] asks a router to call the handler. The channel's later messages wait from here on.
 //  2. [PushReplied] brings the result. A failure is answered at once, unless the handler still works on the push.
 //  3. [Push.respond] executes the response: it changes the channel, and sends the response's pushes to the client.
-//  4. [Push.published] sends the reply, once every broadcast has a result. Then [Push.endCall] lets the channel go on.
+//  4. [Push.handlePublished] sends the reply, once every broadcast has a result. Then [Push.endCall] lets the channel go on.
 
 // call is the state of such a push.
 type call struct {
@@ -28,8 +28,8 @@ type call struct {
 	key string
 	// change is the change of presence that the client has asked for. It applies if the handler replies ok.
 	change presenceChange
-	// again repeats the call. It is nil unless the push has a key.
-	again Effect
+	// retry repeats the call. It is nil unless the push has a key.
+	retry Effect
 
 	// The remaining fields keep the response until its broadcasts are published.
 
@@ -46,27 +46,27 @@ type call struct {
 
 // callHandler begins the call, and charges the push's size to its socket until the call ends.
 func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change presenceChange) {
-	p.call = &call{key: p.scoped(s, b, a.key), change: change}
+	p.call = &call{key: p.scopedKey(s, b, a.key), change: change}
 	p.size = int32(len(b.Payload) + len(b.Event) + len(p.ref) + len(p.topic)) //nolint:gosec // of one frame
-	p.c.working().push = p
-	s.pending, s.bytes = s.pending+1, s.bytes+p.size
-	caller := p.c.caller(s)
+	p.channel.ensureWork().push = p
+	s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+p.size
+	caller := p.channel.caller(s)
 	caller.Key, caller.ScopedKey = a.key, p.call.key
 	s.do(pushed)
 	p.call.span.Facts = Facts{Event: b.Event, Key: a.key}
 	s.beginSpan(p.Span(), a)
-	request := CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
+	request := CallPush{p, p.channel.ns, caller, b.Event, termText(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
 	s.do(request)
 	if p.keyed {
 		request.Caller.Pending = true
-		p.call.again = request
+		p.call.retry = request
 	}
 }
 
-// waitsOn reports whether the edge asks the router again for a push on which the handler still works. The client
+// keepsWaiting reports whether the edge asks the router again for a push on which the handler still works. The client
 // would do the same after a pause, but would count a failure. Anything else that the channel has to do goes first.
-func (p *Push) waitsOn(s *step, err error) bool {
-	c := p.c
+func (p *Push) keepsWaiting(s *step, err error) bool {
+	c := p.channel
 	return errors.Is(err, pushkey.ErrPending) && p.keyed && c.phase == joined && len(c.waiting()) == 0 && !s.moving
 }
 
@@ -76,8 +76,8 @@ const errTooLarge = rights.Error("message is too large for the handler")
 func (e PushReplied) apply(s *step) {
 	p := e.Push
 	switch {
-	case p.waitsOn(s, e.Err):
-		s.do(p.call.again)
+	case p.keepsWaiting(s, e.Err):
+		s.do(p.call.retry)
 	case errors.Is(e.Err, limits.ErrHandler): // the handler has not run, so the channel can go on
 		p.refuse(s, PushFailed, errTooLarge)
 		p.endCall(s, PushFailed, errors.Join(errTooLarge, limits.ErrHandler))
@@ -89,26 +89,26 @@ func (e PushReplied) apply(s *step) {
 	default:
 		p.respond(s, e.Response)
 	}
-	s.advance(p.c)
+	s.advance(p.channel)
 }
 
 // handlerCrashed closes the channel, as Phoenix does when its process crashes.
 func (p *Push) handlerCrashed(s *step, err error) {
 	if p.keyed { // otherwise the client would repeat the push without end
-		p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
+		p.reply(s, p.channel.version.Refusal(p.channel.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
 	}
-	p.c.crash(s)
+	p.channel.crash(s)
 	p.endCall(s, crashed, err)
 }
 
 // respond executes the response of a handler. If a part of it is invalid, nothing is executed,
 // and the channel crashes. Broadcasts reach their topics even if the channel has ended.
 func (p *Push) respond(s *step, r PushResponse) {
-	c, k := p.c, p.call
-	pushes, err1 := c.encodeEvents(s, r.Pushes)
-	broadcasts, err2 := p.broadcasts(s, r.Broadcasts)
-	change, err3 := p.readReply(r)
-	if err := errors.Join(rights.ValidatePresence(r.Presence), err1, err2, err3); err != nil {
+	c, call := p.channel, p.call
+	pushes, pushesErr := c.encodeEvents(s, r.Pushes)
+	broadcasts, broadcastsErr := p.broadcasts(s, r.Broadcasts)
+	change, replyErr := p.prepareReply(r)
+	if err := errors.Join(rights.ValidatePresence(r.Presence), pushesErr, broadcastsErr, replyErr); err != nil {
 		p.handlerCrashed(s, err)
 		return
 	}
@@ -120,30 +120,30 @@ func (p *Push) respond(s *step, r PushResponse) {
 		s.send(pushes...)
 	}
 	for _, b := range broadcasts {
-		s.do(Publish{p, b, s.userOf(c), k.span.Facts.Key, Wait{}})
+		s.do(Publish{p, b, s.userOf(c), call.span.Facts.Key, Wait{}})
 	}
 	// The broadcasts that the router has published itself count as one more result, which is known already.
-	k.stop, k.stopReason, k.publishing = r.Stop, r.StopReason, len(broadcasts)+1
-	p.published(s, r.Failed)
+	call.stop, call.stopReason, call.publishing = r.Stop, r.StopReason, len(broadcasts)+1
+	p.handlePublished(s, r.Failed)
 }
 
-// readReply encodes the reply, and returns the change of the client's presence.
-func (p *Push) readReply(r PushResponse) (change presenceChange, err error) {
-	k := p.call
+// prepareReply encodes the reply, and returns the change of the client's presence.
+func (p *Push) prepareReply(r PushResponse) (change presenceChange, err error) {
+	call := p.call
 	change = presenceChange{track: r.Presence, untrack: r.Untrack}
 	if r.Reply == nil {
 		if p.keyed {
-			k.reply = p.ok()
+			call.reply = p.ok()
 		}
 		return change, nil
 	}
 	switch {
 	case r.Reply.Status != "" && r.Reply.Status != phx.StatusOK:
-		k.rejection = rejectionIn(r.Reply.Payload)
+		call.rejection = rejectionIn(r.Reply.Payload)
 	case r.Presence == nil && !r.Untrack:
-		change = k.change
+		change = call.change
 	}
-	k.reply, err = p.c.encodeReply(p.c.ref, p.ref, p.topic, *r.Reply)
+	call.reply, err = p.channel.encodeReply(p.channel.ref, p.ref, p.topic, *r.Reply)
 	return change, err
 }
 
@@ -153,8 +153,8 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 	for i, f := range from {
 		payload, err := f.Event.checked()
 		b := channel.Broadcast{Topic: f.Topic, Event: f.Event.Name, Payload: payload.Data, Binary: payload.Binary, Key: f.Key}
-		if f.Topic == "" || f.Topic == p.c.Name() { // a private channel stays private
-			b.Topic = p.c.topic
+		if f.Topic == "" || f.Topic == p.channel.Name() { // a private channel stays private
+			b.Topic = p.channel.topic
 		}
 		if f.ExcludeSender {
 			b.Except = s.Connection
@@ -172,48 +172,48 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 	return all, nil
 }
 
-// published replies when the last broadcast has a result, which is after this client has received
+// handlePublished replies when the last broadcast has a result, which is after this client has received
 // them.
-func (p *Push) published(s *step, err error) {
-	c, k := p.c, p.call
+func (p *Push) handlePublished(s *step, err error) {
+	c, call := p.channel, p.call
 	if err != nil {
 		s.do(broadcastFailed)
 	}
-	k.failure = cmp.Or(k.failure, err)
-	if k.publishing--; k.publishing > 0 {
+	call.failure = cmp.Or(call.failure, err)
+	if call.publishing--; call.publishing > 0 {
 		return
 	}
 	switch {
-	case k.failure != nil: // ok would hide the loss
-		p.reply(s, c.version.Refusal(c.ref, p.ref, p.topic, Reason(k.failure)), k.failure)
-	case k.reply.Len() > 0:
-		p.reply(s, k.reply, k.rejection)
+	case call.failure != nil: // ok would hide the loss
+		p.reply(s, c.version.Refusal(c.ref, p.ref, p.topic, Reason(call.failure)), call.failure)
+	case call.reply.Len() > 0:
+		p.reply(s, call.reply, call.rejection)
 	}
-	if k.stop && c.close(s, LeftStopped, k.stopReason) {
+	if call.stop && c.close(s, LeftStopped, call.stopReason) {
 		s.do(stopped)
 	}
-	if k.failure != nil {
-		p.endCall(s, broadcastFailed, k.failure)
+	if call.failure != nil {
+		p.endCall(s, broadcastFailed, call.failure)
 	} else {
-		p.endCall(s, pushDenied, k.rejection)
+		p.endCall(s, pushDenied, call.rejection)
 	}
 }
 
-// endCall reports the outcome to the log and the trace, and releases the push. counted applies only with an error.
-func (p *Push) endCall(s *step, counted Outcome, err error) {
-	topic, event := p.c.topic, p.call.span.Facts.Event
+// endCall reports the outcome to the log and the trace, and releases the push. outcome applies only with an error.
+func (p *Push) endCall(s *step, outcome Outcome, err error) {
+	topic, event := p.channel.topic, p.call.span.Facts.Event
 	switch {
 	case err == nil:
-		s.do(PushWorked{p.c})
-	case counted == pushDenied:
+		s.do(PushWorked{p.channel})
+	case outcome == pushDenied:
 		s.do(PushRejected{topic, event, "refused by the handler", Reason(err)})
 	case errors.Is(err, limits.ErrHandler):
 		s.do(PushRejected{topic, event, limits.ErrHandler.Error(), ""})
-	case counted == crashed:
+	case outcome == crashed:
 		s.do(PushRejected{topic, event, "handler crashed", err.Error()})
 	default:
 		s.do(PushRejected{topic, event, Reason(err), ""})
 	}
-	s.endSpan(p.Span(), p.c, counted, err)
+	s.endSpan(p.Span(), p.channel, outcome, err)
 	p.finish(s)
 }

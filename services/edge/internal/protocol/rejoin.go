@@ -29,16 +29,16 @@ func (c *Channel) noteLeave(s *step) {
 	if s.identity == nil {
 		s.identity = new(identity)
 	}
-	left := s.recentDepartures()
+	left := s.pruneDepartures()
 	if len(left) >= s.Limits.Channels {
 		left = slices.Delete(left, 0, 1)
 	}
-	s.identity.left = new(append(left, departure{c.topic, s.Now.Sub(s.Start)}))
+	s.identity.departures = new(append(left, departure{c.topic, s.Now.Sub(s.Start)}))
 }
 
-// recentDepartures forgets the others.
-func (s *step) recentDepartures() departures {
-	left := s.who().left
+// pruneDepartures forgets the others.
+func (s *step) pruneDepartures() departures {
+	left := s.who().departures
 	if left == nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (s *step) recentDepartures() departures {
 
 // leftRecently reports whether a new channel of a topic is a rejoin.
 func (s *step) leftRecently(topic string) bool {
-	return slices.ContainsFunc(s.recentDepartures(), func(d departure) bool { return d.topic == topic })
+	return slices.ContainsFunc(s.pruneDepartures(), func(d departure) bool { return d.topic == topic })
 }
 
 // NeedsListTwice reports whether the client may hold presence diffs of an earlier channel.

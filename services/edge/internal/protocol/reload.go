@@ -42,22 +42,22 @@ func (c *Channel) keepSpare(s *step, token string) {
 		c.extra = new(extra)
 	}
 	for _, other := range s.channels {
-		if other.extra != nil && other.extra.spare == token {
-			c.extra.spare = other.extra.spare
+		if other.extra != nil && other.extra.spareToken == token {
+			c.extra.spareToken = other.extra.spareToken
 			return
 		}
 	}
-	c.extra.spare = strings.Clone(token)
+	c.extra.spareToken = strings.Clone(token)
 }
 
 // SpareTokens returns the unverified tokens that the channels need under other namespaces.
 func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
 	for _, ch := range c.channels {
-		if ch.extra == nil || ch.extra.spare == "" || slices.Contains(tokens, ch.extra.spare) {
+		if ch.extra == nil || ch.extra.spareToken == "" || slices.Contains(tokens, ch.extra.spareToken) {
 			continue
 		}
 		if ns := names.Of(ch.Name()); ns != nil && (rights.Rules{Namespace: ns, Private: ch.private()}).UsesClaims() {
-			tokens = append(tokens, ch.extra.spare)
+			tokens = append(tokens, ch.extra.spareToken)
 		}
 	}
 	return tokens
@@ -89,33 +89,33 @@ func (c *Client) HasToken() bool { return c.who().token.Grant() != nil }
 func (e Reload) apply(s *step) {
 	if who := s.identity; who != nil {
 		if s.Connect != ConnectHandler { // The socket may have received its first token since it connected.
-			who.admitted = cmp.Or(who.admitted, who.token)
+			who.connectToken = cmp.Or(who.connectToken, who.token)
 		}
 		e.review(s, who.token)
-		e.review(s, who.admitted)
+		e.review(s, who.connectToken)
 	}
 	if e.Occupy && !s.closed {
 		s.do(Occupy{nil, s.User()})
 	}
-	s.each(func(c *Channel) {
+	s.eachChannel(func(c *Channel) {
 		if c.phase == ended {
 			return
 		}
 		e.review(s, c.token())
 		ns := s.Namespaces.Of(c.Name())
-		if j := c.joining(); j != nil {
-			j.follow(s, ns)
+		if j := c.pendingJoin(); j != nil {
+			j.applyReload(s, ns)
 			return
 		}
-		if err := c.follow(s, ns, e); err != nil {
+		if err := c.applyReload(s, ns, e); err != nil {
 			c.expire(s, err)
-		} else if c.lacksConsent(s) {
+		} else if c.breaksStrictRules(s) {
 			c.expire(s, grant.ErrMissing)
 		} else {
 			c.reportLoose(s)
 		}
 		c.watchRights(s)
-		if e.Occupy && c.listed {
+		if e.Occupy && c.occupying {
 			s.do(Occupy{c, s.userOf(c)})
 		}
 	})
@@ -128,12 +128,12 @@ func (e Reload) review(s *step, t *rights.Token) {
 	}
 }
 
-// follow gives a join its new namespace. If the stages that it has passed would differ, the client
+// applyReload gives a join its new namespace. If the stages that it has passed would differ, the client
 // joins again.
-func (j *join) follow(s *step, ns *namespace.Namespace) {
-	c := j.c
+func (j *join) applyReload(s *step, ns *namespace.Namespace) {
+	c := j.channel
 	switch {
-	case c.lacksConsent(s):
+	case c.breaksStrictRules(s):
 		j.revoked = cmp.Or[error](j.revoked, grant.ErrMissing)
 	case ns != nil && c.sameStages(s, ns):
 		c.ns = ns
@@ -148,8 +148,8 @@ func (c *Channel) sameStages(s *step, ns *namespace.Namespace) bool {
 	return !change.Recheck && !change.Rejoin && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims()
 }
 
-// follow gives a channel its new namespace, or returns the reason why it ends.
-func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
+// applyReload gives a channel its new namespace, or returns the reason why it ends.
+func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error {
 	switch {
 	case ns == c.ns:
 		return nil
@@ -160,7 +160,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
 	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && change.Recheck)
 	if gainsToken {
-		token, invalid = c.spareToken(s, e)
+		token, invalid = c.tokenAfterReload(s, e)
 		if err := s.checkToken(token); err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()):
 		return rights.ErrRulesChanged
 	case !change.Rejoin:
-		c.adopt(s, ns, token, gainsToken)
+		c.adoptNamespace(s, ns, token, gainsToken)
 		return c.checkUser(s)
 	case c.phase != joined:
 	case e.Rejoin:
@@ -186,13 +186,13 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	return nil
 }
 
-// spareToken returns the token that a join would have now: the latest one of the channel, which earlier
+// tokenAfterReload returns the token that a join would have now: the latest one of the channel, which earlier
 // rules may have verified, or else that of the socket.
-func (c *Channel) spareToken(s *step, e Reload) (*rights.Token, error) {
-	if c.extra == nil || c.extra.spare == "" {
+func (c *Channel) tokenAfterReload(s *step, e Reload) (*rights.Token, error) {
+	if c.extra == nil || c.extra.spareToken == "" {
 		return cmp.Or(c.token(), s.who().token), nil
 	}
-	result, known := e.Tokens[c.extra.spare]
+	result, known := e.Tokens[c.extra.spareToken]
 	switch {
 	case !known: // the client has just sent it
 		return nil, rights.ErrRulesChanged
@@ -202,13 +202,13 @@ func (c *Channel) spareToken(s *step, e Reload) (*rights.Token, error) {
 	return s.who().login.Over(result.Grant), nil
 }
 
-func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {
+func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {
 	if gainsToken {
 		before := s.userOf(c)
 		if c.extra == nil {
 			c.extra = new(extra)
 		}
-		c.extra.token, c.extra.spare, c.extra.warned = token, "", false
+		c.extra.token, c.extra.spareToken, c.extra.tokenRequested = token, "", false
 		s.identify(c, before)
 	}
 	was := c.ns
@@ -216,7 +216,7 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 	if c.extra == nil {
 		return
 	}
-	c.extra.admitted = ns.CallsHandler()
+	c.extra.owesLeave = ns.CallsHandler()
 	if ns.Join != namespace.JoinHandler {
 		c.extra.expires = time.Time{}
 	}

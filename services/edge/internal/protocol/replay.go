@@ -60,12 +60,12 @@ func (j *join) startReplay(s *step) GoLive {
 		}
 		start.Offset = min(start.Offset, present.Offset)
 	}
-	r := &replay{last: start, progress: s.Now}
+	r := &replay{last: start, progressAt: s.Now}
 	if j.Resume.Marked {
-		r.markUntil, r.markFrom = present.Offset, j.Resume.From
+		r.replayedUntil, r.replayedFrom = present.Offset, j.Resume.From
 	}
-	j.c.extra.replay = r
-	return GoLive{CatchUp: r.catchUp(s, j.c, page), Form: j.Resume.Form, Start: start}
+	j.channel.extra.replay = r
+	return GoLive{CatchUp: r.catchUp(s, j.channel, page), Form: j.Resume.Form, Start: start}
 }
 
 // reportResume tells operators what a client with a cursor has received in its reply.
@@ -77,10 +77,10 @@ func (j *join) reportResume(s *step) {
 		j.span.Facts.Recovered = j.recovered()
 		s.do(Resumed{j.span.Facts.Recovered})
 		if !j.recovered() && j.page.Last.Epoch == j.Resume.Since.Epoch { // A new history has other causes.
-			s.do(Limited{steps.ShortHistory, j.c.Topic()})
+			s.do(Limited{steps.ShortHistory, j.channel.Topic()})
 		}
 	}
-	s.traceReplay(j.c, j.page, j.live.Start, &j.span)
+	s.traceReplay(j.channel, j.page, j.live.Start, &j.span)
 }
 
 var errNoObject = errors.New("the reply to a join with _skein must be a JSON object")
@@ -105,18 +105,18 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 
 // replay is the state of a channel that is behind its topic. Its gate has the broadcasts.
 type replay struct {
-	markUntil, markFrom uint64 // offset and time of the broadcasts that are marked as replayed
+	replayedUntil, replayedFrom uint64 // offset and time of the broadcasts that are marked as replayed
 
-	last     channel.Position // of the client
-	head     uint64           // highest offset that was known when the read began
-	reading  bool
-	bytes    int       // This much is buffered in the gate, or reserved for the read in flight.
-	progress time.Time // when the client last took a replayed broadcast of any channel
-	retry    time.Time // zero while the replay waits for a result
+	last       channel.Position // of the client
+	head       uint64           // highest offset that was known when the read began
+	reading    bool
+	bytes      int       // This much is buffered in the gate, or reserved for the read in flight.
+	progressAt time.Time // when the client last took a replayed broadcast of any channel
+	retryAt    time.Time // zero while the replay waits for a result
 }
 
-// crowded reports whether the other replays of the socket need its memory.
-func (r *replay) crowded(s *step) bool {
+// lacksMemory reports whether the other replays of the socket need its memory.
+func (r *replay) lacksMemory(s *step) bool {
 	total := 0
 	for _, c := range s.channels {
 		if c.extra != nil && c.extra.replay != nil && c.extra.replay != r {
@@ -128,26 +128,26 @@ func (r *replay) crowded(s *step) bool {
 
 // catchUp returns the effect for a page, which may be nil.
 func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
-	do := CatchUp{Channel: c, Shed: r.crowded(s)}
+	effect := CatchUp{Channel: c, Shed: r.lacksMemory(s)}
 	if page == nil || page.Last == r.last {
-		return do
+		return effect
 	}
-	do.Page = page
+	effect.Page = page
 	for _, b := range page.Broadcasts {
-		if b.Position.Offset > r.markUntil {
+		if b.Position.Offset > r.replayedUntil {
 			break
 		}
 		var f wsframe.Frame
-		if b.Position.Offset > r.last.Offset && b.Published >= r.markFrom {
+		if b.Position.Offset > r.last.Offset && b.Published >= r.replayedFrom {
 			f, _ = c.version.Replayed(b) // zero if the serializer cannot encode it
 		}
-		do.Marked = append(do.Marked, f)
+		effect.Marked = append(effect.Marked, f)
 	}
-	return do
+	return effect
 }
 
-// progressed continues the replay after the gate has sent what it could.
-func (c *Channel) progressed(s *step, e Progressed) {
+// handleProgress continues the replay after the gate has sent what it could.
+func (c *Channel) handleProgress(s *step, e Progressed) {
 	if c.phase != joined || c.extra == nil {
 		return
 	}
@@ -157,7 +157,7 @@ func (c *Channel) progressed(s *step, e Progressed) {
 	}
 	for _, other := range s.channels {
 		if p.Sent && other.extra != nil && other.extra.replay != nil {
-			other.extra.replay.progress = s.Now
+			other.extra.replay.progressAt = s.Now
 		}
 	}
 	switch {
@@ -168,50 +168,50 @@ func (c *Channel) progressed(s *step, e Progressed) {
 	case p.State == gate.Lost:
 		c.lose(s)
 	case c.extra.replay == nil:
-		c.extra.replay = &replay{progress: s.Now}
+		c.extra.replay = &replay{progressAt: s.Now}
 		fallthrough
 	default:
-		c.extra.replay.wait(s, c, e)
+		c.extra.replay.readOrWait(s, c, e)
 	}
 }
 
-// wait reads the next page, or waits for the client.
-func (r *replay) wait(s *step, c *Channel, e Progressed) {
-	switch idle := s.Now.Sub(r.progress); {
+// readOrWait reads the next page, or waits for the client.
+func (r *replay) readOrWait(s *step, c *Channel, e Progressed) {
+	switch idle := s.Now.Sub(r.progressAt); {
 	case r.reading:
 	case idle >= replayTimeout:
 		s.do(Limited{steps.StalledReplay, c.Topic()})
 		c.lose(s)
-	case e.Progress.State == gate.Missing && !r.crowded(s):
-		r.reading, r.bytes, r.retry = true, gate.MaxQueue, time.Time{}
+	case e.Progress.State == gate.Missing && !r.lacksMemory(s):
+		r.reading, r.bytes, r.retryAt = true, gate.MaxQueue, time.Time{}
 		r.last, r.head = e.Progress.Last, e.Progress.Head
 		s.do(Read{Channel: c, After: r.last})
 	default:
-		r.bytes, r.retry = e.Bytes, s.after(min(max(idle/2, minReplayWait), maxReplayWait))
+		r.bytes, r.retryAt = e.Bytes, s.wakeAfter(min(max(idle/2, minReplayWait), maxReplayWait))
 	}
 }
 
 // watchCursor handles the deadlines of the replay and of the cursor.
 func (c *Channel) watchCursor(s *step) {
-	x := c.extra
-	if x == nil || c.phase != joined {
+	extra := c.extra
+	if extra == nil || c.phase != joined {
 		return
 	}
-	if x.announce != 0 && s.reached(s.Start.Add(x.announce)) {
-		x.announce = 0
+	if extra.announceAt != 0 && s.reachedOrWake(s.Start.Add(extra.announceAt)) {
+		extra.announceAt = 0
 		s.do(Announce{c})
 	}
-	if r := x.replay; r != nil && s.reached(r.retry) {
-		r.retry = time.Time{}
+	if r := extra.replay; r != nil && s.reachedOrWake(r.retryAt) {
+		r.retryAt = time.Time{}
 		s.do(r.catchUp(s, c, nil))
 	}
 }
 
 func (e Page) apply(s *step) {
 	c := e.Channel
-	switch j, r := awaited(c, readingHead, reading), c.extra.replay; {
+	switch j, r := joinInStage(c, readingHead, reading), c.extra.replay; {
 	case j != nil:
-		j.paged(s, e)
+		j.handlePage(s, e)
 	case r == nil || !r.reading:
 	case e.Err != nil || !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
 		if e.Err == nil && e.Page.Last.Epoch == r.last.Epoch && !e.Page.Recovers(r.last) {
@@ -227,7 +227,7 @@ func (e Page) apply(s *step) {
 }
 
 func (e Progressed) apply(s *step) {
-	e.Channel.progressed(s, e)
+	e.Channel.handleProgress(s, e)
 	s.advance(e.Channel)
 }
 
@@ -238,9 +238,9 @@ func (e Gap) apply(s *step) {
 }
 
 func (e Unannounced) apply(s *step) {
-	if x := e.Channel.extra; x.announce == 0 {
-		x.announce = s.after(cursorInterval).Sub(s.Start)
+	if extra := e.Channel.extra; extra.announceAt == 0 {
+		extra.announceAt = s.wakeAfter(cursorInterval).Sub(s.Start)
 	} else {
-		s.reached(s.Start.Add(x.announce))
+		s.reachedOrWake(s.Start.Add(extra.announceAt))
 	}
 }

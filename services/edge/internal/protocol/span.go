@@ -63,10 +63,10 @@ func (s *step) beginSpan(span *Span, a attempt) {
 	}
 }
 
-// endSpan ends the span of a channel, which may be nil. counted is the outcome if there is an error.
-func (s *step) endSpan(span *Span, c *Channel, counted Outcome, err error) {
+// endSpan ends the span of a channel, which may be nil. outcome applies only with an error.
+func (s *step) endSpan(span *Span, c *Channel, outcome Outcome, err error) {
 	if s.Traced {
-		span.Facts.User, span.Facts.Outcome, span.Facts.Err = s.userOf(c), counted, err
+		span.Facts.User, span.Facts.Outcome, span.Facts.Err = s.userOf(c), outcome, err
 		s.do(EndSpan{span})
 	}
 }
@@ -79,11 +79,11 @@ type attempt struct {
 }
 
 // traceRefusal gives a span to a message that the edge refuses before any work. c may be nil.
-func (s *step) traceRefusal(a attempt, c *Channel, counted Outcome, err error) {
+func (s *step) traceRefusal(a attempt, c *Channel, outcome Outcome, err error) {
 	if s.Traced && a.topic != "" {
 		span := &Span{Facts: Facts{Event: a.event, Key: a.key}}
 		s.beginSpan(span, a)
-		s.endSpan(span, c, counted, err)
+		s.endSpan(span, c, outcome, err)
 	}
 }
 

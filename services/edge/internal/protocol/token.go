@@ -46,8 +46,8 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return nil
 }
 
-// lacksConsent reports whether the rules have become strict since a loose one allowed the channel.
-func (c *Channel) lacksConsent(s *step) bool { return s.Strict && c.rules(s).Loose(c.token()) }
+// breaksStrictRules reports whether the rules have become strict since a loose one allowed the channel.
+func (c *Channel) breaksStrictRules(s *step) bool { return s.Strict && c.rules(s).Loose(c.token()) }
 
 // reportLoose tells operators about a channel that strict rules would end.
 func (c *Channel) reportLoose(s *step) {
@@ -56,16 +56,16 @@ func (c *Channel) reportLoose(s *step) {
 	}
 }
 
-// overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
+// watchExpiry returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
-func (c *Channel) overdue(s *step) error {
+func (c *Channel) watchExpiry(s *step) error {
 	switch expires, revoked := c.token().Expires(), c.token().Revoked(); {
 	case c.extra == nil:
-	case s.reached(c.extra.expires):
+	case s.reachedOrWake(c.extra.expires):
 		return rights.ErrDecisionExpired
-	case !expires.IsZero() && !c.rules(s).Open() && s.reached(expires.Add(s.Limits.Grace)):
+	case !expires.IsZero() && !c.rules(s).Open() && s.reachedOrWake(expires.Add(s.Limits.Grace)):
 		return grant.ErrExpired
-	case !revoked.IsZero() && c.ns.Presence.UsesClaims() && s.reached(revoked.Add(s.Limits.Grace)):
+	case !revoked.IsZero() && c.ns.Presence.UsesClaims() && s.reachedOrWake(revoked.Add(s.Limits.Grace)):
 		return grant.ErrExpired // The presence list must not keep showing a user whose token may be forged.
 	}
 	return nil
@@ -83,24 +83,26 @@ func (c *Channel) watchRights(s *step) {
 	if c.phase == joined {
 		c.requestToken(s)
 	}
-	if err := c.overdue(s); err != nil {
+	if err := c.watchExpiry(s); err != nil {
 		c.expire(s, err)
 	}
 }
 
 // requestToken sends the client one notice each time that it begins to need a new token.
 func (c *Channel) requestToken(s *step) {
-	needed, grace := c.rules(s).UsesClaims() && s.reached(c.extra.token.Expires()), s.Limits.Grace
+	needed, grace := c.rules(s).UsesClaims() && s.reachedOrWake(c.extra.token.Expires()), s.Limits.Grace
 	if s.mustRenew() {
 		needed, grace = true, max(s.renewBy().Sub(s.Now), 0)
 	}
-	if needed && !c.extra.warned {
-		s.send(c.Notice(eventTokenExpired, graceOf(grace)))
+	if needed && !c.extra.tokenRequested {
+		s.send(c.Notice(eventTokenExpired, gracePayload(grace)))
 	}
-	c.extra.warned = needed
+	c.extra.tokenRequested = needed
 }
 
-func graceOf(d time.Duration) []byte { return fmt.Appendf(nil, `{"grace_ms":%d}`, d.Milliseconds()) }
+func gracePayload(d time.Duration) []byte {
+	return fmt.Appendf(nil, `{"grace_ms":%d}`, d.Milliseconds())
+}
 
 // checksum recognizes a repeated token. It need not be secure: a client that wants to keep
 // its old token can simply send no new one.
@@ -109,34 +111,34 @@ func checksum(token string) uint32 { return crc32.ChecksumIEEE([]byte(token)) }
 // renewal is a push with a new token. Tokens are never broadcast.
 type renewal struct {
 	*Push
-	alone bool // it is a [ReplacesToken]
+	channelOnly bool // it is a [ReplacesToken]
 }
 
 func startRenewal(s *step, p *Push, r PushRequest) {
-	c, n := p.c, &renewal{p, r.Kind == ReplacesToken}
+	c, n := p.channel, &renewal{p, r.Kind == ReplacesToken}
 	rules, repeated := c.rules(s), false
-	used := rules.UsesClaims() || !n.alone && s.mustRenew()
+	used := rules.UsesClaims() || !n.channelOnly && s.mustRenew()
 	if !rules.UsesClaims() {
 		c.keepSpare(s, r.Token)
 	}
-	if n.alone {
+	if n.channelOnly {
 		sum := checksum(r.Token)
 		repeated, c.extra.checksum = c.extra.checksum == sum, sum
 		p.quiet = r.Token == ""
 	}
 	switch {
-	case repeated || !used || !n.alone && !s.Tokens:
+	case repeated || !used || !n.channelOnly && !s.Tokens:
 		p.reply(s, p.ok(), nil)
-	case r.Token == "" && !n.alone:
-		n.verified(s, nil, grant.ErrMissing)
+	case r.Token == "" && !n.channelOnly:
+		n.handleVerified(s, nil, grant.ErrMissing)
 	case r.Token == "":
 		if rules.Private || rules.Open() { // a sign-out leaves the other public channels alone
-			n.verified(s, nil, nil)
+			n.handleVerified(s, nil, nil)
 		}
 	case !s.Tokens:
-		n.verified(s, nil, grant.ErrUnchecked)
+		n.handleVerified(s, nil, grant.ErrUnchecked)
 	default:
-		p.renewal, c.working().push = n, p
+		p.renewal, c.ensureWork().push = n, p
 		s.pending++
 		s.do(Verify{c, r.Token})
 	}
@@ -144,8 +146,8 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 
 func (e Verified) apply(s *step) {
 	c := e.Channel
-	if j := c.joining(); j != nil {
-		j.verified(s, e)
+	if j := c.pendingJoin(); j != nil {
+		j.handleVerified(s, e)
 		s.advance(c)
 		return
 	}
@@ -154,32 +156,32 @@ func (e Verified) apply(s *step) {
 		t, err = nil, grant.ErrExpired
 	}
 	p.finish(s)
-	p.renewal.verified(s, t, err)
+	p.renewal.handleVerified(s, t, err)
 	s.advanceAll() // the token can end other channels
 }
 
-// verified applies the result of verifying the token. Both are nil after a sign-out.
-func (n *renewal) verified(s *step, t *rights.Token, err error) {
+// handleVerified applies the result of verifying the token. Both are nil after a sign-out.
+func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 	switch {
-	case n.alone:
-		n.replace(s, t, err)
+	case n.channelOnly:
+		n.replaceInChannel(s, t, err)
 		err = nil
 	case err == nil:
-		err = n.adopt(s, t)
+		err = n.replaceEverywhere(s, t)
 	}
 	switch {
 	case err != nil:
 		n.refuse(s, notRefreshed, err)
-	case n.c.phase == joined:
+	case n.channel.phase == joined:
 		n.reply(s, n.ok(), nil)
 	}
 }
 
-// adopt replaces the token of the channel, also in the socket and in other channels that have this
+// replaceEverywhere replaces the token of the channel, also in the socket and in other channels that have this
 // token. Channels that the new one does not allow end.
-func (n *renewal) adopt(s *step, t *rights.Token) error {
+func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 	socket := s.who().token
-	replaced := cmp.Or(n.c.token(), socket)
+	replaced := cmp.Or(n.channel.token(), socket)
 	if user := replaced.User(); user != "" && user != t.User() || s.checkToken(t) != nil {
 		return rights.ErrUserChanged
 	}
@@ -201,7 +203,7 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 			c.watchRights(s) // The socket may no longer need a token.
 			continue
 		}
-		if j := c.joining(); j != nil {
+		if j := c.pendingJoin(); j != nil {
 			j.renew(s, t)
 		} else if err := c.setToken(s, t); err != nil {
 			c.expire(s, err)
@@ -214,7 +216,7 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 // the latest one of the socket.
 func (j *join) renew(s *step, t *rights.Token) {
 	if j.stage > verifying && j.stage != delaying {
-		j.revoked = cmp.Or(j.revoked, j.c.setToken(s, t))
+		j.revoked = cmp.Or(j.revoked, j.channel.setToken(s, t))
 	}
 }
 
@@ -237,7 +239,7 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 		c.extra.token = old
 		return err
 	}
-	c.extra.warned = false
+	c.extra.tokenRequested = false
 	s.identify(c, before)
 	c.watchRights(s)
 	return nil
@@ -250,10 +252,10 @@ func (s *step) reportRenewal(old, t *rights.Token) {
 	}
 }
 
-// replace handles [ReplacesToken]. These clients ignore the reply, so a token without the right
+// replaceInChannel handles [ReplacesToken]. These clients ignore the reply, so a token without the right
 // ends the channel.
-func (n *renewal) replace(s *step, t *rights.Token, err error) {
-	c := n.c
+func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
+	c := n.channel
 	if r := c.rules(s); err == nil || r.Open() || r.HandlerChecks(err) {
 		err = c.setToken(s, cmp.Or(t, s.who().login.Token()))
 	}
@@ -263,7 +265,7 @@ func (n *renewal) replace(s *step, t *rights.Token, err error) {
 	case errors.Is(err, rights.ErrUserChanged), errors.Is(err, rights.ErrDecisionExpired), Reason(err) == grant.ErrUnavailable.Error():
 		c.expire(s, err) // the next join may succeed
 	default:
-		c.explain(s, LeftExpired, Reason(err))
+		c.reportEnding(s, LeftExpired, Reason(err))
 		if c.end(s, LeftExpired, append(s.dialect(c.ns).Revoked(c, Reason(err)), c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))...) {
 			s.do(expired)
 		}

@@ -74,7 +74,7 @@ func (s *step) identify(c *Channel, before string) {
 	case c == nil:
 		Greet{}.apply(s)
 	case c.phase == joined:
-		s.send(c.Notice(rights.EventUser, named(user)))
+		s.send(c.Notice(rights.EventUser, userPayload(user)))
 	}
 }
 
@@ -82,7 +82,7 @@ func (s *step) identify(c *Channel, before string) {
 type Greet struct{}
 
 func (Greet) apply(s *step) {
-	p := phx.Push{JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventUser, Payload: named(s.User())}
+	p := phx.Push{JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventUser, Payload: userPayload(s.User())}
 	if e := s.who().expected; e != nil && e.CheckLogin {
 		p.Payload = phx.WithMember(p.Payload, "check_login", []byte("true"))
 	}
@@ -90,4 +90,4 @@ func (Greet) apply(s *step) {
 	s.send(f)
 }
 
-func named(user string) []byte { return phx.WithMember(nil, "user", []byte(phx.Text(user))) }
+func userPayload(user string) []byte { return phx.WithMember(nil, "user", []byte(phx.Text(user))) }

@@ -18,13 +18,13 @@ const unreadTime = minPause
 // pauses is the state of a client that the edge has stopped reading at some time. Its times are since
 // Settings.Start.
 type pauses struct {
-	spent time.Duration // when maxThrottle is used up; while flowing, when it is regained
+	budgetAt time.Duration // when maxThrottle is used up; while flowing, when it is regained
 
 	// Of the latest pauses that followed each other directly, as they do while a fast client has a backlog.
 	began, ended time.Duration
 }
 
-func (s *step) pauses() *pauses {
+func (s *step) ensurePauses() *pauses {
 	if s.identity == nil {
 		s.identity = new(identity)
 	}
@@ -36,7 +36,7 @@ func (s *step) pauses() *pauses {
 
 // notePause records that the edge stops or continues reading.
 func (s *step) notePause() {
-	p, now := s.pauses(), s.Now.Sub(s.Start)
+	p, now := s.ensurePauses(), s.Now.Sub(s.Start)
 	switch {
 	case !s.paused():
 		p.ended = now

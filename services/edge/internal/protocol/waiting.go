@@ -41,14 +41,14 @@ type work struct {
 	keyFailed bool      // the client has to repeat the latest push with a key
 }
 
-func (c *Channel) working() *work {
+func (c *Channel) ensureWork() *work {
 	if c.work == nil {
 		c.work = new(work)
 	}
 	return c.work
 }
 
-func (c *Channel) joining() *join {
+func (c *Channel) pendingJoin() *join {
 	if c.work == nil {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (e Frame) apply(s *step) {
 	if s.gone() || s.broken {
 		return
 	}
-	s.known = e.Known
+	s.sharedTopic = e.Known
 	if topic, _ := e.Topic.Text(); topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
 		s.send(s.version.OK(phx.Null, e.Ref, e.Topic))
 	} else {
@@ -102,7 +102,7 @@ func (Malformed) apply(s *step) {
 
 func (e Request) apply(s *step) {
 	topic, _ := e.Messages[0].Topic.Text()
-	c := s.placeholder(topic)
+	c := s.addPlaceholder(topic)
 	for _, m := range e.Messages {
 		s.enqueue(c, s.arrival(m))
 	}
@@ -117,11 +117,11 @@ func (s *step) receive(topic string, m message) {
 		c.watchRights(s) // the tick may be late
 	}
 	if c != nil && c.phase > joined && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
-		s.unmatched(m, unmatchedTopic) // the client could not receive the result
+		s.refuseUnmatched(m, unmatchedTopic) // the client could not receive the result
 		s.advance(c)
 		return
 	}
-	if !s.shed(c, topic, &m) {
+	if !s.shedIfFull(c, topic, &m) {
 		s.advance(c)
 		return
 	}
@@ -136,24 +136,24 @@ func (s *step) receive(topic string, m message) {
 		}
 	}
 	if c == nil {
-		c = s.placeholder(topic)
+		c = s.addPlaceholder(topic)
 	}
 	s.enqueue(c, m)
 	s.advance(c)
 }
 
-// placeholder adds a channel that only has the queue of a topic.
-func (s *step) placeholder(topic string) *Channel {
+// addPlaceholder adds a channel that only has the queue of a topic.
+func (s *step) addPlaceholder(topic string) *Channel {
 	c := &Channel{topic: topic, version: s.version, phase: ended}
 	s.channels = append(s.channels, c)
 	return c
 }
 
 func (s *step) enqueue(c *Channel, m message) {
-	w := c.working()
+	w := c.ensureWork()
 	m.Payload = bytes.Clone(m.Payload)
 	w.queue = append(w.queue, m)
-	s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m.Message)
+	s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+sizeOf(m.Message)
 	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
@@ -164,7 +164,7 @@ func (s *step) dequeue(c *Channel) message {
 	m := w.queue[0]
 	w.queue[0] = message{}
 	w.queue = w.queue[1:]
-	s.pending, s.bytes = s.pending-1, s.bytes-sizeOf(m.Message)
+	s.pending, s.pendingBytes = s.pending-1, s.pendingBytes-sizeOf(m.Message)
 	return m
 }
 
@@ -181,7 +181,7 @@ func (s *step) advance(c *Channel) {
 		next, done := s.handle(c, m)
 		if !done {
 			queue[0], c.work.queue = m, queue
-			s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m.Message)
+			s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+sizeOf(m.Message)
 			return
 		}
 		c = next
@@ -219,8 +219,8 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	case (c == nil || c.phase == ended) && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	case c == nil || c.phase == ended:
-		s.do(PushRejected{plain(m.Topic), event, errUnmatched.Error(), ""})
-		s.unmatched(m, unmatchedTopic)
+		s.do(PushRejected{termText(m.Topic), event, errUnmatched.Error(), ""})
+		s.refuseUnmatched(m, unmatchedTopic)
 	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
 		s.do(staleRef)
 		if event != channel.EventLeave {
@@ -240,13 +240,13 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 // relaying reports whether the end of a channel has to wait for replies. c may be nil.
 func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
 
-func (s *step) unmatched(m message, counted Outcome) {
-	if s.Traced && counted == unmatchedTopic { // a join has its own span
-		a := attempt{name: PushSpan, topic: plain(m.Topic), event: plain(m.Event), wait: s.waitOf(m)}
-		s.traceRefusal(a, nil, counted, errUnmatched)
+func (s *step) refuseUnmatched(m message, outcome Outcome) {
+	if s.Traced && outcome == unmatchedTopic { // a join has its own span
+		a := attempt{name: PushSpan, topic: termText(m.Topic), event: termText(m.Event), wait: s.waitOf(m)}
+		s.traceRefusal(a, nil, outcome, errUnmatched)
 	}
-	s.do(counted)
-	s.report(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
+	s.do(outcome)
+	s.sendResult(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
 }
 
 // dropBacklog forgets the messages of a closed socket.
