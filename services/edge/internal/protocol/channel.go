@@ -93,7 +93,9 @@ func (c *Channel) Version() phx.Version { return c.version }
 
 // Event encodes an event for this channel alone.
 func (c *Channel) Event(name string, p Payload) (wsframe.Frame, error) {
-	return c.version.Push(phx.Push{JoinRef: c.ref, Topic: phx.Text(c.Name()), Event: name, Payload: p.Data, Binary: p.Binary})
+	return c.version.Push(phx.Push{
+		JoinRef: c.ref, Topic: phx.Text(c.Name()), Event: name, Payload: p.Data, Binary: p.Binary,
+	})
 }
 
 // Notice is [Channel.Event] for JSON text, which every serializer can encode.
@@ -137,7 +139,8 @@ func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
 
 // caller describes a channel with extra for its handler.
 func (c *Channel) caller(s *step) Caller {
-	who, token := s.who(), c.trustedToken(s)
+	who := s.who()
+	token := c.trustedToken(s)
 	caller := Caller{
 		Connection: s.Connection.ID, Topic: c.Name(), Private: c.extra.options.Private, JoinRef: termText(c.joinRef()),
 		User: c.trustedUser(s), Claims: token.Claims(), Assigns: c.extra.assigns,
@@ -153,7 +156,8 @@ func (c *Channel) encodeEvents(s *step, events []Event) ([]wsframe.Frame, error)
 	var frames []wsframe.Frame
 	for _, event := range events {
 		payload, err := event.checked()
-		if err = cmp.Or(err, channel.ValidateEvent(event.Name)); err != nil {
+		err = cmp.Or(err, channel.ValidateEvent(event.Name))
+		if err != nil {
 			return nil, fmt.Errorf("push: %w", err)
 		}
 		f, err := s.dialect(c.ns).Event(c, event.Name, payload)
@@ -171,7 +175,8 @@ func (c *Channel) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Fr
 		return wsframe.Frame{}, fmt.Errorf("reply: %w", err)
 	}
 	f, err := c.version.Reply(phx.Reply{
-		JoinRef: joinRef, Ref: ref, Topic: topic, Status: cmp.Or(r.Status, phx.StatusOK), Response: payload.Data, Binary: r.Binary,
+		JoinRef: joinRef, Ref: ref, Topic: topic,
+		Status: cmp.Or(r.Status, phx.StatusOK), Response: payload.Data, Binary: r.Binary,
 	})
 	if err != nil {
 		return wsframe.Frame{}, fmt.Errorf("reply: %w", err)
@@ -197,9 +202,11 @@ func Reason(err error) string {
 	if rule, ok := errors.AsType[rights.Error](err); ok {
 		return rule.Error()
 	}
-	for _, e := range []error{
-		channel.ErrOverloaded, channel.ErrHistoryBytes, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
-	} {
+	public := []error{
+		channel.ErrOverloaded, channel.ErrHistoryBytes, channel.ErrTimeout,
+		grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
+	}
+	for _, e := range public {
 		if errors.Is(err, e) {
 			return e.Error()
 		}

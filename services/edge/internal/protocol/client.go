@@ -117,9 +117,18 @@ func NewClient(h Hello) Client {
 	if !worthKeeping(h.Unchecked) {
 		h.Unchecked = ""
 	}
-	if h.User != "" || h.Grant != nil || h.Login != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" || h.Expected != nil {
-		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, login: h.Login, unchecked: strings.Clone(h.Unchecked)}
-		c.identity.connectToken, c.identity.expected = h.Login.Over(h.Grant), h.Expected
+	hasCredentials := h.User != "" || h.Grant != nil || h.Login != nil || h.Unchecked != ""
+	hasContext := h.Assigns != nil || h.Trace != nil || h.Expected != nil
+	if hasCredentials || hasContext {
+		c.identity = &identity{
+			user:         h.User,
+			assigns:      h.Assigns,
+			trace:        h.Trace,
+			login:        h.Login,
+			unchecked:    strings.Clone(h.Unchecked),
+			connectToken: h.Login.Over(h.Grant),
+			expected:     h.Expected,
+		}
 		c.identity.token = cmp.Or(c.identity.connectToken, h.Login.Token())
 	}
 	return c
@@ -127,14 +136,16 @@ func NewClient(h Hello) Client {
 
 // Step changes the state for one event, and adds its effects to fx.
 func (c *Client) Step(env Env, e Input, fx *Effects) {
-	paused := c.paused()
+	wasPaused := c.paused()
 	s := &fx.step
 	*s = step{Client: c, Env: env, fx: fx}
 	defer func() { *s = step{} }()
 	e.apply(s)
 	s.throttle()
-	fx.Pause, fx.Resume = !paused && c.paused(), paused && !c.paused()
-	if (fx.Pause || fx.Resume) && s.Traced {
+	fx.Pause = !wasPaused && c.paused()
+	fx.Resume = wasPaused && !c.paused()
+	pauseChanged := fx.Pause || fx.Resume
+	if pauseChanged && s.Traced {
 		s.notePause()
 	}
 	if c.closed && !c.finished && c.NoPending() {
@@ -188,7 +199,10 @@ func (c *Client) Backlog() (bytes int) {
 }
 
 func (c *Client) paused() bool {
-	return !c.closed && (c.intake == throttled || c.intake == blocked || c.waitUntil != 0)
+	if c.closed {
+		return false
+	}
+	return c.intake == throttled || c.intake == blocked || c.waitUntil != 0
 }
 
 // gone reports whether the client receives nothing any more.

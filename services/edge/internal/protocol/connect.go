@@ -63,7 +63,11 @@ func (s *step) watchSocket() {
 // revoked or the one that t replaces. It returns the reason if the socket cannot stay open with t.
 func (s *step) readmit(replaced, t *rights.Token) error {
 	old := s.who().connectToken
-	if old == nil || old.Revoked().IsZero() && !old.Equal(replaced) {
+	if old == nil {
+		return nil
+	}
+	unaffected := old.Revoked().IsZero() && !old.Equal(replaced)
+	if unaffected {
 		return nil
 	}
 	var err error

@@ -83,7 +83,8 @@ func (c *Channel) reportEnding(s *step, why LeaveReason, reason string) {
 func (c *Channel) discardUntilJoin(s *step) {
 	for len(c.waiting()) > 0 && !isJoin(c.waiting()[0]) {
 		s.do(unreplied)
-		if isPush(s.dequeue(c)) {
+		m := s.dequeue(c)
+		if isPush(m) {
 			s.sendResult(wsframe.Frame{}, errUnmatched)
 		}
 	}
@@ -91,7 +92,8 @@ func (c *Channel) discardUntilJoin(s *step) {
 
 func (c *Channel) setLeaveReason(why LeaveReason) {
 	if c.extra != nil {
-		c.extra.leaveReason, c.extra.replay = uint8(why), nil //nolint:gosec // a constant
+		c.extra.leaveReason = uint8(why) //nolint:gosec // a constant
+		c.extra.replay = nil
 	}
 }
 
@@ -106,11 +108,11 @@ func (c *Channel) leaveReason() LeaveReason {
 func (c *Channel) unlist(s *step, why LeaveReason) {
 	if c.occupying {
 		c.occupying = false
-		s.do(Vacate{c, why == LeftLost || s.moving})
+		s.do(Vacate{Channel: c, Returns: why == LeftLost || s.moving})
 	}
 	if c.extra != nil && c.extra.watching {
 		c.extra.watching = false
-		s.do(Unwatch{c, why == LeftClosed && s.moving})
+		s.do(Unwatch{Channel: c, Returns: why == LeftClosed && s.moving})
 	}
 }
 
@@ -146,7 +148,8 @@ func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, reason string) {
 	c.reportEnding(s, why, reason)
 	live := c.phase == joined
-	if !c.end(s, why) {
+	endedNow := c.end(s, why)
+	if !endedNow {
 		return
 	}
 	s.do(outcome)
@@ -178,7 +181,8 @@ func (c *Channel) lose(s *step, last ...wsframe.Frame) {
 	if c.phase == joined {
 		c.reportEnding(s, LeftLost, channel.ErrUnavailable.Error())
 		s.do(channelLost)
-		c.detach(s, LeftLost, append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))...)
+		errorFrame := c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error())
+		c.detach(s, LeftLost, append(last, errorFrame)...)
 		c.reconnect(s, LeftLost)
 	}
 }
@@ -186,7 +190,11 @@ func (c *Channel) lose(s *step, last ...wsframe.Frame) {
 // reconnect closes the socket after the error of a channel, for clients that join again only
 // after a reconnect.
 func (c *Channel) reconnect(s *step, why LeaveReason) {
-	if !s.gone() && (s.CloseOnError || why == LeftLost && c.options().Reconnects) {
+	if s.gone() {
+		return
+	}
+	clientNeedsReconnect := why == LeftLost && c.options().Reconnects
+	if s.CloseOnError || clientNeedsReconnect {
 		s.do(Close{wsframe.CodeRestart, channel.ErrUnavailable.Error()})
 	}
 }
@@ -211,8 +219,9 @@ func (Closed) apply(s *step) {
 	if s.closed {
 		return
 	}
-	s.closed, s.waitUntil = true, 0
-	s.do(Vacate{nil, s.moving})
+	s.closed = true
+	s.waitUntil = 0
+	s.do(Vacate{Returns: s.moving})
 	s.eachChannel(func(c *Channel) {
 		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
@@ -225,7 +234,7 @@ func (Closed) apply(s *step) {
 }
 
 func (k Kick) apply(s *step) {
-	if k.Topic == "" && (k.User == "" || k.User == s.User() || slices.ContainsFunc(s.channels, func(c *Channel) bool { return k.matches(s, c) })) {
+	if k.closesSocket(s) {
 		s.ban(k.Reason)
 		return
 	}
@@ -235,20 +244,38 @@ func (k Kick) apply(s *step) {
 			j.kick(s, k)
 		case k.matches(s, c):
 			s.do(Kicked)
-			s.do(Banned{c, c.phase == joined})
+			s.do(Banned{Channel: c, Live: c.phase == joined})
 			c.kick(s, k.Reason)
 		}
 	})
 }
 
+// closesSocket reports whether the kick concerns the whole socket. One channel of its user is enough for that.
+func (k Kick) closesSocket(s *step) bool {
+	if k.Topic != "" {
+		return false
+	}
+	if k.User == "" || k.User == s.User() {
+		return true
+	}
+	return slices.ContainsFunc(s.channels, func(c *Channel) bool { return k.matches(s, c) })
+}
+
 // matches reports whether the kick concerns a channel, or the messages that wait in its queue.
 func (k Kick) matches(s *step, c *Channel) bool {
-	return (c.phase != ended || len(c.waiting()) > 0) && k.covers(c) && (k.User == "" || k.User == s.userOf(c))
+	nothingToEnd := c.phase == ended && len(c.waiting()) == 0
+	if nothingToEnd || !k.covers(c) {
+		return false
+	}
+	return k.User == "" || k.User == s.userOf(c)
 }
 
 func (k Kick) covers(c *Channel) bool {
+	if k.Topic == "" || k.Topic == c.topic || k.Topic == c.Name() {
+		return true
+	}
 	prefix, isPrefix := strings.CutSuffix(k.Topic, "*")
-	return k.Topic == "" || k.Topic == c.topic || k.Topic == c.Name() || isPrefix && strings.HasPrefix(c.topic, prefix)
+	return isPrefix && strings.HasPrefix(c.topic, prefix)
 }
 
 // kick ends the channel for a backend. The joins in its queue are older than the kick, so they
@@ -256,7 +283,8 @@ func (k Kick) covers(c *Channel) bool {
 func (c *Channel) kick(s *step, reason string) {
 	c.close(s, LeftKicked, reason)
 	for len(c.waiting()) > 0 {
-		switch m := s.dequeue(c); eventOf(m.Message) {
+		m := s.dequeue(c)
+		switch eventOf(m.Message) {
 		case channel.EventJoin:
 			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic), s.version.Close(m.JoinRef, m.Topic, reason))
 		case channel.EventLeave:
@@ -272,7 +300,8 @@ func (s *step) ban(reason string) {
 	s.do(Kicked)
 	s.do(Banned{})
 	s.do(Close{wsframe.CodeGoingAway, reason})
-	s.banned, s.moving = true, false
+	s.banned = true
+	s.moving = false
 	s.eachChannel(func(c *Channel) {
 		for len(c.waiting()) > 0 {
 			s.dequeue(c)

@@ -129,7 +129,9 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 	return c
 }
 
-func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, params Payload) (JoinRequest, Outcome, error) {
+func readJoin(
+	s *step, old *Channel, ns *namespace.Namespace, name string, params Payload,
+) (JoinRequest, Outcome, error) {
 	others := 0
 	for _, c := range s.channels {
 		if c != old && c.phase != ended {
@@ -138,7 +140,8 @@ func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, param
 	}
 	switch {
 	case len(name) > channel.MaxTopicLen:
-		return JoinRequest{}, JoinUnmatched, rights.Error(fmt.Sprintf("topic is longer than the limit of %d bytes", channel.MaxTopicLen))
+		tooLong := rights.Error(fmt.Sprintf("topic is longer than the limit of %d bytes", channel.MaxTopicLen))
+		return JoinRequest{}, JoinUnmatched, tooLong
 	case ns == nil || channel.ValidateTopic(name) != nil: // "" if it is no string
 		return JoinRequest{}, JoinUnmatched, errUnmatched
 	case others >= s.Limits.Channels:
@@ -154,19 +157,24 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 		c.topic = strings.Clone(r.Topic)
 	}
 	if m.JoinRef == phx.Null {
-		c.ref, c.traits = m.Ref, anonymous
+		c.ref = m.Ref
+		c.traits = anonymous
 	}
 	if r.Options.Private {
 		c.traits |= private
 	}
-	if s.leftRecently(c.topic) {
+	recent := s.pruneDepartures()
+	if recent.include(c.topic) {
 		c.traits |= rejoined
 	}
 	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
-	if r.Options != (Options{}) || c.rules(s).UsesClaims() || ns.Presence.Enabled() || r.Resume.needed() {
+	usesClaims := c.rules(s).UsesClaims()
+	needsExtra := r.Options != (Options{}) || usesClaims || ns.Presence.Enabled() || r.Resume.needed()
+	if needsExtra {
 		c.extra = &extra{options: r.Options}
 	}
-	if !c.rules(s).UsesClaims() && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`)) {
+	mayHaveUnusedToken := !usesClaims && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`))
+	if mayHaveUnusedToken {
 		c.keepSpare(s, s.dialect(ns).JoinToken(m.Payload))
 	}
 	return c
@@ -176,13 +184,15 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 // list until the new channel is there.
 func (j *join) replace(s *step, old *Channel) {
 	s.channels[slices.Index(s.channels, old)] = j.channel
-	j.channel.work.queue, old.work = old.waiting(), nil
+	j.channel.work.queue = old.waiting()
+	old.work = nil
 	if old.phase != joined {
 		old.end(s, old.leaveReason())
 		old.leaveHandler(s)
 		return
 	}
-	j.replaced, old.phase = old, detached
+	j.replaced = old
+	old.phase = detached
 	if old.topic == j.channel.topic {
 		j.subscribe(s, takingOver, old)
 	} else { // one is private, the other public
@@ -193,11 +203,19 @@ func (j *join) replace(s *step, old *Channel) {
 }
 
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
-	j.stage, j.subscribed = at, true
-	j.subscription = Subscribe{Channel: j.channel, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.channel)}
-	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.channel.ns.LatestEvents) > 0, j.awaitsHistory
-	j.subscription.Earlier = j.Resume.Earlier
-	j.subscription.PushOnly = j.pushOnly
+	j.stage = at
+	j.subscribed = true
+	j.subscription = Subscribe{
+		Channel:       j.channel,
+		Replaces:      replaces,
+		Format:        j.Format,
+		Resumes:       j.Resume.resumes(),
+		AwaitsHistory: j.awaitsHistory,
+		Latest:        len(j.channel.ns.LatestEvents) > 0,
+		PushOnly:      j.pushOnly,
+		User:          s.userOf(j.channel),
+		Earlier:       j.Resume.Earlier,
+	}
 	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
 		j.deadline = s.wakeAfter(j.OwnerWait)
@@ -208,13 +226,21 @@ func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 func (j *join) nextStage(s *step) {
 	c := j.channel
 	j.deadline = time.Time{}
-	if j.stage < verifying && !j.abandoned(s) && j.startVerifying(s) {
-		return
+	if j.stage < verifying && !j.abandoned(s) {
+		waits := j.startVerifying(s)
+		if waits {
+			return
+		}
 	}
-	if j.stage <= verifying && !j.abandoned(s) && !j.authorize(s) {
-		return
+	if j.stage <= verifying && !j.abandoned(s) {
+		allowed := j.authorize(s)
+		if !allowed {
+			return
+		}
 	}
-	byHandler, reads := c.ns.Join == namespace.JoinHandler, j.Resume.needed() && !s.closed
+	byHandler := c.ns.Join == namespace.JoinHandler
+	reads := j.Resume.needed() && !s.closed
+	headSuffices := byHandler && !j.Resume.wantsPast()
 	switch {
 	case j.abandoned(s):
 		j.finish(s, dropped, errClosed)
@@ -225,11 +251,12 @@ func (j *join) nextStage(s *step) {
 		j.stage = readingHead
 		s.do(Read{Channel: c, Span: &j.span})
 	case j.stage < calling && byHandler && j.givenUp(s):
-		j.rejectAfter(s, "the client has stopped waiting", rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}, 0)
+		timeout := rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}
+		j.rejectAfter(s, "the client has stopped waiting", timeout, 0)
 	case j.stage < calling && byHandler:
 		j.stage = calling
 		s.do(CallJoin{c, c.ns, c.caller(s), j.params, &j.span})
-	case j.stage < reading && reads && (!byHandler || j.Resume.wantsPast()):
+	case j.stage < reading && reads && !headSuffices:
 		j.stage = reading
 		s.do(j.Resume.read(c, &j.span))
 	default:
@@ -318,13 +345,15 @@ func (j *join) updateUser(s *step, before string) {
 // kick ends the channel after its reply. A kick for another user is kept while a token or the
 // handler can still name that user.
 func (j *join) kick(s *step, k Kick) {
+	endsAnyway := j.stage == delaying || j.kicked != nil
+	userIsFinal := j.channel.extra == nil || j.stage > calling
 	switch {
-	case j.stage == delaying || j.kicked != nil || !k.covers(j.channel):
+	case endsAnyway || !k.covers(j.channel):
 	case k.matches(s, j.channel):
 		j.kicked = new(k)
 		s.do(Kicked)
-		s.do(Banned{j.channel, j.stage == opening})
-	case j.channel.extra == nil || j.stage > calling:
+		s.do(Banned{Channel: j.channel, Live: j.stage == opening})
+	case userIsFinal:
 	case len(j.deferredKicks) < maxKicks:
 		j.deferredKicks = append(j.deferredKicks, unique.Make(k))
 	default:
@@ -350,11 +379,12 @@ func (j *join) disconnect(s *step) {
 }
 
 func (j *join) tick(s *step) {
-	switch {
-	case !s.reachedOrWake(j.deadline):
-	case j.stage == delaying:
+	if !s.reachedOrWake(j.deadline) {
+		return
+	}
+	if j.stage == delaying {
 		j.sendRejection(s)
-	default:
+	} else {
 		j.fail(s, channel.ErrUnavailable)
 	}
 }
@@ -381,7 +411,8 @@ func (e Subscribed) apply(s *step) {
 
 func (j *join) handleVerified(s *step, e Verified) {
 	before := s.userOf(j.channel)
-	j.channel.extra.token, j.tokenErr = j.channel.sharedToken(s, s.who().login.Over(e.Grant)), e.Err
+	j.channel.extra.token = j.channel.sharedToken(s, s.who().login.Over(e.Grant))
+	j.tokenErr = e.Err
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.channel.rules(s).Open() { // a reload can add the first keys
 		j.channel.keepSpare(s, s.dialect(j.channel.ns).JoinToken(j.params.json()))
 	}
@@ -390,14 +421,20 @@ func (j *join) handleVerified(s *step, e Verified) {
 }
 
 func (e JoinReplied) apply(s *step) {
-	c, j, r := e.Channel, e.Channel.pendingJoin(), e.Response
+	c := e.Channel
+	j := c.pendingJoin()
+	r := e.Response
 	before := s.userOf(c)
-	j.response, c.extra.user, c.extra.assigns = r, r.User, r.Assigns
-	c.extra.owesLeave = e.Err == nil && !r.Refused
-	switch unexpected := c.checkUser(s); {
-	case c.extra.owesLeave && unexpected != nil && !j.abandoned(s):
-		j.refuse(s, JoinUnauthorized, unexpected)
-	case c.extra.owesLeave:
+	j.response = r
+	c.extra.user = r.User
+	c.extra.assigns = r.Assigns
+	accepted := e.Err == nil && !r.Refused
+	c.extra.owesLeave = accepted
+	wrongUser := c.checkUser(s)
+	switch {
+	case accepted && wrongUser != nil && !j.abandoned(s):
+		j.refuse(s, JoinUnauthorized, wrongUser)
+	case accepted:
 		j.updateUser(s, before)
 		j.nextStage(s)
 	case j.abandoned(s):
@@ -420,21 +457,30 @@ func (j *join) handlePage(s *step, e Page) {
 	switch {
 	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil: // the router reloads earlier or later, so the join has no cursor
 		j.awaitsHistory = j.Resume.resumes()
-		j.Resume, j.Format.Cursor = Resume{}, false
+		j.Resume = Resume{}
+		j.Format.Cursor = false
 		s.do(Unsubscribe{j.channel})
 		j.subscribe(s, subscribing, nil)
 	case e.Err != nil:
 		j.fail(s, e.Err)
 	case j.stage == readingHead:
-		j.head, j.page = e.Page.Last, e.Page
+		j.head = e.Page.Last
+		j.page = e.Page
 		j.nextStage(s)
 	case j.head.Epoch != 0 && j.head.Epoch != e.Page.Last.Epoch:
 		j.fail(s, channel.ErrUnavailable) // the broadcasts since the snapshot are lost
-	case j.Resume.Since != (channel.Position{}) && j.Resume.Latest > 0 && !e.Page.Recovers(j.Resume.Since) && !j.readsLatest:
+	case j.fallsBackToLatest(e.Page):
 		j.readsLatest = true
 		s.do(Read{Channel: j.channel, Latest: j.Resume.Latest, Span: &j.span})
 	default:
 		j.page = e.Page
 		j.nextStage(s)
 	}
+}
+
+// fallsBackToLatest reports whether the join needs a second read. That is so if the page does not reach back to the
+// client's cursor, and the client has asked for the latest broadcasts in that case.
+func (j *join) fallsBackToLatest(page *hub.Page) bool {
+	hasFallback := j.Resume.Since != (channel.Position{}) && j.Resume.Latest > 0
+	return hasFallback && !page.Recovers(j.Resume.Since) && !j.readsLatest
 }

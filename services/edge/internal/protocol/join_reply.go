@@ -32,7 +32,8 @@ func (j *join) accept(s *step) {
 		live = j.startReplay(s)
 	}
 	var err error
-	switch live.Frames, err = j.encode(s, live.Start); {
+	live.Frames, err = j.encode(s, live.Start)
+	switch {
 	case errors.As(err, new(rights.Error)):
 		j.refuse(s, JoinRefused, err)
 	case errors.Is(err, errNoObject): // the router saw a valid response, so only this log has the cause
@@ -49,7 +50,8 @@ func (j *join) accept(s *step) {
 		s.send(live.Frames...)
 		j.admit(s, joined)
 	default:
-		j.stage, j.live = opening, live
+		j.stage = opening
+		j.live = live
 		j.span.Facts.Start = live.Start
 		s.do(&j.live)
 	}
@@ -60,10 +62,15 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	c := j.channel
 	reply, replyErr := j.encodeReply(s, j.response.Reply.Payload, start)
 	pushes, pushesErr := c.encodeEvents(s, j.response.Pushes)
-	err := errors.Join(replyErr, pushesErr, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
+	err := errors.Join(
+		replyErr, pushesErr, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key),
+	)
 	j.entry = j.response.Presence
-	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
-		j.entry, err = rights.PresenceOf(p, j.params.json(), c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s)), s.Now)
+	p := &c.ns.Presence
+	edgeBuildsEntry := p.Enabled() && p.Key != namespace.KeyHandler
+	if err == nil && edgeBuildsEntry {
+		listed := c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s))
+		j.entry, err = rights.PresenceOf(p, j.params.json(), listed, s.Now)
 	}
 	frames := append(j.withOldClose(reply), pushes...)
 	if user := s.userOf(c); s.who().expected != nil && user != s.User() {
@@ -240,7 +247,8 @@ func (j *join) refusal(err error) wsframe.Frame {
 
 // sendRejection sends the rejection, and ends the channel. The handler may have accepted the join.
 func (j *join) sendRejection(s *step) {
-	r, c := j.rejection, j.channel
+	r := j.rejection
+	c := j.channel
 	frames := j.withOldClose(r.frame)
 	s.do(r.outcome)
 	s.sendResult(frames[0], r.err)

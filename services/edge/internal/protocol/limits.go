@@ -25,7 +25,8 @@ func (l Limits) Validate() error {
 	p.Check(l.Channels >= 1, "channels per socket: must be at least 1, got %d", l.Channels)
 	p.Check(l.Unanswered >= 1, "unanswered pushes per socket: must be at least 1, got %d", l.Unanswered)
 	p.Check(l.Waiting >= 1, "bytes of waiting pushes per socket: must be at least 1, got %d", l.Waiting)
-	p.Check(l.Rate >= 0 && l.Rate <= maxRate, "messages per second and socket: must be 0 to %d, got %d", maxRate, l.Rate)
+	p.Check(l.Rate >= 0 && l.Rate <= maxRate,
+		"messages per second and socket: must be 0 to %d, got %d", maxRate, l.Rate)
 	p.Check(l.RefusalDelay >= 0, "delay of a refused join: must not be negative, got %s", l.RefusalDelay)
 	p.Check(l.Grace >= 0, "grace of a token: must not be negative, got %s", l.Grace)
 	return p.Err()
@@ -56,15 +57,17 @@ const (
 // pauses delay a heartbeat as much as a long one, so they share maxThrottle. The client regains that
 // time while little is pending.
 func (s *step) throttle() {
+	wasBacklogged := s.intake != flowing
 	backlogged := s.full()
-	if s.intake != flowing {
+	if wasBacklogged {
 		backlogged = int(s.pending) > s.Limits.Unanswered/2 || int(s.pendingBytes) > s.Limits.Waiting/2
 	}
 	if s.Crowded && s.Waiting() > crowdedBytes/2 && s.pending > 1 { // small messages wait in the client instead of being refused
 		backlogged = true
 	}
-	if backlogged == (s.intake == flowing) {
-		p, now := s.ensurePauses(), s.Now.Sub(s.Start)
+	if backlogged != wasBacklogged {
+		p := s.ensurePauses()
+		now := s.Now.Sub(s.Start)
 		p.budgetAt = now + maxThrottle - max(p.budgetAt-now, 0)
 		s.intake = flowing
 		if backlogged {
@@ -72,7 +75,8 @@ func (s *step) throttle() {
 			s.do(Limited{Limit: steps.PushBacklog})
 		}
 	}
-	if (s.intake == throttled || s.intake == shedding) && !s.closed {
+	dependsOnTime := s.intake == throttled || s.intake == shedding
+	if dependsOnTime && !s.closed {
 		s.intake = throttled
 		if s.reachedOrWake(s.pauseEnd()) && !s.holdsLargeJoins() {
 			s.intake = shedding
@@ -101,7 +105,8 @@ func (s *step) holdsLargeJoins() bool {
 	all, largest := 0, 0
 	for _, c := range s.channels {
 		if j := c.pendingJoin(); j != nil {
-			all, largest = all+len(j.params.Data), max(largest, len(j.params.Data))
+			all += len(j.params.Data)
+			largest = max(largest, len(j.params.Data))
 		}
 	}
 	return all-largest >= s.Limits.Waiting

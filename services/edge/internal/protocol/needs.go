@@ -29,7 +29,8 @@ const maxNames = 12
 func (e ClaimChecked) Explain() string {
 	var names []string
 	for name := range phx.Each(e.claims) {
-		if names = append(names, fmt.Sprintf("%.40q", name)); len(names) == maxNames {
+		names = append(names, fmt.Sprintf("%.40q", name))
+		if len(names) == maxNames {
 			break
 		}
 	}
@@ -43,7 +44,8 @@ func (e ClaimChecked) Explain() string {
 // reportNeededClaims reports the open claims of the channel's rules. A guest says nothing about them. For a rejected join,
 // only the claims in the topics count, because a handler had no chance to name the user.
 func (c *Channel) reportNeededClaims(s *step, admitted bool) {
-	t, user := c.token(), s.userOf(c)
+	t := c.token()
+	user := s.userOf(c)
 	if t == nil {
 		t = s.who().token
 	}
@@ -55,7 +57,8 @@ func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 		if need.Claim == grant.UserClaim {
 			claim = steps.Claim{Kind: steps.UserClaim}
 		}
-		if !s.Claims.Open(claim) || !admitted && need.Use != rights.InTopics {
+		counts := admitted || need.Use == rights.InTopics
+		if !s.Claims.Open(claim) || !counts {
 			continue
 		}
 		if has, lacks := need.Check(t, user); has || lacks {

@@ -61,7 +61,7 @@ func (s *step) fits(c *Channel, m message) bool {
 		return s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes
 	case s.intake < shedding || s.Now.Before(s.pauseEnd()): // a pause follows if necessary
 		return true
-	case len(queue) > 0 && m.arrived-queue[0].arrived > staleBacklog && s.full():
+	case isStale(queue, m.arrived) && s.full():
 		return false
 	case !exceeds(queue, crowdedBytes):
 		return s.Waiting() < s.ceiling()
@@ -70,6 +70,11 @@ func (s *step) fits(c *Channel, m message) bool {
 	default:
 		return s.Waiting() < s.burstBytes()
 	}
+}
+
+// isStale reports whether the first message of a queue has waited for longer than staleBacklog.
+func isStale(queue []message, now time.Duration) bool {
+	return len(queue) > 0 && now-queue[0].arrived > staleBacklog
 }
 
 // exceeds reports whether messages need more memory than a limit, without reading all of a long queue.
@@ -88,7 +93,9 @@ func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 		return true
 	}
 	ns := s.Namespaces.Of(topic)
-	waits := isJoin(*m) || c != nil && c.work != nil || ns != nil && ns.CallsHandler()
+	hasWork := c != nil && c.work != nil
+	hasHandler := ns != nil && ns.CallsHandler()
+	waits := isJoin(*m) || hasWork || hasHandler
 	if !waits {
 		return true
 	}
@@ -96,8 +103,10 @@ func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 	if isPush(*m) && !m.Binary {
 		key = pushkey.Only(m.Payload)
 	}
-	m.Payload, m.shed = key, eventOf(m.Message) != channel.EventLeave
-	if s.intake == shedding && s.Waiting() >= s.ceiling() && len(c.waiting()) > 0 && !c.refusesAtOnce(*m) {
+	m.Payload = key
+	m.shed = eventOf(m.Message) != channel.EventLeave
+	atCeiling := s.intake == shedding && s.Waiting() >= s.ceiling()
+	if atCeiling && len(c.waiting()) > 0 && !c.refusesAtOnce(*m) {
 		s.intake = blocked
 	}
 	if sizeOf(m.Message) > crowdedBytes { // even its reply would need too much
@@ -110,7 +119,11 @@ func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 // refusesAtOnce reports whether m is a push that was shed, and whose refusal need not wait for its
 // turn. Only clients with keys depend on the order of errors. c may be nil.
 func (c *Channel) refusesAtOnce(m message) bool {
-	if !m.shed || c == nil || c.phase != joined || m.JoinRef != c.ref || !isPush(m) {
+	if !m.shed || c == nil {
+		return false
+	}
+	forJoinedChannel := c.phase == joined && m.JoinRef == c.ref
+	if !forJoinedChannel || !isPush(m) {
 		return false
 	}
 	_, _, keyed := pushkey.Parse(termText(m.Ref))
@@ -153,7 +166,11 @@ func (j *join) givenUp(s *step) bool {
 		return false
 	}
 	next := j.channel.waiting()[0]
-	return isJoin(next) || !isPush(next) && (next.JoinRef == phx.Null || next.JoinRef == j.channel.ref)
+	if isJoin(next) {
+		return true
+	}
+	forThisChannel := next.JoinRef == phx.Null || next.JoinRef == j.channel.ref
+	return eventOf(next.Message) == channel.EventLeave && forThisChannel
 }
 
 // releaseParams frees the parameters of the join.

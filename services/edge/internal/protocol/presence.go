@@ -17,7 +17,8 @@ const errNotListed rights.Error = "not in the presence list"
 
 // list reports a joined channel to presence. entry is nil if the client is not in the list.
 func (c *Channel) list(s *step, entry *Presence) {
-	if c.ns.Presence.Enabled() || s.Presence && c.options().Watches {
+	clientWatches := s.Presence && c.options().Watches
+	if c.ns.Presence.Enabled() || clientWatches {
 		c.extra.watching = true
 		c.rememberEntry(entry)
 		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
@@ -32,24 +33,39 @@ func (c *Channel) list(s *step, entry *Presence) {
 
 // rememberEntry keeps the entry of the channel, if the client or its next token can change it.
 func (c *Channel) rememberEntry(entry *Presence) {
-	p := &c.ns.Presence
 	switch {
-	case len(p.Update) > 0, entry != nil && (c.extra.options.Key != "" && p.Enabled() || rights.ShowsClaims(p)):
+	case c.entryCanChange(entry):
 		c.extra.entry = entry
 	case entry == nil && c.extra.entry != nil:
 		c.extra.entry = &Presence{Key: c.extra.entry.Key} // for the next track
 	}
 }
 
+// entryCanChange reports whether an update, a track or a new token can build on the entry, which may be nil.
+func (c *Channel) entryCanChange(entry *Presence) bool {
+	p := &c.ns.Presence
+	if len(p.Update) > 0 {
+		return true
+	}
+	if entry == nil {
+		return false
+	}
+	clientTracks := c.extra.options.Key != "" && p.Enabled()
+	return clientTracks || rights.ShowsClaims(p)
+}
+
 // renewEntry applies the claims of a new token to the entry of the channel. old has the listed claims of the
 // previous token.
 func (c *Channel) renewEntry(s *step, old *rights.Token) error {
-	p, j, entry := &c.ns.Presence, c.pendingJoin(), c.extra.entry
+	p := &c.ns.Presence
+	j := c.pendingJoin()
+	entry := c.extra.entry
 	if j != nil {
 		entry = j.entry
 	}
 	byHandler := p.Key == namespace.KeyHandler && c.extra.options.Key == "" // only a track adds claims to such an entry
-	if entry == nil || entry.Meta == nil || byHandler || !rights.ShowsClaims(p) {
+	inList := entry != nil && entry.Meta != nil
+	if !inList || byHandler || !rights.ShowsClaims(p) {
 		return nil
 	}
 	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.token(), s.userOf(c)))
@@ -71,8 +87,11 @@ type presenceChange struct {
 }
 
 func (change presenceChange) execute(s *step, c *Channel) {
+	unchanged := change.track == nil && !change.untrack
+	if c.phase != joined || unchanged {
+		return
+	}
 	switch {
-	case c.phase != joined || change.track == nil && !change.untrack:
 	case c.extra.watching && change.untrack:
 		c.rememberEntry(nil)
 		s.do(Track{c, nil})
@@ -114,11 +133,13 @@ func changeForTrack(s *step, c *Channel, r PushRequest) (presenceChange, error) 
 	case !rights.IsObject(r.Meta):
 		return presenceChange{}, ErrNoFields
 	}
-	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, c.rules(s).Listed(c.token(), s.userOf(c)))}
+	listed := c.rules(s).Listed(c.token(), s.userOf(c))
+	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, listed)}
+	serverChoosesKey := p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams)
 	switch {
 	case c.extra.entry != nil:
 		entry.Key = c.extra.entry.Key
-	case p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams) && c.ns.Push != namespace.PushHandler:
+	case serverChoosesKey && c.ns.Push != namespace.PushHandler:
 		return presenceChange{}, errNotListed
 	}
 	return presenceChange{track: entry, watch: true}, rights.ValidatePresence(entry)

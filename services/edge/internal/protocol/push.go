@@ -59,14 +59,16 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
 	p := &Push{channel: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
 	a := attempt{PushSpan, c.topic, r.Event, key, s.waitOf(waited)}
-	switch w := c.work; {
-	case w != nil && !s.closed && !w.replaceBy.IsZero() && !s.Now.Before(w.replaceBy):
+	earlierFailed := c.work != nil && c.work.keyFailed
+	invalidKey := key == "" || len(key) > pushkey.MaxLen
+	switch {
+	case c.replacementOverdue(s):
 		p.deny(s, a, PushFailed, channel.ErrUnavailable)
-	case keyed && follows && w != nil && w.keyFailed:
+	case keyed && follows && earlierFailed:
 		p.deny(s, a, PushFailed, errEarlier)
 	case waited.shed:
 		p.deny(s, a, PushFailed, errShed())
-	case keyed && (key == "" || len(key) > pushkey.MaxLen):
+	case keyed && invalidKey:
 		p.deny(s, a, pushDenied, rights.Error(fmt.Sprintf("key must be 1 to %d bytes", pushkey.MaxLen)))
 	case r.Kind == RenewsToken || r.Kind == ReplacesToken:
 		startRenewal(s, p, r)
@@ -83,13 +85,22 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	return true
 }
 
+// replacementOverdue reports whether a join in the queue has waited for replaceWait. On a closed socket, no client
+// waits for that join, so the pushes before it keep their turn.
+func (c *Channel) replacementOverdue(s *step) bool {
+	joinWaits := c.work != nil && !s.closed && !c.work.replaceBy.IsZero()
+	return joinWaits && !s.Now.Before(c.work.replaceBy)
+}
+
 // decide applies the rules of the namespace to an event for other clients.
 func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
-	c, byHandler := p.channel, p.channel.ns.Push == namespace.PushHandler
+	c := p.channel
+	byHandler := c.ns.Push == namespace.PushHandler
 	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
 	var change presenceChange
 	err := cmp.Or(c.rules(s).MayPush(c.token()), r.Err)
-	switch invalid := channel.ValidateEvent(r.Event); {
+	invalid := channel.ValidateEvent(r.Event)
+	switch {
 	case len(r.Event) > channel.MaxEventLen:
 		err = rights.Error(fmt.Sprintf("event is longer than the limit of %d bytes", channel.MaxEventLen))
 	case invalid != nil: // reserved for the protocol, or not a string
@@ -101,7 +112,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 		err = errEventDenied
 	case byHandler && c.lostUser(s):
 		err = grant.ErrExpired
-	case !byHandler && (!m.Object && !m.Binary || b.Validate() != nil):
+	case !byHandler && !canRelay(&m, &b):
 		return p.crash(s, a, ErrNoFields)
 	}
 	switch {
@@ -122,6 +133,12 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 		p.relay(s, b, m, a)
 	}
 	return true
+}
+
+// canRelay reports whether the edge can publish the push m as the broadcast b without a handler.
+func canRelay(m *phx.Message, b *channel.Broadcast) bool {
+	validPayload := m.Object || m.Binary
+	return validPayload && b.Validate() == nil
 }
 
 // crash handles a push that would raise an exception in a Phoenix channel. A client that repeats
@@ -156,7 +173,8 @@ func (p *Push) track(s *step, change presenceChange, err error) {
 // client. A push with a key makes later ones wait, so that none overtakes it if it fails.
 func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 	c := p.channel
-	b.Key, b.Trace = p.scopedKey(s, b, a.key), s.who().trace
+	b.Key = p.scopedKey(s, b, a.key)
+	b.Trace = s.who().trace
 	if p.keyed {
 		b.Key += pushkey.Content(b.Event, b.Payload, b.Binary)
 	}
@@ -166,7 +184,8 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 		b.Payload = bytes.Clone(b.Payload)
 	} else {
 		var err error
-		if b.Payload, err = withSender(s, c, m); err != nil {
+		b.Payload, err = withSender(s, c, m)
+		if err != nil {
 			p.deny(s, a, pushDenied, err)
 			return
 		}
@@ -229,7 +248,8 @@ func (e Published) apply(s *step) {
 
 // finish ends a push that had to wait, so that the next message can follow.
 func (p *Push) finish(s *step) {
-	s.pending, s.pendingBytes = s.pending-1, s.pendingBytes-p.size
+	s.pending--
+	s.pendingBytes -= p.size
 	if w := p.channel.work; w != nil && w.push == p {
 		w.push = nil
 	} else {
@@ -254,7 +274,9 @@ func (p *Push) refuse(s *step, outcome Outcome, err error) {
 // reply sends the result of the push, which reports the failure err unless that is nil.
 func (p *Push) reply(s *step, f wsframe.Frame, err error) {
 	c := p.channel
-	if repeats := err != nil && Temporary(Reason(err)); p.keyed && (repeats || c.work != nil) {
+	repeats := err != nil && Temporary(Reason(err))
+	setsOrClearsFailure := repeats || c.work != nil
+	if p.keyed && setsOrClearsFailure {
 		c.ensureWork().keyFailed = repeats
 	}
 	switch {
@@ -269,6 +291,8 @@ func (p *Push) reply(s *step, f wsframe.Frame, err error) {
 
 // Temporary reports whether a client repeats a push with a key after an error with this reason.
 func Temporary(reason string) bool {
-	return slices.ContainsFunc([]error{channel.ErrUnavailable, channel.ErrOverloaded, channel.ErrTimeout, grant.ErrExpired, errEarlier, errUnmatched},
-		func(err error) bool { return err.Error() == reason })
+	temporary := []error{
+		channel.ErrUnavailable, channel.ErrOverloaded, channel.ErrTimeout, grant.ErrExpired, errEarlier, errUnmatched,
+	}
+	return slices.ContainsFunc(temporary, func(err error) bool { return err.Error() == reason })
 }

@@ -49,7 +49,8 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 	p.call = &call{key: p.scopedKey(s, b, a.key), change: change}
 	p.size = int32(len(b.Payload) + len(b.Event) + len(p.ref) + len(p.topic)) //nolint:gosec // of one frame
 	p.channel.ensureWork().push = p
-	s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+p.size
+	s.pending++
+	s.pendingBytes += p.size
 	caller := p.channel.caller(s)
 	caller.Key, caller.ScopedKey = a.key, p.call.key
 	s.do(pushed)
@@ -67,7 +68,8 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 // would do the same after a pause, but would count a failure. Anything else that the channel has to do goes first.
 func (p *Push) keepsWaiting(s *step, err error) bool {
 	c := p.channel
-	return errors.Is(err, pushkey.ErrPending) && p.keyed && c.phase == joined && len(c.waiting()) == 0 && !s.moving
+	nothingElseToDo := c.phase == joined && len(c.waiting()) == 0 && !s.moving
+	return errors.Is(err, pushkey.ErrPending) && p.keyed && nothingElseToDo
 }
 
 const errTooLarge = rights.Error("message is too large for the handler")
@@ -122,8 +124,9 @@ func (p *Push) respond(s *step, r PushResponse) {
 	for _, b := range broadcasts {
 		s.do(Publish{p, b, s.userOf(c), call.span.Facts.Key, Wait{}})
 	}
+	call.stop, call.stopReason = r.Stop, r.StopReason
 	// The broadcasts that the router has published itself count as one more result, which is known already.
-	call.stop, call.stopReason, call.publishing = r.Stop, r.StopReason, len(broadcasts)+1
+	call.publishing = len(broadcasts) + 1
 	p.handlePublished(s, r.Failed)
 }
 
@@ -149,10 +152,13 @@ func (p *Push) prepareReply(r PushResponse) (change presenceChange, err error) {
 
 // broadcasts returns the broadcasts that a router of an earlier version leaves to the edge.
 func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error) {
-	all, earlier := make([]channel.Broadcast, len(from)), map[string]int{}
+	all := make([]channel.Broadcast, len(from))
+	earlier := map[string]int{}
 	for i, f := range from {
 		payload, err := f.Event.checked()
-		b := channel.Broadcast{Topic: f.Topic, Event: f.Event.Name, Payload: payload.Data, Binary: payload.Binary, Key: f.Key}
+		b := channel.Broadcast{
+			Topic: f.Topic, Event: f.Event.Name, Payload: payload.Data, Binary: payload.Binary, Key: f.Key,
+		}
 		if f.Topic == "" || f.Topic == p.channel.Name() { // a private channel stays private
 			b.Topic = p.channel.topic
 		}
@@ -162,7 +168,8 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 		if b.Key == "" && p.keyed {
 			b.Key = pushkey.Nth(p.call.key, earlier[b.Topic])
 		}
-		if err = errors.Join(err, b.Validate()); err != nil {
+		err = errors.Join(err, b.Validate())
+		if err != nil {
 			return nil, fmt.Errorf("broadcast: %w", err)
 		}
 		classify(s, s.Namespaces.Of(b.Topic), &b, f.LatestKey)
@@ -180,7 +187,8 @@ func (p *Push) handlePublished(s *step, err error) {
 		s.do(broadcastFailed)
 	}
 	call.failure = cmp.Or(call.failure, err)
-	if call.publishing--; call.publishing > 0 {
+	call.publishing--
+	if call.publishing > 0 {
 		return
 	}
 	switch {
@@ -189,8 +197,11 @@ func (p *Push) handlePublished(s *step, err error) {
 	case call.reply.Len() > 0:
 		p.reply(s, call.reply, call.rejection)
 	}
-	if call.stop && c.close(s, LeftStopped, call.stopReason) {
-		s.do(stopped)
+	if call.stop {
+		endedNow := c.close(s, LeftStopped, call.stopReason)
+		if endedNow {
+			s.do(stopped)
+		}
 	}
 	if call.failure != nil {
 		p.endCall(s, broadcastFailed, call.failure)
@@ -201,7 +212,8 @@ func (p *Push) handlePublished(s *step, err error) {
 
 // endCall reports the outcome to the log and the trace, and releases the push. outcome applies only with an error.
 func (p *Push) endCall(s *step, outcome Outcome, err error) {
-	topic, event := p.channel.topic, p.call.span.Facts.Event
+	topic := p.channel.topic
+	event := p.call.span.Facts.Event
 	switch {
 	case err == nil:
 		s.do(PushWorked{p.channel})

@@ -46,9 +46,8 @@ func (s *step) pruneDepartures() departures {
 	return *left
 }
 
-// leftRecently reports whether a new channel of a topic is a rejoin.
-func (s *step) leftRecently(topic string) bool {
-	return slices.ContainsFunc(s.pruneDepartures(), func(d departure) bool { return d.topic == topic })
+func (ds departures) include(topic string) bool {
+	return slices.ContainsFunc(ds, func(d departure) bool { return d.topic == topic })
 }
 
 // NeedsListTwice reports whether the client may hold presence diffs of an earlier channel.

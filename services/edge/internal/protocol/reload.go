@@ -56,7 +56,8 @@ func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
 		if ch.extra == nil || ch.extra.spareToken == "" || slices.Contains(tokens, ch.extra.spareToken) {
 			continue
 		}
-		if ns := names.Of(ch.Name()); ns != nil && (rights.Rules{Namespace: ns, Private: ch.private()}).UsesClaims() {
+		rules := rights.Rules{Namespace: names.Of(ch.Name()), Private: ch.private()}
+		if rules.Namespace != nil && rules.UsesClaims() {
 			tokens = append(tokens, ch.extra.spareToken)
 		}
 	}
@@ -73,7 +74,8 @@ func (e Checked) apply(s *step) {
 	if s.Unchecked() == "" {
 		return
 	}
-	before, t := s.User(), rights.NewToken(e.Grant)
+	before := s.User()
+	t := rights.NewToken(e.Grant)
 	s.identity.unchecked = ""
 	if s.checkToken(t) == nil {
 		s.identity.token = cmp.Or(s.identity.token, t)
@@ -157,8 +159,12 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 		return rights.ErrRulesChanged
 	}
 	change := topicrules.EffectsOf(ns, c.ns)
-	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
-	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && change.Recheck)
+	rules := c.rulesIn(s, ns)
+	token := c.token()
+	var invalid error
+	recheckLacksToken := token == nil && change.Recheck
+	hasNoCurrentToken := !c.rules(s).UsesClaims() || recheckLacksToken
+	gainsToken := rules.UsesClaims() && hasNoCurrentToken
 	if gainsToken {
 		token, invalid = c.tokenAfterReload(s, e)
 		if err := s.checkToken(token); err != nil {
@@ -208,7 +214,9 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 		if c.extra == nil {
 			c.extra = new(extra)
 		}
-		c.extra.token, c.extra.spareToken, c.extra.tokenRequested = token, "", false
+		c.extra.token = token
+		c.extra.spareToken = ""
+		c.extra.tokenRequested = false
 		s.identify(c, before)
 	}
 	was := c.ns
@@ -220,8 +228,10 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 	if ns.Join != namespace.JoinHandler {
 		c.extra.expires = time.Time{}
 	}
-	if was.Presence.Enabled() && !ns.Presence.Enabled() && c.extra.watching && !c.options().Watches {
-		c.extra.watching, c.extra.entry = false, nil
+	presenceTurnedOff := was.Presence.Enabled() && !ns.Presence.Enabled()
+	if presenceTurnedOff && c.extra.watching && !c.options().Watches {
+		c.extra.watching = false
+		c.extra.entry = nil
 		s.do(Unwatch{c, false})
 	}
 }

@@ -47,7 +47,8 @@ func (j *join) recovered() bool { return !j.readsLatest && j.page.Recovers(j.Res
 
 // startReplay decides where the channel begins.
 func (j *join) startReplay(s *step) GoLive {
-	page, start := j.page, j.Resume.Since
+	page := j.page
+	start := j.Resume.Since
 	present := page.Last // later broadcasts are live ones
 	if j.head.Epoch != 0 {
 		present = j.head
@@ -183,11 +184,14 @@ func (r *replay) readOrWait(s *step, c *Channel, e Progressed) {
 		s.do(Limited{steps.StalledReplay, c.Topic()})
 		c.lose(s)
 	case e.Progress.State == gate.Missing && !r.lacksMemory(s):
-		r.reading, r.bytes, r.retryAt = true, gate.MaxQueue, time.Time{}
+		r.reading = true
+		r.bytes = gate.MaxQueue
+		r.retryAt = time.Time{}
 		r.last, r.head = e.Progress.Last, e.Progress.Head
 		s.do(Read{Channel: c, After: r.last})
 	default:
-		r.bytes, r.retryAt = e.Bytes, s.wakeAfter(min(max(idle/2, minReplayWait), maxReplayWait))
+		r.bytes = e.Bytes
+		r.retryAt = s.wakeAfter(min(max(idle/2, minReplayWait), maxReplayWait))
 	}
 }
 
@@ -209,12 +213,17 @@ func (c *Channel) watchCursor(s *step) {
 
 func (e Page) apply(s *step) {
 	c := e.Channel
-	switch j, r := joinInStage(c, readingHead, reading), c.extra.replay; {
+	j := joinInStage(c, readingHead, reading)
+	r := c.extra.replay
+	switch {
 	case j != nil:
 		j.handlePage(s, e)
 	case r == nil || !r.reading:
-	case e.Err != nil || !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
-		if e.Err == nil && e.Page.Last.Epoch == r.last.Epoch && !e.Page.Recovers(r.last) {
+	case e.Err != nil:
+		c.lose(s)
+	case !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
+		historyTooShort := e.Page.Last.Epoch == r.last.Epoch && !e.Page.Recovers(r.last)
+		if historyTooShort {
 			s.do(Limited{steps.ShortHistory, c.Topic()})
 		}
 		c.lose(s)

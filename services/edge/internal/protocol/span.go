@@ -58,7 +58,8 @@ type Span struct {
 func (s *step) beginSpan(span *Span, a attempt) {
 	if s.Traced {
 		span.Name, span.Topic = a.name, a.topic
-		span.Within, span.Wait = s.who().trace, a.wait
+		span.Within = s.who().trace
+		span.Wait = a.wait
 		s.do(BeginSpan{span})
 	}
 }
@@ -66,7 +67,9 @@ func (s *step) beginSpan(span *Span, a attempt) {
 // endSpan ends the span of a channel, which may be nil. outcome applies only with an error.
 func (s *step) endSpan(span *Span, c *Channel, outcome Outcome, err error) {
 	if s.Traced {
-		span.Facts.User, span.Facts.Outcome, span.Facts.Err = s.userOf(c), outcome, err
+		span.Facts.User = s.userOf(c)
+		span.Facts.Outcome = outcome
+		span.Facts.Err = err
 		s.do(EndSpan{span})
 	}
 }
@@ -93,7 +96,9 @@ func (s *step) traceReplay(c *Channel, page *hub.Page, after channel.Position, j
 	if !s.Traced {
 		return
 	}
-	first := slices.IndexFunc(page.Broadcasts, func(b channel.Broadcast) bool { return b.Trace != nil && b.Position.Offset > after.Offset })
+	first := slices.IndexFunc(page.Broadcasts, func(b channel.Broadcast) bool {
+		return b.Trace != nil && b.Position.Offset > after.Offset
+	})
 	if first >= 0 {
 		s.do(Replayed{c, s.userOf(c), page.Broadcasts[first:], join})
 	}

@@ -30,7 +30,8 @@ func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
 	}
 	for _, other := range s.channels {
 		known := other.token()
-		if known != nil && other.extra.checksum == c.extra.checksum && known.Equal(t) && known.Revoked().IsZero() {
+		sameChecksum := known != nil && other.extra.checksum == c.extra.checksum
+		if sameChecksum && known.Equal(t) && known.Revoked().IsZero() {
 			return known
 		}
 	}
@@ -40,10 +41,12 @@ func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
 // trustedToken returns the token that handlers and other clients can trust; nil for none. If every
 // client may join, a channel continues after its token and the grace time. All other channels end.
 func (c *Channel) trustedToken(s *step) *rights.Token {
-	if t := c.token(); !t.Expired(s.Now.Add(-s.Limits.Grace)) || !c.rules(s).Open() {
-		return t
+	t := c.token()
+	graceEnded := t.Expired(s.Now.Add(-s.Limits.Grace))
+	if graceEnded && c.rules(s).Open() {
+		return nil
 	}
-	return nil
+	return t
 }
 
 // breaksStrictRules reports whether the rules have become strict since a loose one allowed the channel.
@@ -59,8 +62,11 @@ func (c *Channel) reportLoose(s *step) {
 // watchExpiry returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) watchExpiry(s *step) error {
-	switch expires, revoked := c.token().Expires(), c.token().Revoked(); {
-	case c.extra == nil:
+	if c.extra == nil {
+		return nil
+	}
+	expires, revoked := c.token().Expires(), c.token().Revoked()
+	switch {
 	case s.reachedOrWake(c.extra.expires):
 		return rights.ErrDecisionExpired
 	case !expires.IsZero() && !c.rules(s).Open() && s.reachedOrWake(expires.Add(s.Limits.Grace)):
@@ -77,7 +83,8 @@ func (c *Channel) watchRights(s *step) {
 	if c.extra == nil && c.phase == joined && s.mustRenew() {
 		c.extra = new(extra)
 	}
-	if c.extra == nil || c.phase != joined && c.phase != detached {
+	handlesMessages := c.phase == joined || c.phase == detached
+	if c.extra == nil || !handlesMessages {
 		return
 	}
 	if c.phase == joined {
@@ -90,9 +97,11 @@ func (c *Channel) watchRights(s *step) {
 
 // requestToken sends the client one notice each time that it begins to need a new token.
 func (c *Channel) requestToken(s *step) {
-	needed, grace := c.rules(s).UsesClaims() && s.reachedOrWake(c.extra.token.Expires()), s.Limits.Grace
+	needed := c.rules(s).UsesClaims() && s.reachedOrWake(c.extra.token.Expires())
+	grace := s.Limits.Grace
 	if s.mustRenew() {
-		needed, grace = true, max(s.renewBy().Sub(s.Now), 0)
+		needed = true
+		grace = max(s.renewBy().Sub(s.Now), 0)
 	}
 	if needed && !c.extra.tokenRequested {
 		s.send(c.Notice(eventTokenExpired, gracePayload(grace)))
@@ -115,19 +124,24 @@ type renewal struct {
 }
 
 func startRenewal(s *step, p *Push, r PushRequest) {
-	c, n := p.channel, &renewal{p, r.Kind == ReplacesToken}
-	rules, repeated := c.rules(s), false
-	used := rules.UsesClaims() || !n.channelOnly && s.mustRenew()
+	c := p.channel
+	n := &renewal{p, r.Kind == ReplacesToken}
+	rules := c.rules(s)
+	socketNeedsToken := !n.channelOnly && s.mustRenew()
+	used := rules.UsesClaims() || socketNeedsToken
 	if !rules.UsesClaims() {
 		c.keepSpare(s, r.Token)
 	}
+	repeated := false
 	if n.channelOnly {
 		sum := checksum(r.Token)
-		repeated, c.extra.checksum = c.extra.checksum == sum, sum
+		repeated = c.extra.checksum == sum
+		c.extra.checksum = sum
 		p.quiet = r.Token == ""
 	}
+	ignoredWithoutKeys := !n.channelOnly && !s.Tokens
 	switch {
-	case repeated || !used || !n.channelOnly && !s.Tokens:
+	case repeated || !used || ignoredWithoutKeys:
 		p.reply(s, p.ok(), nil)
 	case r.Token == "" && !n.channelOnly:
 		n.handleVerified(s, nil, grant.ErrMissing)
@@ -138,7 +152,8 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	case !s.Tokens:
 		n.handleVerified(s, nil, grant.ErrUnchecked)
 	default:
-		p.renewal, c.ensureWork().push = n, p
+		p.renewal = n
+		c.ensureWork().push = p
 		s.pending++
 		s.do(Verify{c, r.Token})
 	}
@@ -151,7 +166,9 @@ func (e Verified) apply(s *step) {
 		s.advance(c)
 		return
 	}
-	p, t, err := c.work.push, s.who().login.Over(e.Grant), e.Err
+	p := c.work.push
+	t := s.who().login.Over(e.Grant)
+	err := e.Err
 	if err == nil && t.Expired(s.Now) {
 		t, err = nil, grant.ErrExpired
 	}
@@ -182,7 +199,8 @@ func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 	socket := s.who().token
 	replaced := cmp.Or(n.channel.token(), socket)
-	if user := replaced.User(); user != "" && user != t.User() || s.checkToken(t) != nil {
+	userChanged := replaced.User() != "" && replaced.User() != t.User()
+	if userChanged || s.checkToken(t) != nil {
 		return rights.ErrUserChanged
 	}
 	if err := s.readmit(replaced, t); err != nil {
@@ -199,7 +217,8 @@ func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 		s.identify(nil, before)
 	}
 	for _, c := range s.channels {
-		if c.extra == nil || c.phase == ended || !cmp.Or(c.extra.token, socket).Equal(replaced) {
+		hasReplacedToken := c.extra != nil && c.phase != ended && cmp.Or(c.extra.token, socket).Equal(replaced)
+		if !hasReplacedToken {
 			c.watchRights(s) // The socket may no longer need a token.
 			continue
 		}
@@ -223,15 +242,18 @@ func (j *join) renew(s *step, t *rights.Token) {
 // setToken replaces the token of the channel, or returns the reason why the channel must end.
 func (c *Channel) setToken(s *step, t *rights.Token) error {
 	err := c.rules(s).MayStay(c.extra.token, t)
-	if c.ns.Join == namespace.JoinHandler && (err == nil || errors.Is(err, rights.ErrDecisionExpired)) {
+	claimsCompared := err == nil || errors.Is(err, rights.ErrDecisionExpired)
+	if c.ns.Join == namespace.JoinHandler && claimsCompared {
 		s.reportRenewal(c.extra.token, t)
 	}
 	if err != nil {
 		return err
 	}
-	before, old := s.userOf(c), c.extra.token
+	before := s.userOf(c)
+	old := c.extra.token
 	c.extra.token = t
-	if s.checkToken(t) != nil || s.userOf(c) != before && c.checkUser(s) != nil {
+	unexpectedUser := s.userOf(c) != before && c.checkUser(s) != nil
+	if s.checkToken(t) != nil || unexpectedUser {
 		c.extra.token = old
 		return rights.ErrUserChanged
 	}
@@ -256,18 +278,30 @@ func (s *step) reportRenewal(old, t *rights.Token) {
 // ends the channel.
 func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
 	c := n.channel
-	if r := c.rules(s); err == nil || r.Open() || r.HandlerChecks(err) {
+	rules := c.rules(s)
+	acceptable := err == nil || rules.Open() || rules.HandlerChecks(err)
+	if acceptable {
 		err = c.setToken(s, cmp.Or(t, s.who().login.Token()))
 	}
 	switch {
 	case err == nil:
 		s.do(refreshed)
-	case errors.Is(err, rights.ErrUserChanged), errors.Is(err, rights.ErrDecisionExpired), Reason(err) == grant.ErrUnavailable.Error():
-		c.expire(s, err) // the next join may succeed
+	case nextJoinMaySucceed(err):
+		c.expire(s, err)
 	default:
 		c.reportEnding(s, LeftExpired, Reason(err))
-		if c.end(s, LeftExpired, append(s.dialect(c.ns).Revoked(c, Reason(err)), c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))...) {
+		last := s.dialect(c.ns).Revoked(c, Reason(err))
+		last = append(last, c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))
+		endedNow := c.end(s, LeftExpired, last...)
+		if endedNow {
 			s.do(expired)
 		}
 	}
+}
+
+// nextJoinMaySucceed reports whether a token that a channel has rejected with err could still open a new channel.
+func nextJoinMaySucceed(err error) bool {
+	return errors.Is(err, rights.ErrUserChanged) ||
+		errors.Is(err, rights.ErrDecisionExpired) ||
+		Reason(err) == grant.ErrUnavailable.Error()
 }

@@ -41,7 +41,10 @@ func (c *Channel) trustedUser(s *step) string {
 // lostUser reports whether a push would look like that of a guest, although the channel's token names a
 // user or the client expects one. The push has to wait for a new token.
 func (c *Channel) lostUser(s *step) bool {
-	return c.trustedUser(s) == "" && (c.token().User() != "" || s.who().expected.Check("") != nil)
+	if c.trustedUser(s) != "" {
+		return false
+	}
+	return c.token().User() != "" || s.who().expected.Check("") != nil
 }
 
 // checkToken returns the reason if a token belongs to a user that the client does not expect. A connect
@@ -82,7 +85,9 @@ func (s *step) identify(c *Channel, before string) {
 type Greet struct{}
 
 func (Greet) apply(s *step) {
-	p := phx.Push{JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventUser, Payload: userPayload(s.User())}
+	p := phx.Push{
+		JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventUser, Payload: userPayload(s.User()),
+	}
 	if e := s.who().expected; e != nil && e.CheckLogin {
 		p.Payload = phx.WithMember(p.Payload, "check_login", []byte("true"))
 	}

@@ -36,7 +36,8 @@ func (s *step) ensurePauses() *pauses {
 
 // notePause records that the edge stops or continues reading.
 func (s *step) notePause() {
-	p, now := s.ensurePauses(), s.Now.Sub(s.Start)
+	p := s.ensurePauses()
+	now := s.Now.Sub(s.Start)
 	switch {
 	case !s.paused():
 		p.ended = now
@@ -48,9 +49,12 @@ func (s *step) notePause() {
 // arrival returns a message that the edge has just read. Nobody knows when it has reached the socket. If it
 // follows a pause directly, it has waited for at most that long. Clients give up after staleBacklog.
 func (s *step) arrival(m phx.Message) message {
-	now, unread := s.Now.Sub(s.Start), time.Duration(0)
+	now := s.Now.Sub(s.Start)
+	unread := time.Duration(0)
 	if s.identity != nil && s.identity.pauses != nil {
-		if p := s.identity.pauses; p.ended != 0 && now-p.ended <= unreadTime {
+		p := s.identity.pauses
+		followsPause := p.ended != 0 && now-p.ended <= unreadTime
+		if followsPause {
 			unread = min(now-p.began, staleBacklog)
 		}
 	}

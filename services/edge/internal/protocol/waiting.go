@@ -63,10 +63,16 @@ func (c *Channel) waiting() []message {
 	return c.work.queue
 }
 
-func (c *Channel) busy() bool { return c.work != nil && (c.work.join != nil || c.work.push != nil) }
+func (c *Channel) busy() bool {
+	if c.work == nil {
+		return false
+	}
+	return c.work.join != nil || c.work.push != nil
+}
 
 func sizeOf(m phx.Message) int32 {
-	return int32(len(m.JoinRef) + len(m.Ref) + len(m.Topic) + len(m.Event) + len(m.Payload)) //nolint:gosec // of one frame
+	size := len(m.JoinRef) + len(m.Ref) + len(m.Topic) + len(m.Event) + len(m.Payload)
+	return int32(size) //nolint:gosec // of one frame
 }
 
 func eventOf(m phx.Message) string {
@@ -84,7 +90,8 @@ func (e Frame) apply(s *step) {
 		return
 	}
 	s.sharedTopic = e.Known
-	if topic, _ := e.Topic.Text(); topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
+	topic, _ := e.Topic.Text()
+	if topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
 		s.send(s.version.OK(phx.Null, e.Ref, e.Topic))
 	} else {
 		s.receive(topic, s.arrival(e.Message))
@@ -116,12 +123,14 @@ func (s *step) receive(topic string, m message) {
 		c = s.channels[i]
 		c.watchRights(s) // the tick may be late
 	}
-	if c != nil && c.phase > joined && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
+	receivesNothing := c != nil && c.phase > joined
+	if receivesNothing && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
 		s.refuseUnmatched(m, unmatchedTopic) // the client could not receive the result
 		s.advance(c)
 		return
 	}
-	if !s.shedIfFull(c, topic, &m) {
+	stillOpen := s.shedIfFull(c, topic, &m)
+	if !stillOpen {
 		s.advance(c)
 		return
 	}
@@ -130,7 +139,8 @@ func (s *step) receive(topic string, m message) {
 		return
 	}
 	if len(c.waiting()) == 0 {
-		if next, done := s.handle(c, m); done {
+		next, done := s.handle(c, m)
+		if done {
 			s.advance(next)
 			return
 		}
@@ -153,7 +163,8 @@ func (s *step) enqueue(c *Channel, m message) {
 	w := c.ensureWork()
 	m.Payload = bytes.Clone(m.Payload)
 	w.queue = append(w.queue, m)
-	s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+sizeOf(m.Message)
+	s.pending++
+	s.pendingBytes += sizeOf(m.Message)
 	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
@@ -164,7 +175,8 @@ func (s *step) dequeue(c *Channel) message {
 	m := w.queue[0]
 	w.queue[0] = message{}
 	w.queue = w.queue[1:]
-	s.pending, s.pendingBytes = s.pending-1, s.pendingBytes-sizeOf(m.Message)
+	s.pending--
+	s.pendingBytes -= sizeOf(m.Message)
 	return m
 }
 
@@ -180,8 +192,10 @@ func (s *step) advance(c *Channel) {
 		m := s.dequeue(c)
 		next, done := s.handle(c, m)
 		if !done {
-			queue[0], c.work.queue = m, queue
-			s.pending, s.pendingBytes = s.pending+1, s.pendingBytes+sizeOf(m.Message)
+			queue[0] = m
+			c.work.queue = queue
+			s.pending++
+			s.pendingBytes += sizeOf(m.Message)
 			return
 		}
 		c = next
@@ -207,18 +221,21 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	if c != nil && c.busy() {
 		return c, false
 	}
-	switch event := eventOf(m.Message); {
+	event := eventOf(m.Message)
+	noChannel := c == nil || c.phase == ended
+	switch {
 	case event == channel.EventJoin:
-		if c.relaying() || s.moving && !s.closed { // a client that moves joins here only for its pushes
+		aboutToMove := s.moving && !s.closed // a client that moves joins here only for its pushes
+		if c.relaying() || aboutToMove {
 			return c, false
 		}
 		if c != nil && c.work != nil {
 			c.work.replaceBy = time.Time{} // the channel continues if the join is invalid
 		}
 		return startJoin(s, c, m), true
-	case (c == nil || c.phase == ended) && event == channel.EventLeave:
+	case noChannel && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
-	case c == nil || c.phase == ended:
+	case noChannel:
 		s.do(PushRejected{termText(m.Topic), event, errUnmatched.Error(), ""})
 		s.refuseUnmatched(m, unmatchedTopic)
 	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
@@ -253,9 +270,10 @@ func (s *step) refuseUnmatched(m message, outcome Outcome) {
 func (s *step) dropBacklog(why error) {
 	n := 0
 	for _, c := range s.channels {
-		for ; len(c.waiting()) > 0; n++ {
+		for len(c.waiting()) > 0 {
 			s.dequeue(c)
 			s.do(dropped)
+			n++
 		}
 	}
 	if n > 0 {
