@@ -1,12 +1,9 @@
 package protocol
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 	"unique"
 
@@ -76,130 +73,6 @@ type join struct {
 	deferredKicks []unique.Handle[Kick] // These wait until the user is known. They are interned, because all joins get the same.
 	revoked       error                 // why the right of the client has ended
 	lost          bool
-}
-
-// startJoin returns the channel of the topic afterwards. old is the current one, or nil.
-func startJoin(s *step, old *Channel, waited message) *Channel {
-	if s.closed && len(old.waiting()) == 0 {
-		return old // nobody needs the channel
-	}
-	m := waited.Message
-	name, _ := m.Topic.Text()
-	a := attempt{name: JoinSpan, topic: name, wait: s.waitOf(waited)}
-	if waited.shed {
-		s.traceRefusal(a, nil, JoinFailed, channel.ErrOverloaded)
-		s.do(JoinFailed)
-		s.do(JoinUnserved{name, s.User(), Reason(errShed())})
-		s.sendResult(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
-		return old
-	}
-	ns := s.Namespaces.Of(name)
-	params := Payload{m.Payload, m.Binary}
-	r, outcome, err := readJoin(s, old, ns, name, params)
-	if err != nil {
-		s.traceRefusal(a, nil, outcome, err)
-		s.do(Rejected{name, s.User(), err.Error(), ""})
-		if errors.Is(err, errUnmatched) {
-			s.refuseUnmatched(waited, outcome)
-		} else {
-			s.do(outcome)
-			s.sendResult(s.version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()), err)
-		}
-		return old
-	}
-	c := newChannel(s, ns, r, m)
-	j := &join{JoinRequest: r, channel: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
-	c.work = &j.work
-	c.work.join = j
-	if c.extra != nil {
-		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
-		s.pendingBytes += int32(len(m.Payload)) //nolint:gosec // of one frame
-	}
-	j.span.Facts.Since = r.Resume.Since
-	a.topic = c.topic
-	s.beginSpan(&j.span, a)
-	if old == nil {
-		s.channels = append(s.channels, c)
-	} else {
-		j.replace(s, old)
-	}
-	if j.stage == started {
-		j.nextStage(s)
-	}
-	return c
-}
-
-func readJoin(
-	s *step, old *Channel, ns *namespace.Namespace, name string, params Payload,
-) (JoinRequest, Outcome, error) {
-	others := 0
-	for _, c := range s.channels {
-		if c != old && c.phase != ended {
-			others++
-		}
-	}
-	switch {
-	case len(name) > channel.MaxTopicLen:
-		tooLong := rights.Error(fmt.Sprintf("topic is longer than the limit of %d bytes", channel.MaxTopicLen))
-		return JoinRequest{}, JoinUnmatched, tooLong
-	case ns == nil || channel.ValidateTopic(name) != nil: // "" if it is no string
-		return JoinRequest{}, JoinUnmatched, errUnmatched
-	case others >= s.Limits.Channels:
-		return JoinRequest{}, TooManyChannels, rights.Error("too many channels joined")
-	}
-	r, err := s.dialect(ns).Join(ns, name, params, hub.Format{Version: s.version, Deflate: s.deflate})
-	return r, JoinRefused, err
-}
-
-func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
-	c := &Channel{topic: s.sharedTopic, ref: m.JoinRef, ns: ns, version: r.Format.Version}
-	if c.topic != r.Topic {
-		c.topic = strings.Clone(r.Topic)
-	}
-	if m.JoinRef == phx.Null {
-		c.ref = m.Ref
-		c.traits = anonymous
-	}
-	if r.Options.Private {
-		c.traits |= private
-	}
-	recent := s.pruneDepartures()
-	if recent.include(c.topic) {
-		c.traits |= rejoined
-	}
-	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
-	usesClaims := c.rules(s).UsesClaims()
-	needsExtra := r.Options != (Options{}) || usesClaims || ns.Presence.Enabled() || r.Resume.needed()
-	if needsExtra {
-		c.extra = &extra{options: r.Options}
-	}
-	mayHaveUnusedToken := !usesClaims && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`))
-	if mayHaveUnusedToken {
-		c.keepSpare(s, s.dialect(ns).JoinToken(m.Payload))
-	}
-	return c
-}
-
-// replace gives the place and the queue of old to the new channel. The user stays in the presence
-// list until the new channel is there.
-func (j *join) replace(s *step, old *Channel) {
-	s.channels[slices.Index(s.channels, old)] = j.channel
-	j.channel.work.queue = old.waiting()
-	old.work = nil
-	if old.phase != joined {
-		old.end(s, old.leaveReason())
-		old.leaveHandler(s)
-		return
-	}
-	j.replaced = old
-	old.phase = detached
-	if old.topic == j.channel.topic {
-		j.subscribe(s, takingOver, old)
-	} else { // one is private, the other public
-		old.unlist(s, LeftReplaced)
-	}
-	s.do(Unsubscribe{old})
-	old.end(s, LeftReplaced)
 }
 
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
