@@ -15,18 +15,23 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
-// phase of a channel. It only increases.
+// phase is how far a channel is in its life. A channel can skip a phase, but never returns to an earlier one.
 type phase uint8
 
 const (
-	joining  phase = iota
-	joined         // the client receives broadcasts and replies
-	detached       // it receives nothing, but its messages are still handled
-	ended          // its messages are refused
+	joining  phase = iota // the join is in progress
+	joined                // the client receives broadcasts and replies
+	detached              // it receives nothing, but its messages are still handled
+	ended                 // its messages are refused
 )
 
-// Channel is one join of one topic on one socket. Its exported methods read only the static
-// fields, so any goroutine may call them.
+// Channel is one join of one topic on one socket. A second join of the topic creates a new Channel.
+//
+// A channel passes through the values of [phase]. While it is joining, work.join is set. Once it has ended, it stays
+// in its [Client] until it is no longer busy and its queue is empty, or until a join takes the queue over.
+//
+// Only the steps of its client change a channel. Its exported methods read only the static fields, so any goroutine
+// may call them.
 type Channel struct {
 	Host any // belongs to the executor of the effects
 
@@ -56,7 +61,8 @@ const (
 	rejoined                     // see rejoin.go
 )
 
-// extra is the state that plain channels do not need.
+// extra is the state that plain channels do not need. It is separate to keep them small. A channel always has it if
+// its rules use claims, which includes all rules with a handler, and never loses it.
 type extra struct {
 	options Options // static after construction
 
@@ -110,6 +116,7 @@ func (c *Channel) Cursor(at channel.Position, inRef bool) wsframe.Frame {
 	if inRef {
 		b.Position = at
 	}
+
 	f, _ := c.version.BroadcastAt(b) // never fails for text
 	return f
 }
@@ -131,6 +138,7 @@ func (c *Channel) joinRef() phx.Term {
 
 func (c *Channel) rules(s *step) rights.Rules { return c.rulesIn(s, c.ns) }
 
+// rulesIn returns the rules that the channel would have in the namespace ns.
 func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
 	return rights.Rules{
 		Namespace: ns, Name: c.Name(), Private: c.private(), User: s.who().user, Strict: s.Strict, Volatile: s.Volatile,
@@ -160,6 +168,7 @@ func (c *Channel) encodeEvents(s *step, events []Event) ([]wsframe.Frame, error)
 		if err != nil {
 			return nil, fmt.Errorf("push: %w", err)
 		}
+
 		f, err := s.dialect(c.ns).Event(c, event.Name, payload)
 		if err != nil {
 			return nil, fmt.Errorf("push: %w", err)
@@ -174,6 +183,7 @@ func (c *Channel) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Fr
 	if err != nil {
 		return wsframe.Frame{}, fmt.Errorf("reply: %w", err)
 	}
+
 	f, err := c.version.Reply(phx.Reply{
 		JoinRef: joinRef, Ref: ref, Topic: topic,
 		Status: cmp.Or(r.Status, phx.StatusOK), Response: payload.Data, Binary: r.Binary,
@@ -202,6 +212,7 @@ func Reason(err error) string {
 	if rule, ok := errors.AsType[rights.Error](err); ok {
 		return rule.Error()
 	}
+
 	public := []error{
 		channel.ErrOverloaded, channel.ErrHistoryBytes, channel.ErrTimeout,
 		grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,

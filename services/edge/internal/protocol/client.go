@@ -53,14 +53,23 @@ type Env struct {
 	PublicEdge string // id of the edge, if clients may read it
 }
 
-// Client is the state of one connection. Only one goroutine at a time may use it.
+// Client is the state of one connection. It has no lock, so only one goroutine at a time may use it.
+//
+// A client is open at first. It becomes broken after an invalid or oversized message, banned after a kick or a revoked
+// token, and closed when its socket has ended. In these three states, it ignores new frames. A closed client still
+// handles the messages that it has read, and is finished when nothing is pending. These four flags are never cleared.
+//
+// Between two steps, channels has at most one channel for each name, so the messages for a topic share one queue.
 type Client struct {
 	channels []*Channel // a slice, because a map needs more memory and there are few channels
 	identity *identity  // nil if nothing is known
 
-	// Times since Settings.Start.
-	bucketEmptyAt time.Duration // The rate limit is a leaky bucket, which is empty at this time.
-	waitUntil     time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
+	// The next two times count from Settings.Start.
+
+	// bucketEmptyAt is when the leaky bucket of the rate limit is empty.
+	bucketEmptyAt time.Duration
+	// waitUntil ends a timed pause. Once the socket has closed, it ends [FinishTime] instead. It is 0 for neither.
+	waitUntil time.Duration
 
 	pending      int32 // messages that wait, and pushes without a result
 	pendingBytes int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
@@ -70,9 +79,9 @@ type Client struct {
 	intake   intake
 	moving   bool // the client reconnects to another edge
 	broken   bool // it has sent an invalid message, so that later ones are ignored
-	banned   bool
-	closed   bool
-	finished bool
+	banned   bool // no further message is handled, not even one that waits
+	closed   bool // the socket has ended
+	finished bool // [Finished] has been reported
 }
 
 // identity is the state that an idle client without a login does not need.
@@ -117,6 +126,7 @@ func NewClient(h Hello) Client {
 	if !worthKeeping(h.Unchecked) {
 		h.Unchecked = ""
 	}
+
 	hasCredentials := h.User != "" || h.Grant != nil || h.Login != nil || h.Unchecked != ""
 	hasContext := h.Assigns != nil || h.Trace != nil || h.Expected != nil
 	if hasCredentials || hasContext {
@@ -140,14 +150,18 @@ func (c *Client) Step(env Env, e Input, fx *Effects) {
 	s := &fx.step
 	*s = step{Client: c, Env: env, fx: fx}
 	defer func() { *s = step{} }()
+
 	e.apply(s)
 	s.throttle()
+
+	// The connection learns only the net change, however often the step has changed the reasons for a pause.
 	fx.Pause = !wasPaused && c.paused()
 	fx.Resume = wasPaused && !c.paused()
 	pauseChanged := fx.Pause || fx.Resume
 	if pauseChanged && s.Traced {
 		s.notePause()
 	}
+
 	if c.closed && !c.finished && c.NoPending() {
 		c.finished = true
 		s.do(Finished{})
@@ -208,6 +222,7 @@ func (c *Client) paused() bool {
 // gone reports whether the client receives nothing any more.
 func (c *Client) gone() bool { return c.closed || c.banned }
 
+// who returns a copy of the identity, which is zero if the client has none. Readers thus need no check for nil.
 func (c *Client) who() identity {
 	if c.identity == nil {
 		return identity{}
@@ -215,7 +230,8 @@ func (c *Client) who() identity {
 	return *c.identity
 }
 
-// step is a client during one event.
+// step is a client during one event, together with the time, the settings and the effects so far. It is cleared when
+// [Client.Step] returns, so nothing may keep it.
 type step struct {
 	*Client
 	Env
@@ -223,6 +239,7 @@ type step struct {
 	sharedTopic string // see [Frame]
 }
 
+// do queues an effect. The edge executes it after the step.
 func (s *step) do(e Effect) { s.fx.Queue = append(s.fx.Queue, e) }
 
 func (s *step) send(frames ...wsframe.Frame) {
@@ -231,7 +248,8 @@ func (s *step) send(frames ...wsframe.Frame) {
 	}
 }
 
-// sendResult sends a frame that reports the failure err, unless that is nil.
+// sendResult sends a frame that reports the failure err, unless that is nil. If the client is gone, the frame is
+// dropped, but the executor still learns of the failure.
 func (s *step) sendResult(f wsframe.Frame, err error) {
 	if s.gone() {
 		f = wsframe.Frame{}
@@ -273,6 +291,7 @@ func (s *step) connectionID() string {
 
 // eachChannel calls visit for all channels, and then continues their queues.
 func (s *step) eachChannel(visit func(c *Channel)) {
+	// The loops need a copy, because advancing a queue can remove or replace a channel.
 	all := append([]*Channel(nil), s.channels...)
 	for _, c := range all {
 		visit(c)
@@ -284,6 +303,7 @@ func (s *step) eachChannel(visit func(c *Channel)) {
 
 func (s *step) advanceAll() { s.eachChannel(func(*Channel) {}) }
 
+// apply handles the deadlines that have come, and requests a tick for the earliest of the remaining ones.
 func (Tick) apply(s *step) {
 	if s.waitUntil != 0 && s.reachedOrWake(s.Start.Add(s.waitUntil)) {
 		s.waitUntil = 0
@@ -291,6 +311,7 @@ func (Tick) apply(s *step) {
 			s.dropBacklog(channel.ErrTimeout)
 		}
 	}
+
 	s.eachChannel(func(c *Channel) {
 		if j := c.pendingJoin(); j != nil {
 			j.tick(s)
@@ -299,5 +320,6 @@ func (Tick) apply(s *step) {
 		c.watchRights(s)
 		c.watchCursor(s)
 	})
+
 	s.watchSocket()
 }

@@ -37,6 +37,7 @@ func (s *step) renewBy() time.Time {
 	if s.identity == nil || s.Connect == ConnectOpen {
 		return time.Time{}
 	}
+
 	revoked := s.identity.connectToken.Revoked()
 	if revoked.IsZero() {
 		return revoked
@@ -52,6 +53,7 @@ func (s *step) watchSocket() {
 	if !s.banned && s.reachedOrWake(s.renewBy()) {
 		s.ban(grant.ErrExpired.Error())
 	}
+
 	if !s.gone() && s.reachedOrWake(s.who().login.Ends()) {
 		// A cookie arrives only with a handshake. The client usually has a newer one, so it stays online as in a move.
 		Move{}.apply(s)
@@ -59,8 +61,8 @@ func (s *step) watchSocket() {
 	}
 }
 
-// readmit lets a new token t take the place of the one that has admitted the socket, if that one is
-// revoked or the one that t replaces. It returns the reason if the socket cannot stay open with t.
+// readmit makes the new token t the socket's connect token, if the current one is revoked or is the token that t
+// replaces. It returns the reason if the socket cannot stay open with t.
 func (s *step) readmit(replaced, t *rights.Token) error {
 	old := s.who().connectToken
 	if old == nil {
@@ -70,6 +72,7 @@ func (s *step) readmit(replaced, t *rights.Token) error {
 	if unaffected {
 		return nil
 	}
+
 	var err error
 	switch {
 	case old.User() != "" && old.User() != t.User():
@@ -79,6 +82,8 @@ func (s *step) readmit(replaced, t *rights.Token) error {
 	default:
 		s.identity.connectToken = t
 	}
+
+	// An unsuitable token does no harm while the old one still allows the connection.
 	if !s.mustRenew() {
 		return nil
 	}

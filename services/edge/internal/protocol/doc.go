@@ -3,6 +3,14 @@
 // A [Client] is a state machine. [Client.Step] takes one event, an [Input], and returns [Effects]. The package
 // has no lock, clock, timer or goroutine, so a test can try every order of events.
 //
+// Each input has a method apply, in the file of its subject. A message of the client enters in waiting.go. A join
+// continues in join_start.go, join.go and join_reply.go, and a push in push.go and push_handler.go.
+//
+// # Time
+//
+// There is no list of timers. Code that finds a deadline in the future requests a [Tick], and each tick checks the
+// deadlines again. Methods whose names begin with "watch" or contain "wake" can make such a request.
+//
 // # Waiting
 //
 // There is one way to wait. A channel that waits for a token, a router, a handler or a history is

@@ -21,7 +21,7 @@ import (
 //	kick     a backend closes the channel       phx_close              emptied  LeftKicked
 //	crash    an invalid push, a failed handler  phx_error              refused  LeftCrashed
 //	expire   a token, decision or rule ends     phx_error              refused  LeftExpired
-//	replace  a Supabase token lacks the right   system, phx_close      refused  LeftExpired
+//	end      a Supabase token lacks the right   system, phx_close      refused  LeftExpired
 //	lose     broadcasts may be missing          phx_error              handled  LeftLost
 //	Closed   the socket has closed              nothing                handled  LeftClosed
 //	ban      a backend or a revoked token       close frame with 1001  dropped  LeftKicked
@@ -48,8 +48,11 @@ func (c *Channel) detach(s *step, why LeaveReason, last ...wsframe.Frame) {
 	if c.phase != joined {
 		return
 	}
+
 	c.phase = detached
 	c.setLeaveReason(why)
+
+	// Deliveries stop first, so that no broadcast follows phx_close or phx_error.
 	s.do(Unsubscribe{c})
 	s.send(last...)
 	c.unlist(s, why)
@@ -61,10 +64,12 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 	if c.phase == ended {
 		return false
 	}
+
 	c.detach(s, why, last...)
 	if c.phase == detached && c.ns.Push == namespace.PushHandler {
 		c.discardUntilJoin(s)
 	}
+
 	c.phase = ended
 	c.setLeaveReason(why)
 	c.leaveHandler(s)
@@ -78,8 +83,8 @@ func (c *Channel) reportEnding(s *step, why LeaveReason, reason string) {
 	}
 }
 
-// discardUntilJoin removes the messages that wait for the handler. As in Phoenix, the end of the
-// channel is their only reply.
+// discardUntilJoin removes the messages that wait for the handler. As in Phoenix, the end of the channel is their only
+// reply. A join and the messages behind it stay, because they belong to the next channel.
 func (c *Channel) discardUntilJoin(s *step) {
 	for len(c.waiting()) > 0 && !isJoin(c.waiting()[0]) {
 		s.do(unreplied)
@@ -90,6 +95,7 @@ func (c *Channel) discardUntilJoin(s *step) {
 	}
 }
 
+// setLeaveReason keeps the reason for the handler. It also drops the replay, because the client receives nothing more.
 func (c *Channel) setLeaveReason(why LeaveReason) {
 	if c.extra != nil {
 		c.extra.leaveReason = uint8(why) //nolint:gosec // a constant
@@ -124,18 +130,22 @@ func (c *Channel) leaveHandler(s *step) {
 	}
 }
 
+// leave handles phx_leave.
 func (c *Channel) leave(s *step, m phx.Message) {
+	// end sends its frames only to a joined channel, but the client of a detached one needs a reply too.
 	if c.phase == detached {
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	}
+
 	c.reportEnding(s, LeftByClient, "")
 	c.noteLeave(s)
 	c.end(s, LeftByClient, c.version.OK(c.ref, m.Ref, m.Topic), c.version.Close(c.joinRef(), m.Topic, ""))
 }
 
-// close ends the channel without a rejoin. The reason may be empty.
+// close ends the channel without a rejoin, and reports whether it had not ended before. The reason may be empty.
 func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 	c.reportEnding(s, why, reason)
+
 	topic := phx.Text(c.Name())
 	if reason == "" || !s.CloseReasonEvent {
 		return c.end(s, why, c.version.Close(c.joinRef(), topic, reason))
@@ -152,7 +162,9 @@ func (c *Channel) fail(s *step, why LeaveReason, outcome Outcome, err error, rea
 	if !endedNow {
 		return
 	}
+
 	s.do(outcome)
+	// A channel that was detached on an open socket has had its phx_error already.
 	if live || s.gone() {
 		s.sendResult(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason), err)
 		c.reconnect(s, why)
@@ -193,6 +205,7 @@ func (c *Channel) reconnect(s *step, why LeaveReason) {
 	if s.gone() {
 		return
 	}
+
 	clientNeedsReconnect := why == LeftLost && c.options().Reconnects
 	if s.CloseOnError || clientNeedsReconnect {
 		s.do(Close{wsframe.CodeRestart, channel.ErrUnavailable.Error()})
@@ -204,6 +217,7 @@ func (e TopicLost) apply(s *step) {
 		j.lost = true
 		return
 	}
+
 	e.Channel.lose(s)
 	s.advance(e.Channel)
 }
@@ -215,19 +229,24 @@ func (e Move) apply(s *step) {
 	}
 }
 
+// apply only detaches the channels, so that a push is not lost if its client closes the socket right after it.
 func (Closed) apply(s *step) {
 	if s.closed {
 		return
 	}
+
 	s.closed = true
 	s.waitUntil = 0
 	s.do(Vacate{Returns: s.moving})
+
 	s.eachChannel(func(c *Channel) {
 		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
 		}
 		c.detach(s, LeftClosed)
 	})
+
+	// A slow handler must not keep the memory of a closed socket for ever.
 	if s.Backlog() > 0 {
 		s.waitUntil = s.wakeAfter(FinishTime).Sub(s.Start)
 	}
@@ -238,6 +257,7 @@ func (k Kick) apply(s *step) {
 		s.ban(k.Reason)
 		return
 	}
+
 	s.eachChannel(func(c *Channel) {
 		switch j := c.pendingJoin(); {
 		case j != nil:
@@ -270,10 +290,12 @@ func (k Kick) matches(s *step, c *Channel) bool {
 	return k.User == "" || k.User == s.userOf(c)
 }
 
+// covers reports whether the topic of the kick includes the channel, whoever its user is.
 func (k Kick) covers(c *Channel) bool {
 	if k.Topic == "" || k.Topic == c.topic || k.Topic == c.Name() {
 		return true
 	}
+
 	prefix, isPrefix := strings.CutSuffix(k.Topic, "*")
 	return isPrefix && strings.HasPrefix(c.topic, prefix)
 }
@@ -282,6 +304,7 @@ func (k Kick) covers(c *Channel) bool {
 // end, too.
 func (c *Channel) kick(s *step, reason string) {
 	c.close(s, LeftKicked, reason)
+
 	for len(c.waiting()) > 0 {
 		m := s.dequeue(c)
 		switch eventOf(m.Message) {
@@ -302,11 +325,13 @@ func (s *step) ban(reason string) {
 	s.do(Close{wsframe.CodeGoingAway, reason})
 	s.banned = true
 	s.moving = false
+
 	s.eachChannel(func(c *Channel) {
 		for len(c.waiting()) > 0 {
 			s.dequeue(c)
 			s.do(unreplied)
 		}
+
 		if j := c.pendingJoin(); j != nil {
 			j.disconnect(s)
 		} else {

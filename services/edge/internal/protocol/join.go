@@ -39,7 +39,14 @@ const (
 // maxKicks limits the kicks that a join remembers until it knows its user.
 const maxKicks = 1024
 
-// join is a join without a reply.
+// join is a join in progress. It belongs to its channel, which is busy until [join.finish] removes the join.
+//
+// Each [stage] waits for the result of one effect, or for a deadline. The result is stored here, and [join.nextStage]
+// chooses the next stage. Only a topic without the expected history makes a join go back, to subscribe again.
+//
+// A kick of the channel, the end of a right and the loss of the topic do not interrupt a stage. The join records them,
+// and applies them with its reply. It ends in [join.admit], in [join.sendRejection], or without a reply if it is
+// abandoned.
 type join struct {
 	JoinRequest
 	channel    *Channel
@@ -70,14 +77,16 @@ type join struct {
 
 	// What has happened in the meantime.
 	kicked        *Kick
-	deferredKicks []unique.Handle[Kick] // These wait until the user is known. They are interned, because all joins get the same.
+	deferredKicks []unique.Handle[Kick] // kept until the user is known; interned, as all joins get the same
 	revoked       error                 // why the right of the client has ended
-	lost          bool
+	lost          bool                  // the hub has lost the topic, or deferredKicks has overflowed
 }
 
+// subscribe enters the stage at, which is takingOver or subscribing. replaces is nil for the latter.
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.stage = at
 	j.subscribed = true
+
 	j.subscription = Subscribe{
 		Channel:       j.channel,
 		Replaces:      replaces,
@@ -90,6 +99,7 @@ func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 		Earlier:       j.Resume.Earlier,
 	}
 	s.do(&j.subscription)
+
 	if j.OwnerWait > 0 {
 		j.deadline = s.wakeAfter(j.OwnerWait)
 	}
@@ -99,6 +109,8 @@ func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 func (j *join) nextStage(s *step) {
 	c := j.channel
 	j.deadline = time.Time{}
+
+	// The rules come first, so that a client without the right causes no read and no call of the handler.
 	if j.stage < verifying && !j.abandoned(s) {
 		waits := j.startVerifying(s)
 		if waits {
@@ -111,6 +123,7 @@ func (j *join) nextStage(s *step) {
 			return
 		}
 	}
+
 	byHandler := c.ns.Join == namespace.JoinHandler
 	reads := j.Resume.needed() && !s.closed
 	headSuffices := byHandler && !j.Resume.wantsPast()
@@ -150,17 +163,20 @@ func (j *join) leaveReason(s *step, otherwise LeaveReason) LeaveReason {
 	return otherwise
 }
 
-// startVerifying reports whether the join has a token to wait for.
+// startVerifying requests the check of the token in the parameters, if the rules use it. It reports whether the join
+// now waits for the result.
 func (j *join) startVerifying(s *step) bool {
 	c := j.channel
 	if c.extra == nil {
 		return false
 	}
+
 	token := s.dialect(c.ns).JoinToken(j.params.json())
 	c.extra.checksum = checksum(token)
 	if token == "" || !s.Tokens || !c.rules(s).UsesClaims() {
 		return false
 	}
+
 	j.stage = verifying
 	s.do(Verify{c, token})
 	return true
@@ -173,9 +189,11 @@ func (j *join) authorize(s *step) bool {
 	if c.extra == nil {
 		return true
 	}
+
 	if c.extra.token == nil {
 		c.extra.token = s.who().token
 	}
+
 	err := cmp.Or(s.checkToken(c.extra.token), c.rules(s).MayJoin(c.extra.token, j.tokenErr, s.Now))
 	if err == nil && c.ns.Join != namespace.JoinHandler { // a handler can still name the user
 		err = c.checkUser(s)
@@ -187,6 +205,7 @@ func (j *join) authorize(s *step) bool {
 		j.refuse(s, JoinUnauthorized, err)
 		return false
 	}
+
 	j.pushOnly = c.rules(s).PushOnly(c.extra.token)
 	if j.pushOnly {
 		j.Resume = Resume{}
@@ -201,9 +220,11 @@ func (j *join) updateUser(s *step, before string) {
 	if user == before {
 		return
 	}
+
 	if j.subscribed {
 		s.do(Identify{j.channel, user})
 	}
+
 	for _, kept := range j.deferredKicks {
 		switch k := kept.Value(); {
 		case k.User != user:
@@ -230,6 +251,7 @@ func (j *join) kick(s *step, k Kick) {
 	case len(j.deferredKicks) < maxKicks:
 		j.deferredKicks = append(j.deferredKicks, unique.Make(k))
 	default:
+		// A forgotten kick could let a banned user in, so the client has to join again.
 		j.lost = true
 	}
 }
@@ -240,6 +262,7 @@ func (j *join) disconnect(s *step) {
 	if j.replaced != nil {
 		j.replaced.unlist(s, j.leaveReason(s, LeftClosed))
 	}
+
 	switch j.stage {
 	case started, verifying, calling, opening: // their results matter
 	case takingOver, subscribing, readingHead, reading:
@@ -251,10 +274,12 @@ func (j *join) disconnect(s *step) {
 	}
 }
 
+// tick ends a join whose stage has passed its deadline: the delay of a rejection, or the wait for the topic's owner.
 func (j *join) tick(s *step) {
 	if !s.reachedOrWake(j.deadline) {
 		return
 	}
+
 	if j.stage == delaying {
 		j.sendRejection(s)
 	} else {
@@ -282,6 +307,8 @@ func (e Subscribed) apply(s *step) {
 	s.advance(e.Channel)
 }
 
+// handleVerified stores the result of [Verify]. An error does not end the join yet, because the rules may need no
+// token.
 func (j *join) handleVerified(s *step, e Verified) {
 	before := s.userOf(j.channel)
 	j.channel.extra.token = j.channel.sharedToken(s, s.who().login.Over(e.Grant))
@@ -289,6 +316,7 @@ func (j *join) handleVerified(s *step, e Verified) {
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.channel.rules(s).Open() { // a reload can add the first keys
 		j.channel.keepSpare(s, s.dialect(j.channel.ns).JoinToken(j.params.json()))
 	}
+
 	j.updateUser(s, before)
 	j.nextStage(s)
 }
@@ -297,12 +325,16 @@ func (e JoinReplied) apply(s *step) {
 	c := e.Channel
 	j := c.pendingJoin()
 	r := e.Response
+
 	before := s.userOf(c)
 	j.response = r
 	c.extra.user = r.User
 	c.extra.assigns = r.Assigns
+
+	// A handler that has accepted the join gets a Leave, even if the edge still rejects it.
 	accepted := e.Err == nil && !r.Refused
 	c.extra.owesLeave = accepted
+
 	wrongUser := c.checkUser(s)
 	switch {
 	case accepted && wrongUser != nil && !j.abandoned(s):
@@ -323,12 +355,16 @@ func (e JoinReplied) apply(s *step) {
 	default:
 		j.refuseForHandler(s)
 	}
+
 	s.advance(c)
 }
 
+// handlePage continues a join in the stage readingHead or reading.
 func (j *join) handlePage(s *step, e Page) {
 	switch {
-	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil: // the router reloads earlier or later, so the join has no cursor
+	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil:
+		// Edges and routers reload at different times, so the owner may have no history. The join goes on without a
+		// cursor.
 		j.awaitsHistory = j.Resume.resumes()
 		j.Resume = Resume{}
 		j.Format.Cursor = false

@@ -27,10 +27,12 @@ func (j *join) accept(s *step) {
 		j.refuse(s, JoinUnauthorized, err)
 		return
 	}
+
 	live := GoLive{CatchUp: CatchUp{Channel: c}}
 	if j.Resume.needed() && !s.closed {
 		live = j.startReplay(s)
 	}
+
 	var err error
 	live.Frames, err = j.encode(s, live.Start)
 	switch {
@@ -65,6 +67,7 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	err := errors.Join(
 		replyErr, pushesErr, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key),
 	)
+
 	j.entry = j.response.Presence
 	p := &c.ns.Presence
 	edgeBuildsEntry := p.Enabled() && p.Key != namespace.KeyHandler
@@ -72,7 +75,9 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 		listed := c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s))
 		j.entry, err = rights.PresenceOf(p, j.params.json(), listed, s.Now)
 	}
+
 	frames := append(j.withOldClose(reply), pushes...)
+	// A client that checks its user must learn the channel's user before it receives any data.
 	if user := s.userOf(c); s.who().expected != nil && user != s.User() {
 		frames = slices.Insert(frames, 0, c.Notice(rights.EventUser, userPayload(user)))
 	}
@@ -89,6 +94,7 @@ func (j *join) encodeReply(s *step, response Payload, start channel.Position) (w
 	if err == nil && j.Resume.resumes() && start.Epoch != 0 {
 		response, err = j.withCursor(s, response, start)
 	}
+
 	switch {
 	case err != nil:
 		return wsframe.Frame{}, err
@@ -98,6 +104,7 @@ func (j *join) encodeReply(s *step, response Payload, start channel.Position) (w
 	return c.encodeReply(c.joinRef(), j.ref, j.topic, Reply{Payload: response})
 }
 
+// withOldClose returns the reply, followed by the phx_close of the replaced channel, if any. Phoenix has this order.
 func (j *join) withOldClose(reply wsframe.Frame) []wsframe.Frame {
 	if j.replaced == nil {
 		return []wsframe.Frame{reply}
@@ -113,6 +120,7 @@ func (j *join) replyKicked(s *step) {
 	j.admit(s, joined)
 }
 
+// apply ends the stage opening. After an error, the reply has not been sent, so the join can still be rejected.
 func (e Opened) apply(s *step) {
 	c, j := e.Channel, e.Channel.pendingJoin()
 	switch {
@@ -129,6 +137,7 @@ func (e Opened) apply(s *step) {
 	default:
 		j.fail(s, e.Err)
 	}
+
 	s.advance(c)
 }
 
@@ -140,11 +149,13 @@ func (j *join) admit(s *step, p phase) {
 	if p == joined && j.kicked == nil && j.revoked == nil {
 		c.list(s, j.entry)
 	}
+
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
 	c.reportLoose(s)
 	c.reportNeededClaims(s, true)
 	j.finish(s, JoinedOK, nil)
+
 	switch {
 	case s.banned:
 		c.end(s, LeftKicked)
@@ -155,6 +166,7 @@ func (j *join) admit(s *step, p phase) {
 	case j.lost:
 		c.lose(s)
 	}
+
 	c.watchRights(s)
 	c.watchCursor(s)
 }
@@ -176,6 +188,7 @@ func (j *join) finish(s *step, outcome Outcome, err error) {
 	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
 		j.channel.work = &work{queue: rest.queue}
 	}
+
 	s.endSpan(&j.span, j.channel, outcome, err)
 	if j.replaced != nil {
 		j.replaced.unlist(s, LeftReplaced)
@@ -194,6 +207,7 @@ func (j *join) refuse(s *step, outcome Outcome, err error) {
 	j.reject(s, Reason(err), rejection{j.refusal(err), err, outcome})
 }
 
+// refuseForHandler passes the handler's own error reply on to the client.
 func (j *join) refuseForHandler(s *step) {
 	reply := Reply{Status: phx.StatusError, Payload: j.response.Reply.Payload}
 	f, err := j.channel.encodeReply(j.channel.joinRef(), j.ref, j.topic, reply)
@@ -213,19 +227,22 @@ func (j *join) reject(s *step, logged string, r rejection) {
 	j.rejectAfter(s, logged, r, delay)
 }
 
-// rejectAfter is reject for any delay, which only the messages for this topic wait for.
+// rejectAfter logs the reason, and sends the rejection after the delay. Only the messages for this topic wait for it.
 func (j *join) rejectAfter(s *step, logged string, r rejection, delay time.Duration) {
 	j.releaseParams(s)
+
 	detail := Reason(r.err)
 	if detail == logged {
 		detail = ""
 	}
 	s.do(Rejected{j.channel.topic, cmp.Or(s.userOf(j.channel), grant.UserOf(j.tokenErr)), logged, detail})
+
 	s.do(Unsubscribe{j.channel})
 	j.stage = delaying
 	j.rejection = &r
 	j.deadline = time.Time{}
 	j.page = nil
+
 	if delay > 0 {
 		j.deadline = s.wakeAfter(delay)
 	} else {
@@ -253,6 +270,7 @@ func (j *join) sendRejection(s *step) {
 	s.do(r.outcome)
 	s.sendResult(frames[0], r.err)
 	s.send(frames[1:]...)
+
 	j.finish(s, r.outcome, r.err)
 	switch r.outcome {
 	case JoinFailed:
@@ -263,6 +281,8 @@ func (j *join) sendRejection(s *step) {
 	default:
 		c.end(s, LeftCrashed)
 	}
+
+	// The kick also covers the joins that wait in the queue.
 	if j.kicked != nil {
 		c.kick(s, j.kicked.Reason)
 	}

@@ -14,11 +14,13 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
-// startJoin returns the channel of the topic afterwards. old is the current one, or nil.
+// startJoin handles a phx_join whose turn has come. old is the current channel of the topic, or nil. The result is the
+// channel of the topic afterwards, which is still old if the join is rejected before its first stage.
 func startJoin(s *step, old *Channel, waited message) *Channel {
 	if s.closed && len(old.waiting()) == 0 {
 		return old // nobody needs the channel
 	}
+
 	m := waited.Message
 	name, _ := m.Topic.Text()
 	a := attempt{name: JoinSpan, topic: name, wait: s.waitOf(waited)}
@@ -29,6 +31,7 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		s.sendResult(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
 		return old
 	}
+
 	ns := s.Namespaces.Of(name)
 	params := Payload{m.Payload, m.Binary}
 	r, outcome, err := readJoin(s, old, ns, name, params)
@@ -43,28 +46,36 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		}
 		return old
 	}
+
 	c := newChannel(s, ns, r, m)
 	j := &join{JoinRequest: r, channel: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
 	c.work = &j.work
 	c.work.join = j
 	if c.extra != nil {
+		// The payload of a frame is valid only during this step, but later stages need it.
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
 		s.pendingBytes += int32(len(m.Payload)) //nolint:gosec // of one frame
 	}
+
 	j.span.Facts.Since = r.Resume.Since
 	a.topic = c.topic
 	s.beginSpan(&j.span, a)
+
 	if old == nil {
 		s.channels = append(s.channels, c)
 	} else {
 		j.replace(s, old)
 	}
+
+	// A join that takes over a subscription waits for [Subscribed] first.
 	if j.stage == started {
 		j.nextStage(s)
 	}
 	return c
 }
 
+// readJoin checks the topic and the limit of channels, and lets the dialect read the join. The outcome applies only
+// with an error.
 func readJoin(
 	s *step, old *Channel, ns *namespace.Namespace, name string, params Payload,
 ) (JoinRequest, Outcome, error) {
@@ -74,6 +85,7 @@ func readJoin(
 			others++
 		}
 	}
+
 	switch {
 	case len(name) > channel.MaxTopicLen:
 		tooLong := rights.Error(fmt.Sprintf("topic is longer than the limit of %d bytes", channel.MaxTopicLen))
@@ -83,6 +95,7 @@ func readJoin(
 	case others >= s.Limits.Channels:
 		return JoinRequest{}, TooManyChannels, rights.Error("too many channels joined")
 	}
+
 	r, err := s.dialect(ns).Join(ns, name, params, hub.Format{Version: s.version, Deflate: s.deflate})
 	return r, JoinRefused, err
 }
@@ -92,6 +105,7 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 	if c.topic != r.Topic {
 		c.topic = strings.Clone(r.Topic)
 	}
+
 	if m.JoinRef == phx.Null {
 		c.ref = m.Ref
 		c.traits = anonymous
@@ -104,11 +118,14 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 		c.traits |= rejoined
 	}
 	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
+
 	usesClaims := c.rules(s).UsesClaims()
 	needsExtra := r.Options != (Options{}) || usesClaims || ns.Presence.Enabled() || r.Resume.needed()
 	if needsExtra {
 		c.extra = &extra{options: r.Options}
 	}
+
+	// A JSON Web Token begins with eyJ. Searching for that avoids parsing the parameters of every plain join.
 	mayHaveUnusedToken := !usesClaims && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`))
 	if mayHaveUnusedToken {
 		c.keepSpare(s, s.dialect(ns).JoinToken(m.Payload))
@@ -122,11 +139,14 @@ func (j *join) replace(s *step, old *Channel) {
 	s.channels[slices.Index(s.channels, old)] = j.channel
 	j.channel.work.queue = old.waiting()
 	old.work = nil
+
 	if old.phase != joined {
 		old.end(s, old.leaveReason())
 		old.leaveHandler(s)
 		return
 	}
+
+	// Setting the phase here makes end skip detach, which would remove the user from the presence list.
 	j.replaced = old
 	old.phase = detached
 	if old.topic == j.channel.topic {

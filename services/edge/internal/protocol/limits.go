@@ -9,13 +9,24 @@ import (
 
 // Limits are the limits of one connection.
 type Limits struct {
-	Channels     int           // maximum number of joined channels
-	Unanswered   int           // maximum number of messages that wait or have no reply; above it, the client is paused
-	Waiting      int           // maximum size of the joins in progress, the pushes at handlers, and the messages behind them, in bytes; above it, the client is paused
-	AllWaiting   int           // the same for all connections of the edge; above it, large messages are refused. 0 means no limit
-	Rate         int           // maximum number of frames per second, including messages, with bursts of twice that number; faster clients are read more slowly. 0 means no limit
-	RefusalDelay time.Duration // delay of the error after a token or a handler rejected a join; other messages of the client wait, too
-	Grace        time.Duration // time between the expiry of a token and the end of its channels
+	// Channels is the maximum number of joined channels.
+	Channels int
+	// Unanswered is the number of messages that may wait or have no reply before the client is paused.
+	Unanswered int
+	// Waiting is the number of bytes at which the client is paused. It covers the joins in progress, the pushes at
+	// handlers, and the messages behind them.
+	Waiting int
+	// AllWaiting limits these bytes for all connections of the edge. Above it, large messages are refused. 0 means no
+	// limit.
+	AllWaiting int
+	// Rate is the maximum number of frames per second, including messages, with bursts of twice that number. Faster
+	// clients are read more slowly. 0 means no limit.
+	Rate int
+	// RefusalDelay delays the error after a token or a handler has rejected a join. Other messages of the client wait,
+	// too.
+	RefusalDelay time.Duration
+	// Grace is the time between the expiry of a token and the end of its channels.
+	Grace time.Duration
 }
 
 // Validate returns an error for each invalid limit.
@@ -35,7 +46,11 @@ func (l Limits) Validate() error {
 // FinishTime is the time for which the messages of a closed socket are still handled.
 const FinishTime = 30 * time.Second
 
-// intake says how the edge reads a client.
+// intake is the state of the backpressure on a client.
+//
+// A backlog takes the client from flowing to throttled. That pause also holds up its heartbeats, so it ends at
+// [step.pauseEnd], and the client is shedding. It is throttled again if that time moves into the future, and blocked
+// if [step.shedIfFull] finds it at its ceiling. Every state returns to flowing when the backlog has shrunk.
 type intake uint8
 
 const (
@@ -62,12 +77,16 @@ func (s *step) throttle() {
 	if wasBacklogged {
 		backlogged = int(s.pending) > s.Limits.Unanswered/2 || int(s.pendingBytes) > s.Limits.Waiting/2
 	}
-	if s.Crowded && s.Waiting() > crowdedBytes/2 && s.pending > 1 { // small messages wait in the client instead of being refused
+	// A crowded edge pauses early, so that small messages wait in the client instead of being refused.
+	if s.Crowded && s.Waiting() > crowdedBytes/2 && s.pending > 1 {
 		backlogged = true
 	}
+
 	if backlogged != wasBacklogged {
 		p := s.ensurePauses()
 		now := s.Now.Sub(s.Start)
+		// One formula serves both directions. A new pause is shorter by the time that is not regained yet, and after a
+		// pause, the time that was not used need not be regained.
 		p.budgetAt = now + maxThrottle - max(p.budgetAt-now, 0)
 		s.intake = flowing
 		if backlogged {
@@ -75,6 +94,7 @@ func (s *step) throttle() {
 			s.do(Limited{Limit: steps.PushBacklog})
 		}
 	}
+
 	dependsOnTime := s.intake == throttled || s.intake == shedding
 	if dependsOnTime && !s.closed {
 		s.intake = throttled
@@ -84,14 +104,16 @@ func (s *step) throttle() {
 	}
 }
 
-// pauseEnd returns when the edge reads on behind a backlog. A pause can thus begin again when the room ends.
+// pauseEnd returns when the edge resumes reading a client that still has a backlog. The time is later while memory is
+// short, so a pause that has ended can begin again.
 func (s *step) pauseEnd() time.Time {
 	latest := s.Start.Add(s.ensurePauses().budgetAt)
 	switch {
 	case s.Tight:
 		return latest
 	case s.Waiting() >= s.burstBytes():
-		return latest.Add(-time.Second) // The work of this second is in the edge, and other channels need it.
+		// The edge holds enough of the backlog for the last second, and the other channels need that time.
+		return latest.Add(-time.Second)
 	default:
 		return latest.Add(usualThrottle - maxThrottle)
 	}
@@ -112,6 +134,7 @@ func (s *step) holdsLargeJoins() bool {
 	return all-largest >= s.Limits.Waiting
 }
 
+// full reports whether the client has reached one of its limits for pending messages.
 func (s *step) full() bool {
 	return int(s.pending) >= s.Limits.Unanswered || int(s.pendingBytes) >= s.Limits.Waiting
 }
@@ -129,6 +152,7 @@ func (s *step) pace() {
 	if s.Limits.Rate == 0 {
 		return
 	}
+
 	now := s.Now.Sub(s.Start)
 	s.bucketEmptyAt = max(s.bucketEmptyAt, now) + time.Second/time.Duration(s.Limits.Rate)
 	if ahead := s.bucketEmptyAt - now - burst; ahead > 0 && !s.paused() {
@@ -138,6 +162,7 @@ func (s *step) pace() {
 	}
 }
 
+// pauseFor stops the reading for at least d. It never shortens a pause.
 func (s *step) pauseFor(d time.Duration) {
 	if !s.closed {
 		s.waitUntil = max(s.waitUntil, s.wakeAfter(d).Sub(s.Start))

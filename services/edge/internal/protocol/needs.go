@@ -10,7 +10,8 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
-// ClaimChecked is an effect for operators. It says whether a client has a claim that no client has had so far.
+// ClaimChecked is an effect for operators. It reveals a rule that needs a claim which the app never issues, such as a
+// misspelled one. It says whether a client has a needed claim that no client has had so far.
 type ClaimChecked struct {
 	Claim steps.Claim
 	Found bool
@@ -34,6 +35,7 @@ func (e ClaimChecked) Explain() string {
 			break
 		}
 	}
+
 	text := fmt.Sprintf(e.use.Effect(), e.topics)
 	if len(names) == 0 {
 		return text + "; the latest client had no claims"
@@ -41,8 +43,9 @@ func (e ClaimChecked) Explain() string {
 	return text + "; the latest client had " + strings.Join(names, ", ")
 }
 
-// reportNeededClaims reports the open claims of the channel's rules. A guest says nothing about them. For a rejected join,
-// only the claims in the topics count, because a handler had no chance to name the user.
+// reportNeededClaims reports whether the client has the claims that the channel's rules need, and that no client has
+// had so far. A guest is no evidence either way. For a rejected join, only the claims in the topics count, because a
+// handler had no chance to name the user.
 func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 	t := c.token()
 	user := s.userOf(c)
@@ -52,15 +55,18 @@ func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 	if t == nil && user == "" {
 		return
 	}
+
 	for need := range c.rules(s).Needs {
 		claim := steps.Claim{Kind: steps.PlainClaim, Name: need.Claim}
 		if need.Claim == grant.UserClaim {
 			claim = steps.Claim{Kind: steps.UserClaim}
 		}
+
 		counts := admitted || need.Use == rights.InTopics
 		if !s.Claims.Open(claim) || !counts {
 			continue
 		}
+
 		if has, lacks := need.Check(t, user); has || lacks {
 			s.do(ClaimChecked{claim, has, need.Use, c.ns.Topics, t.Claims()})
 		}

@@ -18,7 +18,7 @@ const (
 	broadcastFailed                 // broadcast of a handler that the mesh did not accept
 	unmatchedTopic                  // message for a topic that is not joined
 	TooManyChannels                 // join above the limit
-	staleRef                        // dropped without a reply: the message is for an earlier channel, or for one that is leaving
+	staleRef                        // dropped without a reply: it is for an earlier channel, or one that is leaving
 	crashed                         // push that is invalid, or whose handler failed: the channel was closed
 	channelLost                     // channel ended because the mesh lost its topic
 	stopped                         // channel ended by its handler

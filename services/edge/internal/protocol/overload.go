@@ -61,9 +61,9 @@ func (s *step) fits(c *Channel, m message) bool {
 		return s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes
 	case s.intake < shedding || s.Now.Before(s.pauseEnd()): // a pause follows if necessary
 		return true
-	case isStale(queue, m.arrived) && s.full():
+	case isStale(queue, m.arrived) && s.full(): // more messages would only wait until their client gives up
 		return false
-	case !exceeds(queue, crowdedBytes):
+	case !exceeds(queue, crowdedBytes): // this channel has no backlog, so it may use the reserve
 		return s.Waiting() < s.ceiling()
 	case s.Tight:
 		return s.Waiting() < burstFactor*s.Limits.Waiting
@@ -85,13 +85,14 @@ func exceeds(queue []message, bytes int) bool {
 	return bytes < 0
 }
 
-// shedIfFull drops the payload of a message that would have to wait while there is no room for it.
-// The rest keeps its place, so that no later push overtakes its refusal. c may be nil. It reports
-// false if it has closed the socket instead.
+// shedIfFull drops the payload of a message that would have to wait while there is no room for it. The rest of the
+// message keeps its place, so that no later push overtakes its refusal. c may be nil. The result is false if the
+// method has closed the socket instead.
 func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 	if s.fits(c, *m) {
 		return true
 	}
+
 	ns := s.Namespaces.Of(topic)
 	hasWork := c != nil && c.work != nil
 	hasHandler := ns != nil && ns.CallsHandler()
@@ -99,12 +100,16 @@ func (s *step) shedIfFull(c *Channel, topic string, m *message) bool {
 	if !waits {
 		return true
 	}
+
+	// The key stays, because the refusal of such a push must also fail the pushes that depend on it. A leave needs no
+	// payload, so it is still executed.
 	var key []byte
 	if isPush(*m) && !m.Binary {
 		key = pushkey.Only(m.Payload)
 	}
 	m.Payload = key
 	m.shed = eventOf(m.Message) != channel.EventLeave
+
 	atCeiling := s.intake == shedding && s.Waiting() >= s.ceiling()
 	if atCeiling && len(c.waiting()) > 0 && !c.refusesAtOnce(*m) {
 		s.intake = blocked
@@ -126,6 +131,7 @@ func (c *Channel) refusesAtOnce(m message) bool {
 	if !forJoinedChannel || !isPush(m) {
 		return false
 	}
+
 	_, _, keyed := pushkey.Parse(termText(m.Ref))
 	return !keyed && m.Payload == nil
 }
@@ -139,6 +145,7 @@ func refusalOf(v phx.Version, joinRef, ref, topic phx.Term, err error) wsframe.F
 	if wait <= 0 {
 		return v.Refusal(joinRef, ref, topic, Reason(err))
 	}
+
 	f, _ := v.Reply(phx.Reply{ // never fails for text
 		JoinRef: joinRef, Ref: ref, Topic: topic, Status: phx.StatusError, Response: backoff.Reason(Reason(err), wait),
 	})
@@ -152,6 +159,7 @@ func (j *join) postpone(s *step, wait time.Duration) {
 	if !s.gone() && s.version != phx.Stream { // a stream waits by itself
 		hold = backoff.Hold(wait-backoff.Least, cmp.Or(j.OwnerWait, backoff.Patience)-j.age(s))
 	}
+
 	err := congestion.RefusalError{RetryAfter: wait - hold}
 	j.rejectAfter(s, Reason(err), rejection{j.refusal(err), err, JoinRefused}, hold)
 }
@@ -165,6 +173,7 @@ func (j *join) givenUp(s *step) bool {
 	if len(j.channel.waiting()) == 0 || j.age(s) < staleJoin {
 		return false
 	}
+
 	next := j.channel.waiting()[0]
 	if isJoin(next) {
 		return true

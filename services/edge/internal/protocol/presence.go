@@ -23,6 +23,7 @@ func (c *Channel) list(s *step, entry *Presence) {
 		c.rememberEntry(entry)
 		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
 	}
+
 	user := s.userOf(c)
 	if entry != nil {
 		user = cmp.Or(user, entry.Key)
@@ -63,11 +64,14 @@ func (c *Channel) renewEntry(s *step, old *rights.Token) error {
 	if j != nil {
 		entry = j.entry
 	}
-	byHandler := p.Key == namespace.KeyHandler && c.extra.options.Key == "" // only a track adds claims to such an entry
+
+	// An entry from a handler has fields from claims only if the client tracks itself.
+	byHandler := p.Key == namespace.KeyHandler && c.extra.options.Key == ""
 	inList := entry != nil && entry.Meta != nil
 	if !inList || byHandler || !rights.ShowsClaims(p) {
 		return nil
 	}
+
 	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.token(), s.userOf(c)))
 	switch {
 	case err != nil:
@@ -86,11 +90,14 @@ type presenceChange struct {
 	watch   bool // add the entry even if the client does not receive the list yet, and start to send the list
 }
 
+// execute applies the change. It does nothing once the channel has left the list, so that the late response of a
+// handler cannot bring the user back.
 func (change presenceChange) execute(s *step, c *Channel) {
 	unchanged := change.track == nil && !change.untrack
 	if c.phase != joined || unchanged {
 		return
 	}
+
 	switch {
 	case c.extra.watching && change.untrack:
 		c.rememberEntry(nil)
@@ -117,6 +124,7 @@ func changeForUpdate(s *step, c *Channel, m phx.Message) (presenceChange, error)
 	case !m.Object:
 		return presenceChange{}, ErrNoFields
 	}
+
 	entry, err := rights.UpdatePresence(*c.extra.entry, allowed, m.Payload)
 	return presenceChange{track: entry}, err
 }
@@ -133,8 +141,10 @@ func changeForTrack(s *step, c *Channel, r PushRequest) (presenceChange, error) 
 	case !rights.IsObject(r.Meta):
 		return presenceChange{}, ErrNoFields
 	}
+
 	listed := c.rules(s).Listed(c.token(), s.userOf(c))
 	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, listed)}
+
 	serverChoosesKey := p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams)
 	switch {
 	case c.extra.entry != nil:

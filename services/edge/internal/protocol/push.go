@@ -22,15 +22,19 @@ const (
 	errEarlier     rights.Error = "earlier push failed"
 )
 
-// Push is a push without a result.
+// Push is a push without a result. Only the steps of its client change it. A push that cannot get its result at once
+// counts as pending until [Push.finish], and waits in one of two ways:
+//
+//   - A relayed push without a key counts in the relays of its channel. Later pushes do not wait for it.
+//   - A push with a key, a call of a handler or a new token is the work.push of its channel, and blocks the queue.
 type Push struct {
 	channel    *Channel
 	ref, topic phx.Term
-	quiet      bool  // the client wants no reply
-	keyed      bool  // the client repeats the push until it has a result
-	size       int32 // These bytes count towards the limit of waiting messages.
-	call       *call // nil unless a handler decides
-	renewal    *renewal
+	quiet      bool     // the client wants no reply
+	keyed      bool     // the client repeats the push until it has a result
+	size       int32    // These bytes count towards the limit of waiting messages.
+	call       *call    // nil unless a handler decides
+	renewal    *renewal // nil unless the push waits for the check of a token
 }
 
 // Span returns the span of a push to a handler, and otherwise nil.
@@ -56,15 +60,17 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	if !keyed && !m.Binary {
 		m.Payload, key, follows, keyed = pushkey.Take(m.Payload)
 	}
+
 	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
 	p := &Push{channel: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
 	a := attempt{PushSpan, c.topic, r.Event, key, s.waitOf(waited)}
+
 	earlierFailed := c.work != nil && c.work.keyFailed
 	invalidKey := key == "" || len(key) > pushkey.MaxLen
 	switch {
 	case c.replacementOverdue(s):
 		p.deny(s, a, PushFailed, channel.ErrUnavailable)
-	case keyed && follows && earlierFailed:
+	case keyed && follows && earlierFailed: // it would overtake the retry of the earlier push
 		p.deny(s, a, PushFailed, errEarlier)
 	case waited.shed:
 		p.deny(s, a, PushFailed, errShed())
@@ -92,11 +98,13 @@ func (c *Channel) replacementOverdue(s *step) bool {
 	return joinWaits && !s.Now.Before(c.work.replaceBy)
 }
 
-// decide applies the rules of the namespace to an event for other clients.
+// decide applies the rules of the namespace to an event for other clients, and then refuses, relays or executes it, or
+// calls the handler. It returns false, without any effect, if the push has to wait for earlier ones.
 func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 	c := p.channel
 	byHandler := c.ns.Push == namespace.PushHandler
 	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
+
 	var change presenceChange
 	err := cmp.Or(c.rules(s).MayPush(c.token()), r.Err)
 	invalid := channel.ValidateEvent(r.Event)
@@ -115,6 +123,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 	case !byHandler && !canRelay(&m, &b):
 		return p.crash(s, a, ErrNoFields)
 	}
+
 	switch {
 	case err != nil:
 		p.deny(s, a, pushDenied, err)
@@ -141,8 +150,8 @@ func canRelay(m *phx.Message, b *channel.Broadcast) bool {
 	return validPayload && b.Validate() == nil
 }
 
-// crash handles a push that would raise an exception in a Phoenix channel. A client that repeats
-// its pushes receives the reason instead.
+// crash handles a push that would raise an exception in a Phoenix channel. A client that repeats its pushes receives
+// the reason instead. crash returns false if the replies to earlier pushes have to be sent first.
 func (p *Push) crash(s *step, a attempt, why error) bool {
 	switch {
 	case p.keyed:
@@ -157,12 +166,14 @@ func (p *Push) crash(s *step, a attempt, why error) bool {
 	return true
 }
 
+// track executes a push that only changes the client's presence, or refuses it if err is set.
 func (p *Push) track(s *step, change presenceChange, err error) {
 	if err != nil {
 		s.do(PushRejected{Topic: p.channel.topic, Reason: Reason(err)})
 		p.refuse(s, pushDenied, err)
 		return
 	}
+
 	s.do(pushed)
 	s.do(PushWorked{p.channel})
 	change.execute(s, p.channel)
@@ -179,6 +190,7 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 		b.Key += pushkey.Content(b.Event, b.Payload, b.Binary)
 	}
 	classify(s, c.ns, &b, "")
+
 	b.Event = strings.Clone(b.Event) // otherwise a history in this process would keep the refs of the message
 	if c.ns.Sender == "" {
 		b.Payload = bytes.Clone(b.Payload)
@@ -190,6 +202,7 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 			return
 		}
 	}
+
 	s.do(pushed)
 	s.do(Publish{p, b, s.userOf(c), a.key, a.wait})
 	s.pending++
@@ -222,6 +235,7 @@ func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
 	if c.lostUser(s) {
 		return nil, grant.ErrExpired
 	}
+
 	sender := phx.Null
 	if user := c.trustedUser(s); user != "" {
 		sender = phx.Text(user)
@@ -250,6 +264,7 @@ func (e Published) apply(s *step) {
 func (p *Push) finish(s *step) {
 	s.pending--
 	s.pendingBytes -= p.size
+
 	if w := p.channel.work; w != nil && w.push == p {
 		w.push = nil
 	} else {
@@ -274,11 +289,14 @@ func (p *Push) refuse(s *step, outcome Outcome, err error) {
 // reply sends the result of the push, which reports the failure err unless that is nil.
 func (p *Push) reply(s *step, f wsframe.Frame, err error) {
 	c := p.channel
+	// The channel remembers whether the client will retry this push, so that its successors do not overtake it. A
+	// channel without work has no failure to clear, and needs no allocation.
 	repeats := err != nil && Temporary(Reason(err))
 	setsOrClearsFailure := repeats || c.work != nil
 	if p.keyed && setsOrClearsFailure {
 		c.ensureWork().keyFailed = repeats
 	}
+
 	switch {
 	case p.quiet:
 	case c.phase == joined:

@@ -19,9 +19,11 @@ import (
 //  1. [Push.callHandler] asks a router to call the handler. The channel's later messages wait from here on.
 //  2. [PushReplied] brings the result. A failure is answered at once, unless the handler still works on the push.
 //  3. [Push.respond] executes the response: it changes the channel, and sends the response's pushes to the client.
-//  4. [Push.handlePublished] sends the reply, once every broadcast has a result. Then [Push.endCall] lets the channel go on.
+//  4. [Push.handlePublished] sends the reply, once every broadcast has a result. Then [Push.endCall] lets the
+//     channel go on.
 
-// call is the state of such a push.
+// call is the state of a push that a handler decides about. It blocks the queue of its channel during all four steps,
+// so a channel has at most one.
 type call struct {
 	span Span
 	// key is the push's key as histories store it, and is empty if the push has none.
@@ -51,11 +53,14 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 	p.channel.ensureWork().push = p
 	s.pending++
 	s.pendingBytes += p.size
+
 	caller := p.channel.caller(s)
 	caller.Key, caller.ScopedKey = a.key, p.call.key
+
 	s.do(pushed)
 	p.call.span.Facts = Facts{Event: b.Event, Key: a.key}
 	s.beginSpan(p.Span(), a)
+
 	request := CallPush{p, p.channel.ns, caller, b.Event, termText(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
 	s.do(request)
 	if p.keyed {
@@ -114,6 +119,7 @@ func (p *Push) respond(s *step, r PushResponse) {
 		p.handlerCrashed(s, err)
 		return
 	}
+
 	if r.Assigns != nil {
 		c.extra.assigns = r.Assigns
 	}
@@ -121,25 +127,29 @@ func (p *Push) respond(s *step, r PushResponse) {
 	if c.phase == joined {
 		s.send(pushes...)
 	}
+
 	for _, b := range broadcasts {
 		s.do(Publish{p, b, s.userOf(c), call.span.Facts.Key, Wait{}})
 	}
+
 	call.stop, call.stopReason = r.Stop, r.StopReason
 	// The broadcasts that the router has published itself count as one more result, which is known already.
 	call.publishing = len(broadcasts) + 1
 	p.handlePublished(s, r.Failed)
 }
 
-// prepareReply encodes the reply, and returns the change of the client's presence.
+// prepareReply stores the encoded reply in the call, and returns the change of the client's presence. A change from
+// the handler takes precedence over the one that the client has requested.
 func (p *Push) prepareReply(r PushResponse) (change presenceChange, err error) {
 	call := p.call
 	change = presenceChange{track: r.Presence, untrack: r.Untrack}
 	if r.Reply == nil {
-		if p.keyed {
+		if p.keyed { // the client retries such a push until it has a reply
 			call.reply = p.ok()
 		}
 		return change, nil
 	}
+
 	switch {
 	case r.Reply.Status != "" && r.Reply.Status != phx.StatusOK:
 		call.rejection = rejectionIn(r.Reply.Payload)
@@ -168,10 +178,12 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 		if b.Key == "" && p.keyed {
 			b.Key = pushkey.Nth(p.call.key, earlier[b.Topic])
 		}
+
 		err = errors.Join(err, b.Validate())
 		if err != nil {
 			return nil, fmt.Errorf("broadcast: %w", err)
 		}
+
 		classify(s, s.Namespaces.Of(b.Topic), &b, f.LatestKey)
 		all[i] = b
 		earlier[b.Topic]++
@@ -179,8 +191,8 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 	return all, nil
 }
 
-// handlePublished replies when the last broadcast has a result, which is after this client has received
-// them.
+// handlePublished takes the result of one broadcast. It replies after the last one, so that the client receives the
+// broadcasts before the reply.
 func (p *Push) handlePublished(s *step, err error) {
 	c, call := p.channel, p.call
 	if err != nil {
@@ -191,18 +203,21 @@ func (p *Push) handlePublished(s *step, err error) {
 	if call.publishing > 0 {
 		return
 	}
+
 	switch {
 	case call.failure != nil: // ok would hide the loss
 		p.reply(s, c.version.Refusal(c.ref, p.ref, p.topic, Reason(call.failure)), call.failure)
 	case call.reply.Len() > 0:
 		p.reply(s, call.reply, call.rejection)
 	}
+
 	if call.stop {
 		endedNow := c.close(s, LeftStopped, call.stopReason)
 		if endedNow {
 			s.do(stopped)
 		}
 	}
+
 	if call.failure != nil {
 		p.endCall(s, broadcastFailed, call.failure)
 	} else {
@@ -226,6 +241,7 @@ func (p *Push) endCall(s *step, outcome Outcome, err error) {
 	default:
 		s.do(PushRejected{topic, event, Reason(err), ""})
 	}
+
 	s.endSpan(p.Span(), p.channel, outcome, err)
 	p.finish(s)
 }

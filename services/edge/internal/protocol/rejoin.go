@@ -21,14 +21,17 @@ type departure struct {
 	at    time.Duration // since Settings.Start
 }
 
-// noteLeave is called before the client leaves a channel.
+// noteLeave records the departure from a topic with a presence list. It must run before the channel ends, which clears
+// watching.
 func (c *Channel) noteLeave(s *step) {
 	if c.extra == nil || !c.extra.watching {
 		return
 	}
+
 	if s.identity == nil {
 		s.identity = new(identity)
 	}
+
 	left := s.pruneDepartures()
 	if len(left) >= s.Limits.Channels {
 		left = slices.Delete(left, 0, 1)
@@ -36,7 +39,7 @@ func (c *Channel) noteLeave(s *step) {
 	s.identity.departures = new(append(left, departure{c.topic, s.Now.Sub(s.Start)}))
 }
 
-// pruneDepartures forgets the others.
+// pruneDepartures forgets the departures that are older than rejoinTime, and returns the rest.
 func (s *step) pruneDepartures() departures {
 	left := s.who().departures
 	if left == nil {

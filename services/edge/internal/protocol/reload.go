@@ -38,9 +38,11 @@ func (c *Channel) keepSpare(s *step, token string) {
 	if !worthKeeping(token) {
 		return
 	}
+
 	if c.extra == nil {
 		c.extra = new(extra)
 	}
+
 	for _, other := range s.channels {
 		if other.extra != nil && other.extra.spareToken == token {
 			c.extra.spareToken = other.extra.spareToken
@@ -56,6 +58,7 @@ func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
 		if ch.extra == nil || ch.extra.spareToken == "" || slices.Contains(tokens, ch.extra.spareToken) {
 			continue
 		}
+
 		rules := rights.Rules{Namespace: names.Of(ch.Name()), Private: ch.private()}
 		if rules.Namespace != nil && rules.UsesClaims() {
 			tokens = append(tokens, ch.extra.spareToken)
@@ -74,12 +77,14 @@ func (e Checked) apply(s *step) {
 	if s.Unchecked() == "" {
 		return
 	}
+
 	before := s.User()
 	t := rights.NewToken(e.Grant)
 	s.identity.unchecked = ""
 	if s.checkToken(t) == nil {
 		s.identity.token = cmp.Or(s.identity.token, t)
 	}
+
 	if !s.closed {
 		s.identify(nil, before)
 	}
@@ -99,16 +104,19 @@ func (e Reload) apply(s *step) {
 	if e.Occupy && !s.closed {
 		s.do(Occupy{nil, s.User()})
 	}
+
 	s.eachChannel(func(c *Channel) {
 		if c.phase == ended {
 			return
 		}
+
 		e.review(s, c.token())
 		ns := s.Namespaces.Of(c.Name())
 		if j := c.pendingJoin(); j != nil {
 			j.applyReload(s, ns)
 			return
 		}
+
 		if err := c.applyReload(s, ns, e); err != nil {
 			c.expire(s, err)
 		} else if c.breaksStrictRules(s) {
@@ -116,14 +124,17 @@ func (e Reload) apply(s *step) {
 		} else {
 			c.reportLoose(s)
 		}
+
 		c.watchRights(s)
 		if e.Occupy && c.occupying {
 			s.do(Occupy{c, s.userOf(c)})
 		}
 	})
+
 	s.watchSocket()
 }
 
+// review records in a token, which may be nil, whether the new keys have revoked or restored it.
 func (e Reload) review(s *step, t *rights.Token) {
 	if t != nil && e.Revoked != nil {
 		t.Review(e.Revoked(t.Grant()), s.Now)
@@ -150,7 +161,8 @@ func (c *Channel) sameStages(s *step, ns *namespace.Namespace) bool {
 	return !change.Recheck && !change.Rejoin && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims()
 }
 
-// applyReload gives a channel its new namespace, or returns the reason why it ends.
+// applyReload gives a channel its new namespace, or returns the reason why it ends. If the change needs a new join,
+// the channel keeps its old namespace for now; see [Reload].
 func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error {
 	switch {
 	case ns == c.ns:
@@ -158,9 +170,12 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 	case ns == nil || ns.Dialect != c.ns.Dialect:
 		return rights.ErrRulesChanged
 	}
+
 	change := topicrules.EffectsOf(ns, c.ns)
 	rules := c.rulesIn(s, ns)
 	token := c.token()
+
+	// The new rules may need a token that the old ones have ignored, or that could not be verified.
 	var invalid error
 	recheckLacksToken := token == nil && change.Recheck
 	hasNoCurrentToken := !c.rules(s).UsesClaims() || recheckLacksToken
@@ -171,19 +186,21 @@ func (c *Channel) applyReload(s *step, ns *namespace.Namespace, e Reload) error 
 			return err
 		}
 	}
+
 	if change.Recheck {
 		// An expired token has its grace time, as under the old rules.
 		if err := rules.MayJoin(token, invalid, s.Now.Add(-s.Limits.Grace)); err != nil {
 			return err
 		}
 	}
+
 	switch {
-	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()):
+	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()): // only a join can change the subscription
 		return rights.ErrRulesChanged
 	case !change.Rejoin:
 		c.adoptNamespace(s, ns, token, gainsToken)
 		return c.checkUser(s)
-	case c.phase != joined:
+	case c.phase != joined: // a detached channel finishes its queue under the old rules
 	case e.Rejoin:
 		return rights.ErrRulesChanged
 	default:
@@ -198,6 +215,7 @@ func (c *Channel) tokenAfterReload(s *step, e Reload) (*rights.Token, error) {
 	if c.extra == nil || c.extra.spareToken == "" {
 		return cmp.Or(c.token(), s.who().token), nil
 	}
+
 	result, known := e.Tokens[c.extra.spareToken]
 	switch {
 	case !known: // the client has just sent it
@@ -208,6 +226,8 @@ func (c *Channel) tokenAfterReload(s *step, e Reload) (*rights.Token, error) {
 	return s.who().login.Over(result.Grant), nil
 }
 
+// adoptNamespace moves the channel to ns, and drops the state that only the old rules needed. token applies only with
+// gainsToken.
 func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {
 	if gainsToken {
 		before := s.userOf(c)
@@ -219,15 +239,18 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 		c.extra.tokenRequested = false
 		s.identify(c, before)
 	}
+
 	was := c.ns
 	c.ns = ns
 	if c.extra == nil {
 		return
 	}
+
 	c.extra.owesLeave = ns.CallsHandler()
 	if ns.Join != namespace.JoinHandler {
 		c.extra.expires = time.Time{}
 	}
+
 	presenceTurnedOff := was.Presence.Enabled() && !ns.Presence.Enabled()
 	if presenceTurnedOff && c.extra.watching && !c.options().Watches {
 		c.extra.watching = false

@@ -21,13 +21,14 @@ const (
 	maxSocketReplays = 8 << 20
 	// replayTimeout ends a channel whose client reads nothing of its replays, to free the memory.
 	replayTimeout = 30 * time.Second
-	// A replay checks a full outbox again after a time between these two. A signal from the
+	// A replay checks a full send queue again after a time between these two. A signal from the
 	// writer would cost every socket memory.
 	minReplayWait, maxReplayWait = 2 * time.Millisecond, 200 * time.Millisecond
 	// cursorInterval is the maximum delay of the cursor with [gate.CursorInRef].
 	cursorInterval = 100 * time.Millisecond
 )
 
+// resumes reports whether the client wants cursors, even if it has none yet.
 func (r *Resume) resumes() bool { return r.Form != gate.NoCursor }
 
 // needed reports whether the join has to read the history.
@@ -43,9 +44,11 @@ func (r *Resume) read(c *Channel, join *Span) Read {
 	return Read{Channel: c, After: r.Since, Span: join}
 }
 
+// recovered reports whether the history has every broadcast after the client's cursor. The join must have a page.
 func (j *join) recovered() bool { return !j.readsLatest && j.page.Recovers(j.Resume.Since) }
 
-// startReplay decides where the channel begins.
+// startReplay decides where the channel begins: at the client's cursor if the history reaches back to it, and
+// otherwise at the present, or before the latest broadcasts that the client has requested.
 func (j *join) startReplay(s *step) GoLive {
 	page := j.page
 	start := j.Resume.Since
@@ -53,14 +56,17 @@ func (j *join) startReplay(s *step) GoLive {
 	if j.head.Epoch != 0 {
 		present = j.head
 	}
+
 	if !j.recovered() || start == (channel.Position{}) {
 		start = page.Last
 		if j.Resume.Latest > 0 && len(page.Broadcasts) > 0 {
 			available := page.Last.Offset - page.Broadcasts[0].Position.Offset + 1
 			start.Offset -= min(uint64(j.Resume.Latest), available)
 		}
+		// A later start would skip what was published while the handler built its snapshot.
 		start.Offset = min(start.Offset, present.Offset)
 	}
+
 	r := &replay{last: start, progressAt: s.Now}
 	if j.Resume.Marked {
 		r.replayedUntil, r.replayedFrom = present.Offset, j.Resume.From
@@ -74,6 +80,7 @@ func (j *join) reportResume(s *step) {
 	if !j.Resume.needed() {
 		return
 	}
+
 	if j.Resume.Since != (channel.Position{}) {
 		j.span.Facts.Recovered = j.recovered()
 		s.do(Resumed{j.span.Facts.Recovered})
@@ -92,11 +99,14 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 	if response.Binary || !ok {
 		return response, errNoObject
 	}
+
+	// The handler's bytes stay as they are. The new member needs a comma only if the object has another one.
 	data := bytes.Clone(object[:bytes.LastIndexByte(object, '}')])
 	for range phx.Each(object) {
 		data = append(data, ',')
 		break
 	}
+
 	data = append(data, `"_skein":{"cursor":"`+start.String()+`","recovered":`+strconv.FormatBool(j.recovered())...)
 	if j.Resume.Form == gate.CursorVerified {
 		data = append(data, `,"connection":`+phx.Text(s.connectionID())...)
@@ -104,9 +114,19 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 	return Payload{Data: append(data, "}}"...)}, nil
 }
 
-// replay is the state of a channel that is behind its topic. Its gate has the broadcasts.
+// replay is the state of a channel that is behind its topic. The gate has the broadcasts, and the replay decides when
+// the gate continues. It waits for one of three things:
+//
+//   - a page of the history, while reading is set. At most one read is in flight.
+//   - the client or free memory, until retryAt.
+//   - otherwise, the gate's report of how far it got.
+//
+// The channel drops its replay when it is live or detached. If the history cannot supply a missing broadcast, the
+// channel is lost, so that its client never skips one silently.
 type replay struct {
-	replayedUntil, replayedFrom uint64 // offset and time of the broadcasts that are marked as replayed
+	// With [Resume.Marked], the frames up to the offset replayedUntil say that they are replayed. The client does not
+	// receive those among them that were published before the time replayedFrom.
+	replayedUntil, replayedFrom uint64
 
 	last       channel.Position // of the client
 	head       uint64           // highest offset that was known when the read began
@@ -133,6 +153,7 @@ func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
 	if page == nil || page.Last == r.last {
 		return effect
 	}
+
 	effect.Page = page
 	for _, b := range page.Broadcasts {
 		if b.Position.Offset > r.replayedUntil {
@@ -152,15 +173,19 @@ func (c *Channel) handleProgress(s *step, e Progressed) {
 	if c.phase != joined || c.extra == nil {
 		return
 	}
+
 	p := e.Progress
 	if p.Announcing {
 		Unannounced{c}.apply(s)
 	}
+
+	// The replays share one send queue. While the client reads any of them, none counts as stalled.
 	for _, other := range s.channels {
 		if p.Sent && other.extra != nil && other.extra.replay != nil {
 			other.extra.replay.progressAt = s.Now
 		}
 	}
+
 	switch {
 	case p.State == gate.Live:
 		c.extra.replay = nil
@@ -201,10 +226,12 @@ func (c *Channel) watchCursor(s *step) {
 	if extra == nil || c.phase != joined {
 		return
 	}
+
 	if extra.announceAt != 0 && s.reachedOrWake(s.Start.Add(extra.announceAt)) {
 		extra.announceAt = 0
 		s.do(Announce{c})
 	}
+
 	if r := extra.replay; r != nil && s.reachedOrWake(r.retryAt) {
 		r.retryAt = time.Time{}
 		s.do(r.catchUp(s, c, nil))
@@ -215,13 +242,15 @@ func (e Page) apply(s *step) {
 	c := e.Channel
 	j := joinInStage(c, readingHead, reading)
 	r := c.extra.replay
+
 	switch {
 	case j != nil:
 		j.handlePage(s, e)
-	case r == nil || !r.reading:
+	case r == nil || !r.reading: // nothing waits for this page any more
 	case e.Err != nil:
 		c.lose(s)
 	case !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
+		// The page begins too late, or ends before a broadcast that is known to exist.
 		historyTooShort := e.Page.Last.Epoch == r.last.Epoch && !e.Page.Recovers(r.last)
 		if historyTooShort {
 			s.do(Limited{steps.ShortHistory, c.Topic()})
@@ -232,6 +261,7 @@ func (e Page) apply(s *step) {
 		s.do(r.catchUp(s, c, e.Page))
 		s.traceReplay(c, e.Page, r.last, nil)
 	}
+
 	s.advance(c)
 }
 
@@ -246,6 +276,7 @@ func (e Gap) apply(s *step) {
 	}
 }
 
+// apply schedules the cursor. It keeps an earlier deadline, so that a busy topic cannot postpone the cursor for ever.
 func (e Unannounced) apply(s *step) {
 	if extra := e.Channel.extra; extra.announceAt == 0 {
 		extra.announceAt = s.wakeAfter(cursorInterval).Sub(s.Start)

@@ -96,6 +96,7 @@ func (s *step) traceReplay(c *Channel, page *hub.Page, after channel.Position, j
 	if !s.Traced {
 		return
 	}
+
 	first := slices.IndexFunc(page.Broadcasts, func(b channel.Broadcast) bool {
 		return b.Trace != nil && b.Position.Offset > after.Offset
 	})

@@ -23,11 +23,13 @@ func (c *Channel) token() *rights.Token {
 	return c.extra.token
 }
 
-// sharedToken returns the copy of t that another channel has from the same text, or else t.
+// sharedToken returns the copy of t that another channel has from the same text, or else t. A client that sends one
+// token with many joins thus needs its memory once.
 func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
 	if t == nil {
 		return nil
 	}
+
 	for _, other := range s.channels {
 		known := other.token()
 		sameChecksum := known != nil && other.extra.checksum == c.extra.checksum
@@ -65,6 +67,7 @@ func (c *Channel) watchExpiry(s *step) error {
 	if c.extra == nil {
 		return nil
 	}
+
 	expires, revoked := c.token().Expires(), c.token().Revoked()
 	switch {
 	case s.reachedOrWake(c.extra.expires):
@@ -80,13 +83,16 @@ func (c *Channel) watchExpiry(s *step) error {
 // watchRights asks for a new token when that of the channel expires or that of the socket is revoked. It
 // ends a channel whose right has ended.
 func (c *Channel) watchRights(s *step) {
+	// Even a plain channel must remember that it has requested a token for the socket.
 	if c.extra == nil && c.phase == joined && s.mustRenew() {
 		c.extra = new(extra)
 	}
+
 	handlesMessages := c.phase == joined || c.phase == detached
 	if c.extra == nil || !handlesMessages {
 		return
 	}
+
 	if c.phase == joined {
 		c.requestToken(s)
 	}
@@ -103,6 +109,7 @@ func (c *Channel) requestToken(s *step) {
 		needed = true
 		grace = max(s.renewBy().Sub(s.Now), 0)
 	}
+
 	if needed && !c.extra.tokenRequested {
 		s.send(c.Notice(eventTokenExpired, gracePayload(grace)))
 	}
@@ -123,15 +130,19 @@ type renewal struct {
 	channelOnly bool // it is a [ReplacesToken]
 }
 
+// startRenewal handles a push with a new token. While the token is verified, the later messages of the channel wait,
+// so that the new rights apply to them.
 func startRenewal(s *step, p *Push, r PushRequest) {
 	c := p.channel
 	n := &renewal{p, r.Kind == ReplacesToken}
+
 	rules := c.rules(s)
 	socketNeedsToken := !n.channelOnly && s.mustRenew()
 	used := rules.UsesClaims() || socketNeedsToken
 	if !rules.UsesClaims() {
 		c.keepSpare(s, r.Token)
 	}
+
 	repeated := false
 	if n.channelOnly {
 		sum := checksum(r.Token)
@@ -139,6 +150,7 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 		c.extra.checksum = sum
 		p.quiet = r.Token == ""
 	}
+
 	ignoredWithoutKeys := !n.channelOnly && !s.Tokens
 	switch {
 	case repeated || !used || ignoredWithoutKeys:
@@ -166,18 +178,20 @@ func (e Verified) apply(s *step) {
 		s.advance(c)
 		return
 	}
+
 	p := c.work.push
 	t := s.who().login.Over(e.Grant)
 	err := e.Err
 	if err == nil && t.Expired(s.Now) {
 		t, err = nil, grant.ErrExpired
 	}
+
 	p.finish(s)
 	p.renewal.handleVerified(s, t, err)
 	s.advanceAll() // the token can end other channels
 }
 
-// handleVerified applies the result of verifying the token. Both are nil after a sign-out.
+// handleVerified applies the result of verifying the token, and replies. t and err are both nil after a sign-out.
 func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 	switch {
 	case n.channelOnly:
@@ -186,6 +200,7 @@ func (n *renewal) handleVerified(s *step, t *rights.Token, err error) {
 	case err == nil:
 		err = n.replaceEverywhere(s, t)
 	}
+
 	switch {
 	case err != nil:
 		n.refuse(s, notRefreshed, err)
@@ -207,6 +222,7 @@ func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 		s.ban(Reason(err))
 		return err
 	}
+
 	s.do(refreshed)
 	if socket.Equal(replaced) {
 		before := s.User()
@@ -216,12 +232,14 @@ func (n *renewal) replaceEverywhere(s *step, t *rights.Token) error {
 		s.identity.token = t
 		s.identify(nil, before)
 	}
+
 	for _, c := range s.channels {
 		hasReplacedToken := c.extra != nil && c.phase != ended && cmp.Or(c.extra.token, socket).Equal(replaced)
 		if !hasReplacedToken {
 			c.watchRights(s) // The socket may no longer need a token.
 			continue
 		}
+
 		if j := c.pendingJoin(); j != nil {
 			j.renew(s, t)
 		} else if err := c.setToken(s, t); err != nil {
@@ -249,6 +267,9 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 	if err != nil {
 		return err
 	}
+
+	// The remaining checks read the token from the channel. A failure restores the old one, so that the handler's
+	// Leave names the user who had joined.
 	before := s.userOf(c)
 	old := c.extra.token
 	c.extra.token = t
@@ -261,6 +282,7 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 		c.extra.token = old
 		return err
 	}
+
 	c.extra.tokenRequested = false
 	s.identify(c, before)
 	c.watchRights(s)
@@ -283,6 +305,7 @@ func (n *renewal) replaceInChannel(s *step, t *rights.Token, err error) {
 	if acceptable {
 		err = c.setToken(s, cmp.Or(t, s.who().login.Token()))
 	}
+
 	switch {
 	case err == nil:
 		s.do(refreshed)

@@ -71,6 +71,7 @@ func (s *step) identify(c *Channel, before string) {
 	if user == before {
 		return
 	}
+
 	s.do(Identify{c, user})
 	switch {
 	case s.who().expected == nil:
@@ -91,6 +92,7 @@ func (Greet) apply(s *step) {
 	if e := s.who().expected; e != nil && e.CheckLogin {
 		p.Payload = phx.WithMember(p.Payload, "check_login", []byte("true"))
 	}
+
 	f, _ := s.version.Push(p) // never fails for text
 	s.send(f)
 }

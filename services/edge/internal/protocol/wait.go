@@ -18,9 +18,12 @@ const unreadTime = minPause
 // pauses is the state of a client that the edge has stopped reading at some time. Its times are since
 // Settings.Start.
 type pauses struct {
-	budgetAt time.Duration // when maxThrottle is used up; while flowing, when it is regained
+	// budgetAt tracks how much of maxThrottle is left. While the client has a backlog, it is the time at which all is
+	// used up. While the client is flowing, it is the time at which all is regained.
+	budgetAt time.Duration
 
-	// Of the latest pauses that followed each other directly, as they do while a fast client has a backlog.
+	// began and ended enclose the latest run of pauses that followed each other directly, as they do while a fast
+	// client has a backlog. They are set only if the edge records spans.
 	began, ended time.Duration
 }
 
@@ -46,8 +49,9 @@ func (s *step) notePause() {
 	}
 }
 
-// arrival returns a message that the edge has just read. Nobody knows when it has reached the socket. If it
-// follows a pause directly, it has waited for at most that long. Clients give up after staleBacklog.
+// arrival adds its times to a message that the edge has just read. The edge cannot know when the message reached the
+// socket. If it follows a pause directly, the length of that pause is an upper bound for its wait. The estimate stops
+// at staleBacklog, because clients give up then.
 func (s *step) arrival(m phx.Message) message {
 	now := s.Now.Sub(s.Start)
 	unread := time.Duration(0)

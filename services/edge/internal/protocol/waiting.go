@@ -33,6 +33,10 @@ type message struct {
 }
 
 // work is what a channel waits for, and the messages that wait for the channel.
+//
+// At most one of join and push is set, and the channel is then busy. Messages leave the queue in the order of their
+// arrival, and count in the client's pending and pendingBytes until then. An idle channel drops its work to save
+// memory, unless it has to remember keyFailed.
 type work struct {
 	join      *join
 	push      *Push     // This push blocks the queue: it waits for a handler, a token, or the mesh if it has a key.
@@ -48,6 +52,7 @@ func (c *Channel) ensureWork() *work {
 	return c.work
 }
 
+// pendingJoin returns the join in progress, or nil.
 func (c *Channel) pendingJoin() *join {
 	if c.work == nil {
 		return nil
@@ -63,6 +68,7 @@ func (c *Channel) waiting() []message {
 	return c.work.queue
 }
 
+// busy reports whether a join or a push blocks the queue of the channel.
 func (c *Channel) busy() bool {
 	if c.work == nil {
 		return false
@@ -89,6 +95,7 @@ func (e Frame) apply(s *step) {
 	if s.gone() || s.broken {
 		return
 	}
+
 	s.sharedTopic = e.Known
 	topic, _ := e.Topic.Text()
 	if topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
@@ -96,6 +103,7 @@ func (e Frame) apply(s *step) {
 	} else {
 		s.receive(topic, s.arrival(e.Message))
 	}
+
 	s.pace()
 }
 
@@ -107,6 +115,7 @@ func (Malformed) apply(s *step) {
 	}
 }
 
+// apply treats the request like a socket that has closed right after its messages, which are then still handled.
 func (e Request) apply(s *step) {
 	topic, _ := e.Messages[0].Topic.Text()
 	c := s.addPlaceholder(topic)
@@ -123,12 +132,14 @@ func (s *step) receive(topic string, m message) {
 		c = s.channels[i]
 		c.watchRights(s) // the tick may be late
 	}
+
 	receivesNothing := c != nil && c.phase > joined
 	if receivesNothing && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
 		s.refuseUnmatched(m, unmatchedTopic) // the client could not receive the result
 		s.advance(c)
 		return
 	}
+
 	stillOpen := s.shedIfFull(c, topic, &m)
 	if !stillOpen {
 		s.advance(c)
@@ -138,6 +149,8 @@ func (s *step) receive(topic string, m message) {
 		startPush(s, c, eventOf(m.Message), m)
 		return
 	}
+
+	// A message that need not wait bypasses the queue, which saves a copy of its payload.
 	if len(c.waiting()) == 0 {
 		next, done := s.handle(c, m)
 		if done {
@@ -145,6 +158,7 @@ func (s *step) receive(topic string, m message) {
 			return
 		}
 	}
+
 	if c == nil {
 		c = s.addPlaceholder(topic)
 	}
@@ -165,6 +179,7 @@ func (s *step) enqueue(c *Channel, m message) {
 	w.queue = append(w.queue, m)
 	s.pending++
 	s.pendingBytes += sizeOf(m.Message)
+
 	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
@@ -173,8 +188,9 @@ func (s *step) enqueue(c *Channel, m message) {
 func (s *step) dequeue(c *Channel) message {
 	w := c.work
 	m := w.queue[0]
-	w.queue[0] = message{}
+	w.queue[0] = message{} // otherwise the array would keep the payload alive
 	w.queue = w.queue[1:]
+
 	s.pending--
 	s.pendingBytes -= sizeOf(m.Message)
 	return m
@@ -184,14 +200,17 @@ func (s *step) dequeue(c *Channel) message {
 // do. Every event that concerns a channel ends with it. c may be nil.
 func (s *step) advance(c *Channel) {
 	for len(c.waiting()) > 0 && !c.busy() {
+		// The right may have ended while the message waited. The end of the channel can empty the queue.
 		c.watchRights(s)
 		if len(c.waiting()) == 0 {
 			break
 		}
+
 		queue := c.work.queue
 		m := s.dequeue(c)
 		next, done := s.handle(c, m)
 		if !done {
+			// The message still has to wait, so it gets its place back.
 			queue[0] = m
 			c.work.queue = queue
 			s.pending++
@@ -200,9 +219,12 @@ func (s *step) advance(c *Channel) {
 		}
 		c = next
 	}
+
 	if c == nil || c.busy() {
 		return
 	}
+
+	// The queue is empty now, so a detached channel has done its last work.
 	if c.phase == detached {
 		c.end(s, c.leaveReason())
 	}
@@ -221,6 +243,7 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	if c != nil && c.busy() {
 		return c, false
 	}
+
 	event := eventOf(m.Message)
 	noChannel := c == nil || c.phase == ended
 	switch {
@@ -257,11 +280,13 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 // relaying reports whether the end of a channel has to wait for replies. c may be nil.
 func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
 
+// refuseUnmatched sends the error "unmatched topic", for a push without a channel or a join without a namespace.
 func (s *step) refuseUnmatched(m message, outcome Outcome) {
 	if s.Traced && outcome == unmatchedTopic { // a join has its own span
 		a := attempt{name: PushSpan, topic: termText(m.Topic), event: termText(m.Event), wait: s.waitOf(m)}
 		s.traceRefusal(a, nil, outcome, errUnmatched)
 	}
+
 	s.do(outcome)
 	s.sendResult(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
 }
@@ -276,6 +301,7 @@ func (s *step) dropBacklog(why error) {
 			n++
 		}
 	}
+
 	if n > 0 {
 		s.do(Dropped{n, why})
 	}
