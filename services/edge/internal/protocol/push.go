@@ -218,7 +218,8 @@ func (p *Push) scopedKey(s *step, b channel.Broadcast, key string) string {
 	if !p.keyed {
 		return ""
 	}
-	return pushkey.Push{User: s.userOf(p.channel), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}.Scoped()
+	push := pushkey.Push{User: s.userOf(p.channel), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}
+	return push.Scoped()
 }
 
 // classify sets whether the history stores b, and whether only its latest value counts. ns is nil
