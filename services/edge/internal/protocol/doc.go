@@ -9,7 +9,8 @@
 // # Time
 //
 // There is no list of timers. Code that finds a deadline in the future requests a [Tick], and each tick checks the
-// deadlines again. Methods whose names begin with "watch" or contain "wake" can make such a request.
+// deadlines again. [step.reachedOrWake] and [step.wakeAfter] make these requests, so a condition that calls them
+// has an effect.
 //
 // # Waiting
 //

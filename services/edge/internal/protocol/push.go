@@ -26,7 +26,7 @@ const (
 // counts as pending until [Push.finish], and waits in one of two ways:
 //
 //   - A relayed push without a key counts in the relays of its channel. Later pushes do not wait for it.
-//   - A push with a key, a call of a handler or a new token is the work.push of its channel, and blocks the queue.
+//   - A push that has a key, goes to a handler or carries a token is the work.push of its channel. It blocks the queue.
 type Push struct {
 	channel    *Channel
 	ref, topic phx.Term
