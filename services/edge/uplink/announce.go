@@ -27,20 +27,20 @@ const stepTopics = 1000
 // bucket.
 const buckets = 1024
 
-// topics is a set in buckets.
-type topics struct {
+// topicSet is a set in buckets.
+type topicSet struct {
 	seed    maphash.Seed
 	buckets [buckets][]string // sorted; a map needs twice the memory
 	count   int
 }
 
-func newTopics() topics { return topics{seed: maphash.MakeSeed()} }
+func newTopicSet() topicSet { return topicSet{seed: maphash.MakeSeed()} }
 
-func (t *topics) bucket(topic string) *[]string {
+func (t *topicSet) bucket(topic string) *[]string {
 	return &t.buckets[maphash.String(t.seed, topic)%buckets]
 }
 
-func (t *topics) add(topic string) {
+func (t *topicSet) add(topic string) {
 	b := t.bucket(topic)
 	if i, found := slices.BinarySearch(*b, topic); !found {
 		*b = slices.Insert(*b, i, topic)
@@ -49,7 +49,7 @@ func (t *topics) add(topic string) {
 }
 
 // remove reports whether topic was in the set.
-func (t *topics) remove(topic string) bool {
+func (t *topicSet) remove(topic string) bool {
 	b := t.bucket(topic)
 	i, found := slices.BinarySearch(*b, topic)
 	if !found {
@@ -65,21 +65,21 @@ func (t *topics) remove(topic string) bool {
 // announceAll starts an announcement to every router. The caller holds mu, and must
 // call [core.announceRest] after it has released mu.
 func (c *core) announceAll() {
-	for _, p := range c.streams {
-		p.moving = p.keeps && (p.moving || p.announced > 0) && c.adopted.hash != 0 // only a reset can express a view without routers
-		p.beginAnnouncement()
+	for _, stream := range c.streams {
+		stream.incremental = stream.keepsInterests && (stream.incremental || stream.announcedStep > 0) && c.adopted.hash != 0 // only a reset can express a view without routers
+		stream.beginAnnouncement()
 	}
 	c.announceStep()
 }
 
 // announceTo is announceAll for a new stream.
-func (c *core) announceTo(p *routerStream) {
-	p.beginAnnouncement()
+func (c *core) announceTo(stream *routerStream) {
+	stream.beginAnnouncement()
 	c.announceStep()
 }
 
 // beginAnnouncement restarts the announcement with the first bucket.
-func (p *routerStream) beginAnnouncement() { p.bucket, p.announced, p.waiting = 0, 0, nil }
+func (s *routerStream) beginAnnouncement() { s.nextBucket, s.announcedStep, s.waiting = 0, 0, nil }
 
 // announceRest completes all announcements. The caller must not hold mu.
 func (c *core) announceRest() {
@@ -94,40 +94,40 @@ func (c *core) announceRest() {
 // buckets. It returns false if all announcements were complete. The caller holds mu.
 func (c *core) announceStep() (more bool) {
 	first, until := buckets, buckets
-	for _, p := range c.streams {
-		first = min(first, p.bucket)
+	for _, stream := range c.streams {
+		first = min(first, stream.nextBucket)
 	}
-	for _, p := range c.streams {
-		if p.bucket > first {
-			until = min(until, p.bucket) // from this bucket on, both routers receive the same topics
+	for _, stream := range c.streams {
+		if stream.nextBucket > first {
+			until = min(until, stream.nextBucket) // from this bucket on, both routers receive the same topics
 		}
 	}
 	if first == buckets {
-		c.earlier = nil
+		c.earlierViews = nil
 		return false
 	}
 	steps, next := map[string]*meshv1.Interest{}, first
-	for id, p := range c.streams {
-		if p.bucket == first {
+	for id, stream := range c.streams {
+		if stream.nextBucket == first {
 			steps[id] = &meshv1.Interest{View: c.adopted.hash}
 		}
 	}
 	for n := 0; next < until && n < stepTopics; next++ {
 		for _, topic := range c.topics.buckets[next] {
-			c.place(topic, steps)
+			c.addToSteps(topic, steps)
 			n++
 		}
 	}
 	for id, step := range steps {
-		c.announce(c.streams[id], step, next)
+		c.sendAnnouncement(c.streams[id], step, next)
 	}
 	return true
 }
 
-// owners appends the owner of a topic to ids, and then its other owners in the earlier views.
-func (c *core) owners(ids []string, topic string) []string {
+// appendOwners appends the owner of a topic to ids, and then its other owners in the earlier views.
+func (c *core) appendOwners(ids []string, topic string) []string {
 	ids = append(ids, c.adopted.ring.Owner(topic))
-	for _, view := range c.earlier {
+	for _, view := range c.earlierViews {
 		if id := view.Owner(topic); !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
@@ -135,28 +135,28 @@ func (c *core) owners(ids []string, topic string) []string {
 	return ids
 }
 
-// place adds a topic to the steps of the routers that must learn of it. A topic whose joins wait
+// addToSteps adds a topic to the steps of the routers that must learn of it. A topic whose joins wait
 // is always added, because the acknowledgement under this view confirms them.
-func (c *core) place(topic string, steps map[string]*meshv1.Interest) {
-	var room [4]string
-	ids := c.owners(room[:0], topic)
+func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
+	var scratch [4]string
+	ids := c.appendOwners(scratch[:0], topic)
 	owner, earlier := ids[0], ids[1:]
-	if step := steps[owner]; step != nil && (len(earlier) > 0 || !c.streams[owner].moving || c.pending[topic] != nil) {
+	if step := steps[owner]; step != nil && (len(earlier) > 0 || !c.streams[owner].incremental || c.pending[topic] != nil) {
 		step.Add = append(step.Add, topic)
 	}
 	for _, id := range earlier {
-		if step := steps[id]; step != nil && c.streams[id].moving {
+		if step := steps[id]; step != nil && c.streams[id].incremental {
 			step.Remove = append(step.Remove, topic)
 		}
 	}
 }
 
-// announce sends p the step with its topics of the buckets before next.
-func (c *core) announce(p *routerStream, step *meshv1.Interest, next int) {
-	begins := p.bucket == 0
-	p.bucket, step.Complete = next, next == buckets
+// sendAnnouncement sends the stream the step with its topics of the buckets before next.
+func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, next int) {
+	begins := stream.nextBucket == 0
+	stream.nextBucket, step.Complete = next, next == buckets
 	if begins {
-		step.Reset_ = !p.moving
+		step.Reset_ = !stream.incremental
 		for _, m := range c.adopted.ring.Members() {
 			step.Routers = append(step.Routers, m.ID)
 		}
@@ -164,13 +164,13 @@ func (c *core) announce(p *routerStream, step *meshv1.Interest, next int) {
 		return
 	}
 	added := step.GetAdd()
-	seq := p.step(step)
+	seq := stream.sendStep(step)
 	for _, topic := range added {
-		if w := c.pending[topic]; w != nil {
-			p.waiting = append(p.waiting, waiting{seq, topic, w})
+		if join := c.pending[topic]; join != nil {
+			stream.waiting = append(stream.waiting, sentJoin{seq, topic, join})
 		}
 	}
 	if next == buckets {
-		p.announced = seq
+		stream.announcedStep = seq
 	}
 }

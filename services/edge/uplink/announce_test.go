@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func (t *topics) all() iter.Seq[string] {
+func (t *topicSet) all() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, b := range t.buckets {
 			for _, topic := range b {
@@ -26,7 +26,7 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 	v := viewOf("a", "b")
 	streams := []*stream{b.attach("a", v), b.attach("b", v)}
 	for i := range 5 * stepTopics {
-		b.core.want(fmt.Sprint("room:", i))
+		b.core.subscribe(fmt.Sprint("room:", i))
 	}
 	for _, s := range streams {
 		s.carryAll()
@@ -49,8 +49,8 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 		if announced > 2*stepTopics {
 			t.Fatalf("%d topics were announced under one lock", announced)
 		}
-		b.core.drop(fmt.Sprint("room:", steps)) // the topic may be announced already
-		b.core.want(fmt.Sprint("new:", steps))
+		b.core.unsubscribe(fmt.Sprint("room:", steps)) // the topic may be announced already
+		b.core.subscribe(fmt.Sprint("new:", steps))
 		if steps == 3 {
 			streams[1].end() // the announcement restarts with another view
 			streams[1] = b.attach("b", v)
@@ -71,8 +71,8 @@ func TestAnnouncementReleasesTheLock(t *testing.T) {
 		if !maps.Equal(s.interests, want) {
 			t.Errorf("%s has %d interests, want %d", s.stream.id, len(s.interests), len(want))
 		}
-		if s.stream.announced == 0 || s.stream.announced > s.last {
-			t.Errorf("the announcement to %s ends with step %d of %d", s.stream.id, s.stream.announced, s.last)
+		if s.stream.announcedStep == 0 || s.stream.announcedStep > s.last {
+			t.Errorf("the announcement to %s ends with step %d of %d", s.stream.id, s.stream.announcedStep, s.last)
 		}
 	}
 }
@@ -84,13 +84,13 @@ func BenchmarkAnnounceStep(b *testing.B) {
 		c.attach(id, v)
 	}
 	for i := range 100_000 {
-		c.core.want(fmt.Sprint("room:", i))
+		c.core.subscribe(fmt.Sprint("room:", i))
 	}
 	clear(c.core.pending) // all joins are confirmed
 	for b.Loop() {
 		for _, p := range c.core.streams {
 			p.out.Take(nil)
-			if p.bucket == buckets {
+			if p.nextBucket == buckets {
 				p.beginAnnouncement()
 			}
 		}

@@ -22,7 +22,7 @@ func (b *barrier) reached() bool {
 	if b.seq == 0 {
 		return b.stream != nil && b.number <= b.stream.delivered
 	}
-	return b.seq <= b.stream.acked
+	return b.seq <= b.stream.ackedStep
 }
 
 // FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued
@@ -30,78 +30,78 @@ func (b *barrier) reached() bool {
 // It needs no round trip to the router that has queued last. last may be nil.
 func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
 	for i, id := range routers {
-		if u.core.await(id, last, func() { u.FlushUntil(routers[i+1:], last, done) }) {
+		if u.core.addBarrier(id, last, func() { u.FlushUntil(routers[i+1:], last, done) }) {
 			return
 		}
 	}
 	done()
 }
 
-// await adds a barrier. If it returns false, there is nothing to wait for, and done is not called.
-func (c *core) await(id string, last *meshv1.Position, done func()) bool {
+// addBarrier adds a barrier. If it returns false, there is nothing to wait for, and done is not called.
+func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := c.streams[id]
-	numbered := p != nil && p.session != 0 && p.session == last.GetSession() // sessions are random, so last is of this router
-	if !c.delivers(id) || numbered && last.GetNumber() <= p.delivered {
+	stream := c.streams[id]
+	numbered := stream != nil && stream.session != 0 && stream.session == last.GetSession() // sessions are random, so last is of this router
+	if !c.mayStillDeliver(id) || numbered && last.GetNumber() <= stream.delivered {
 		return false
 	}
 	b := &barrier{since: c.now, done: done}
 	c.barriers[id] = append(c.barriers[id], b)
 	if numbered {
-		b.stream, b.number = p, last.GetNumber()
-	} else if p != nil {
-		c.sendBarriers(p, b)
+		b.stream, b.number = stream, last.GetNumber()
+	} else if stream != nil {
+		c.sendBarriers(stream, b)
 	}
 	return true
 }
 
 // handleDelivered records that the hub has the deliveries of a stream before next.
-func (c *core) handleDelivered(p *routerStream, next *meshv1.Position, fx *effects) {
+func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.session, p.delivered = next.GetSession(), next.GetNumber()-1
+	stream.session, stream.delivered = next.GetSession(), next.GetNumber()-1
 	if len(c.barriers) > 0 {
-		c.passBarriers(p.id, fx)
+		c.completeBarriers(stream.id, fx)
 	}
 }
 
-// delivers reports whether deliveries of a router can still arrive. The next stream to an owner
+// mayStillDeliver reports whether deliveries of a router can still arrive. The next stream to an owner
 // continues after the last delivery.
-func (c *core) delivers(id string) bool {
+func (c *core) mayStillDeliver(id string) bool {
 	return !c.closed && (c.streams[id] != nil || c.adopted.ring.Has(id))
 }
 
-func (c *core) sendBarriers(p *routerStream, all ...*barrier) {
-	if len(all) == 0 {
+func (c *core) sendBarriers(stream *routerStream, barriers ...*barrier) {
+	if len(barriers) == 0 {
 		return
 	}
-	seq := p.step(&meshv1.Interest{View: c.adopted.hash})
-	for _, b := range all {
-		b.stream, b.seq = p, seq
+	seq := stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
+	for _, b := range barriers {
+		b.stream, b.seq = stream, seq
 	}
 }
 
-// passBarriers ends the barriers of a router that are reached, or that wait in vain.
-func (c *core) passBarriers(id string, fx *effects) {
-	all, delivers := c.barriers[id], c.delivers(id)
+// completeBarriers ends the barriers of a router that are reached, or that wait in vain.
+func (c *core) completeBarriers(id string, fx *effects) {
+	barriers, mayDeliver := c.barriers[id], c.mayStillDeliver(id)
 	n := 0
-	for _, b := range all {
-		if !b.reached() && delivers && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout) {
+	for _, b := range barriers {
+		if !b.reached() && mayDeliver && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout) {
 			break
 		}
 		fx.flushed = append(fx.flushed, b.done)
 		n++
 	}
-	if n == len(all) {
+	if n == len(barriers) {
 		delete(c.barriers, id)
 	} else if n > 0 {
-		c.barriers[id] = slices.Delete(all, 0, n)
+		c.barriers[id] = slices.Delete(barriers, 0, n)
 	}
 }
 
-func (c *core) passAllBarriers(fx *effects) {
+func (c *core) completeAllBarriers(fx *effects) {
 	for id := range c.barriers {
-		c.passBarriers(id, fx)
+		c.completeBarriers(id, fx)
 	}
 }

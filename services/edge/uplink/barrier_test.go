@@ -61,12 +61,12 @@ func TestBarrierWithAPositionNeedsNoStep(t *testing.T) {
 			b, calls := newBench(t), 0
 			r1, r2, u := b.attach("r1", both), b.attach("r2", both), &Uplink{core: b.core}
 			deliver(r1, 7, 3)
-			before := r1.stream.steps
+			before := r1.stream.lastStep
 			u.FlushUntil([]string{"r1"}, &meshv1.Position{Session: 7, Number: 3}, func() { calls++ })
 			u.FlushUntil([]string{"r1"}, &meshv1.Position{Session: tc.session, Number: 5}, func() { calls++ })
 			deliver(r1, 7, 4)
 			deliver(r2, 8, 9)
-			if steps := r1.stream.steps - before; calls != 1 || steps != tc.steps {
+			if steps := r1.stream.lastStep - before; calls != 1 || steps != tc.steps {
 				t.Fatalf("%d calls after %d steps", calls, steps)
 			}
 			if tc.end(b, r1); calls != 2 || len(b.core.barriers) > 0 {

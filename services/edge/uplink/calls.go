@@ -25,8 +25,8 @@ const maxResponses = 4
 type calls struct {
 	// Static after construction.
 	handler Calls // nil if no calls are supported
-	out     func(item)
-	room    chan struct{} // contains one token for each queued response
+	enqueue func(item)
+	slots   chan struct{} // contains one token for each queued response
 
 	running sync.WaitGroup
 
@@ -34,9 +34,9 @@ type calls struct {
 	cancel map[uint64]context.CancelFunc
 }
 
-func newCalls(handler Calls, out func(item)) *calls {
+func newCalls(handler Calls, enqueue func(item)) *calls {
 	return &calls{
-		handler: handler, out: out, room: make(chan struct{}, maxResponses), cancel: map[uint64]context.CancelFunc{},
+		handler: handler, enqueue: enqueue, slots: make(chan struct{}, maxResponses), cancel: map[uint64]context.CancelFunc{},
 	}
 }
 
@@ -47,22 +47,22 @@ func (c *calls) begin(ctx context.Context, call *meshv1.EdgeCall) {
 		c.end(seq)
 		return
 	}
-	within, cancel := context.WithCancel(ctx)
+	callCtx, cancel := context.WithCancel(ctx)
 	c.mu.Lock()
 	c.cancel[seq] = cancel
 	c.mu.Unlock()
 	c.running.Go(func() {
 		response := &meshv1.EdgeResponse{}
 		if c.handler != nil {
-			if a := c.handler.Call(within, call); a != nil {
-				response = a
+			if result := c.handler.Call(callCtx, call); result != nil {
+				response = result
 			}
 		}
 		response.Seq = seq
 		c.end(seq)
 		select {
-		case c.room <- struct{}{}:
-			c.out(item{response: response, size: responseSize(response)})
+		case c.slots <- struct{}{}:
+			c.enqueue(item{response: response, size: responseSize(response)})
 		case <-ctx.Done():
 		}
 	})
@@ -79,22 +79,22 @@ func (c *calls) end(seq uint64) {
 	}
 }
 
-// sent releases the queue slots of n responses.
-func (c *calls) sent(n int) {
+// releaseSlots releases the queue slots of n responses.
+func (c *calls) releaseSlots(n int) {
 	for range n {
-		<-c.room
+		<-c.slots
 	}
 }
 
 // wait waits until all calls have returned. The context of the stream has ended.
 func (c *calls) wait() { c.running.Wait() }
 
-func responseSize(a *meshv1.EdgeResponse) int {
+func responseSize(response *meshv1.EdgeResponse) int {
 	size := fixedSize
-	for _, m := range a.GetPoll().GetMessages() {
+	for _, m := range response.GetPoll().GetMessages() {
 		size += fixedSize + len(m.GetData())
 	}
-	if found := a.GetInspected(); found != nil {
+	if found := response.GetInspected(); found != nil {
 		size += proto.Size(found)
 	}
 	return size

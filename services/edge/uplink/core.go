@@ -26,9 +26,9 @@ const (
 // may be called concurrently.
 type core struct {
 	// Static after construction.
-	limit   int // maximum size of the buffered publishes, in bytes
-	timeout *failure.Timeout
-	changed chan struct{} // capacity one; signals that the known routers may have changed
+	bufferLimit int // maximum size of the buffered publishes, in bytes
+	timeout     *failure.Timeout
+	changed     chan struct{} // capacity one; signals that the known routers may have changed
 
 	// mu guards the fields below.
 	mu            sync.Mutex
@@ -41,20 +41,20 @@ type core struct {
 	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	outside       map[ring.Member]bool       // routers that refuse backends, because the edges serve another group
 	adopted       view
-	earlier       []ring.Ring           // the views before it, until all announcements are complete
-	known         []member              // last known members of all reported views
-	topics        topics                // topics with subscribers on this edge
-	pending       map[string]*want      // topics whose joins are not confirmed yet
-	flows         map[string]*flow      // by topic
-	barriers      map[string][]*barrier // by router id, in their order
-	buffered      int                   // number of buffered publishes
+	earlierViews  []ring.Ring             // the views before it, until all announcements are complete
+	known         []member                // last known members of all reported views
+	topics        topicSet                // topics with subscribers on this edge
+	pending       map[string]*pendingJoin // topics whose joins are not confirmed yet
+	flows         map[string]*flow        // by topic
+	barriers      map[string][]*barrier   // by router id, in their order
+	buffered      int                     // number of buffered publishes
 	bufferedBytes int
 	reach         reach
 	guard         guard
 }
 
-// want is a topic whose first subscribers wait for a confirmation by its owner.
-type want struct {
+// pendingJoin is a topic whose first subscribers wait for a confirmation by its owner.
+type pendingJoin struct {
 	since time.Time
 	acked time.Time // when the owner received it under another view; zero if it did not
 }
@@ -62,26 +62,26 @@ type want struct {
 // effects are the results of a core method. The caller applies them after the core's
 // lock is released, in this order.
 type effects struct {
-	answered  []answered
+	answered  []publishResult
 	flushed   []func()
-	confirmed []confirmed
+	confirmed []joinResult
 	lost      func(topic string) bool // matches the topics that fail; nil for none
 	whyLost   []string                // for the log
 }
 
-type answered struct {
-	done func(error)
-	err  error
-	at   uint64 // time of the publish, see [meshv1.Broadcast]
+type publishResult struct {
+	done        func(error)
+	err         error
+	publishedUs uint64 // time of the publish, see [meshv1.Broadcast]
 }
 
-type confirmed struct {
+type joinResult struct {
 	topic string
 	err   error
 }
 
 func (fx *effects) complete(p *publish, err error) {
-	fx.answered = append(fx.answered, answered{p.done, err, p.broadcast.GetPublishedUs()})
+	fx.answered = append(fx.answered, publishResult{p.done, err, p.broadcast.GetPublishedUs()})
 }
 
 // fail adds topics to the failed ones.
@@ -95,91 +95,91 @@ func (fx *effects) fail(why string, match func(topic string) bool) {
 }
 
 func (fx *effects) confirm(topic string, err error) {
-	fx.confirmed = append(fx.confirmed, confirmed{topic, err})
+	fx.confirmed = append(fx.confirmed, joinResult{topic, err})
 }
 
 func newCore(limit int, now time.Time) *core {
 	return &core{
-		limit: limit, changed: make(chan struct{}, 1), swept: now, now: now,
+		bufferLimit: limit, changed: make(chan struct{}, 1), swept: now, now: now,
 		attached: map[*routerStream]struct{}{}, streams: map[string]*routerStream{}, inboxes: map[string]*inbox{},
 		replaced: map[string]*inbox{},
-		topics:   newTopics(), pending: map[string]*want{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
+		topics:   newTopicSet(), pending: map[string]*pendingJoin{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
 	}
 }
 
-// want registers a topic with its owner. The result follows in [effects].
-func (c *core) want(topic string) {
+// subscribe registers a topic with its owner. The result follows in [effects].
+func (c *core) subscribe(topic string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := &want{since: c.now}
+	join := &pendingJoin{since: c.now}
 	c.topics.add(topic)
-	c.pending[topic] = w
-	p := c.streams[c.adopted.ring.Owner(topic)]
-	if p == nil {
+	c.pending[topic] = join
+	stream := c.streams[c.adopted.ring.Owner(topic)]
+	if stream == nil {
 		return
 	}
-	seq := p.step(&meshv1.Interest{View: c.adopted.hash, Add: []string{topic}})
-	p.waiting = append(p.waiting, waiting{seq, topic, w})
+	seq := stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Add: []string{topic}})
+	stream.waiting = append(stream.waiting, sentJoin{seq, topic, join})
 }
 
-// drop removes the interest in a topic.
-func (c *core) drop(topic string) {
+// unsubscribe removes the interest in a topic.
+func (c *core) unsubscribe(topic string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.forget(topic)
+	c.removeTopic(topic)
 }
 
-func (c *core) forget(topic string) {
+func (c *core) removeTopic(topic string) {
 	if !c.topics.remove(topic) {
 		return
 	}
 	delete(c.pending, topic)
-	var room [4]string
-	for _, id := range c.owners(room[:0], topic) { // the announcement will not remove it from earlier owners
-		if p := c.streams[id]; p != nil {
-			p.step(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
+	var scratch [4]string
+	for _, id := range c.appendOwners(scratch[:0], topic) { // the announcement will not remove it from earlier owners
+		if stream := c.streams[id]; stream != nil {
+			stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
 		}
 	}
 }
 
 // handleInterestAck records which interests a router has received, and confirms joins.
-func (c *core) handleInterestAck(p *routerStream, ack *meshv1.InterestAck, fx *effects) {
+func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ack.GetSeq() < p.acked {
+	if ack.GetSeq() < stream.ackedStep {
 		return
 	}
-	p.acked, p.ackedView = ack.GetSeq(), ack.GetView()
-	c.confirm(p, fx)
-	c.passBarriers(p.id, fx)
+	stream.ackedStep, stream.ackedView = ack.GetSeq(), ack.GetView()
+	c.confirmJoins(stream, fx)
+	c.completeBarriers(stream.id, fx)
 	c.watchReady(fx)
 }
 
-// confirm confirms the joins that p's router has received, if the router has the same
+// confirmJoins confirms the joins that the stream's router has received, if the router has the same
 // view or after [ViewTimeout].
-func (c *core) confirm(p *routerStream, fx *effects) {
-	if c.guard.closed {
+func (c *core) confirmJoins(stream *routerStream, fx *effects) {
+	if c.guard.blocking {
 		return
 	}
-	agreed := p.ackedView == c.adopted.hash
-	kept := p.waiting[:0]
-	for _, w := range p.waiting {
+	sameView := stream.ackedView == c.adopted.hash
+	kept := stream.waiting[:0]
+	for _, sent := range stream.waiting {
 		switch {
-		case c.pending[w.topic] != w.want: // removed or timed out since then
-		case w.seq > p.acked:
-			kept = append(kept, w)
-		case agreed || !w.want.acked.IsZero() && c.now.Sub(w.want.acked) >= ViewTimeout:
-			delete(c.pending, w.topic)
-			fx.confirm(w.topic, nil)
+		case c.pending[sent.topic] != sent.join: // removed or timed out since then
+		case sent.seq > stream.ackedStep:
+			kept = append(kept, sent)
+		case sameView || !sent.join.acked.IsZero() && c.now.Sub(sent.join.acked) >= ViewTimeout:
+			delete(c.pending, sent.topic)
+			fx.confirm(sent.topic, nil)
 		default:
-			if w.want.acked.IsZero() {
-				w.want.acked = c.now
+			if sent.join.acked.IsZero() {
+				sent.join.acked = c.now
 			}
-			kept = append(kept, w)
+			kept = append(kept, sent)
 		}
 	}
-	clear(p.waiting[len(kept):])
-	p.waiting = kept
+	clear(stream.waiting[len(kept):])
+	stream.waiting = kept
 }
 
 // longestPause is the maximum time between two sweeps that counts towards timeouts.
@@ -197,17 +197,17 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	if elapsed >= behindTime {
 		c.notePause()
 	}
-	c.expire(fx)
-	c.passAllBarriers(fx)
-	for _, p := range c.streams {
-		c.measureLag(p)
-		if len(p.waiting) > 0 {
-			c.confirm(p, fx)
+	c.expirePublishes(fx)
+	c.completeAllBarriers(fx)
+	for _, stream := range c.streams {
+		c.measureLag(stream)
+		if len(stream.waiting) > 0 {
+			c.confirmJoins(stream, fx)
 		}
 	}
-	for topic, w := range c.pending {
-		if c.now.Sub(w.since) >= c.timeout.Extend(OwnerTimeout) {
-			c.forget(topic)
+	for topic, join := range c.pending {
+		if c.now.Sub(join.since) >= c.timeout.Extend(OwnerTimeout) {
+			c.removeTopic(topic)
 			fx.confirm(topic, channel.ErrUnavailable)
 		}
 	}
@@ -224,8 +224,8 @@ func (c *core) sweep(now time.Time, fx *effects) {
 func (c *core) finished() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.streams {
-		if p.acked < p.steps {
+	for _, stream := range c.streams {
+		if stream.ackedStep < stream.lastStep {
 			return false
 		}
 	}
@@ -237,7 +237,7 @@ func (c *core) close(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed, c.reach.ready = true, false
-	c.passAllBarriers(fx)
+	c.completeAllBarriers(fx)
 	for _, f := range c.flows {
 		for _, p := range f.buffered {
 			fx.complete(p, channel.ErrUnavailable)
@@ -247,7 +247,7 @@ func (c *core) close(fx *effects) {
 		c.removeIdleFlow(f)
 	}
 	c.bufferedBytes = 0
-	for _, p := range c.streams {
-		p.step(&meshv1.Interest{View: c.adopted.hash, Stopping: true})
+	for _, stream := range c.streams {
+		stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Stopping: true})
 	}
 }

@@ -15,7 +15,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 	v := viewOf("a", "b")
 	first, second := b.attach("a", v), b.attach("b", v)
 	topic := owned("b", "a", "b")
-	b.core.want(topic)
+	b.core.subscribe(topic)
 	first.carryAll()
 	second.carryAll()
 	if first.interests[topic] || !second.interests[topic] {
@@ -29,7 +29,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 	if err, ok := b.confirmed[topic]; !ok || err != nil {
 		t.Fatalf("got %v, %v", err, ok)
 	}
-	b.core.drop(topic)
+	b.core.unsubscribe(topic)
 	second.carryAll()
 	if second.interests[topic] {
 		t.Error("the router still has the interest of a removed topic")
@@ -39,7 +39,7 @@ func TestJoinIsConfirmedByTheOwnerUnderTheSameView(t *testing.T) {
 func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 	b := newBench(t)
 	s := b.attach("a", viewOf("a"))
-	b.core.want("room:1")
+	b.core.subscribe("room:1")
 	s.carryAll()
 	s.ackInterest(42)
 	b.pass(ViewTimeout - 2*SweepInterval)
@@ -54,7 +54,7 @@ func TestJoinWaitsForTheSameViewUntilTimeout(t *testing.T) {
 
 func TestJoinWithoutOwnerFails(t *testing.T) {
 	b := newBench(t)
-	b.core.want("room:1")
+	b.core.subscribe("room:1")
 	b.pass(OwnerTimeout - SweepInterval)
 	if len(b.confirmed) != 0 {
 		t.Fatal("too early")
@@ -75,7 +75,7 @@ func TestOwnerChangeRepeatsAnnouncementAndConfirmation(t *testing.T) {
 	one, two := viewOf("a"), viewOf("a", "b")
 	sa := b.attach("a", one)
 	topic := owned("b", "a", "b")
-	b.core.want(topic)
+	b.core.subscribe(topic)
 	sa.carryAll() // never acknowledged
 	sb := b.attach("b", two)
 	sa.report(two)
@@ -266,14 +266,14 @@ func TestBootstrapStreamsOnlyReceiveViews(t *testing.T) {
 	b := newBench(t)
 	v := viewOf("a", "b")
 	seed := &stream{bench: b, stream: newRouterStream(true, 1<<20, nil)}
-	if !b.core.seedNeeded(nil) {
+	if !b.core.bootstrapNeeded(nil) {
 		t.Error("a bootstrap stream is needed while nothing is attached")
 	}
 	if !b.core.handleHello(seed.stream, &meshv1.Hello{Id: "a", Incarnation: 1}) {
 		t.Fatal("refused")
 	}
 	seed.report(v)
-	b.core.want("room:1")
+	b.core.subscribe("room:1")
 	got := b.publish("room:1", "1")
 	seed.carryAll()
 	if seed.last != 0 || len(seed.carried) != 0 || len(*got) != 0 {
@@ -283,11 +283,11 @@ func TestBootstrapStreamsOnlyReceiveViews(t *testing.T) {
 		t.Error("the view of a bootstrap stream must be adopted")
 	}
 	b.attach("b", v)
-	if b.core.seedNeeded(nil) || !b.core.seedNeeded(seed.stream) {
+	if b.core.bootstrapNeeded(nil) || !b.core.bootstrapNeeded(seed.stream) {
 		t.Error("only a bootstrap stream to a router without another stream is needed")
 	}
 	b.attach("a", v)
-	if b.core.seedNeeded(seed.stream) {
+	if b.core.bootstrapNeeded(seed.stream) {
 		t.Error("the bootstrap stream is not needed any more")
 	}
 	if b.core.handleHello(newRouterStream(true, 1, nil), &meshv1.Hello{Id: "a", Incarnation: 1}) {

@@ -21,7 +21,7 @@ type flow struct {
 func (c *core) publish(b channel.Broadcast, done func(error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || c.guard.holds() {
+	if c.closed || c.guard.keepsUnready() {
 		return channel.ErrUnavailable
 	}
 	p := newPublish(b, done, c.now)
@@ -31,13 +31,13 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 		c.flows[b.Topic] = f
 	}
 	if len(f.buffered) == 0 {
-		if out := c.streamFor(f); out != nil {
-			err := c.send(f, out, p)
+		if stream := c.streamFor(f); stream != nil {
+			err := c.send(f, stream, p)
 			c.removeIdleFlow(f)
 			return err
 		}
 	}
-	if c.bufferedBytes > 0 && c.bufferedBytes+p.size() > c.limit {
+	if c.bufferedBytes > 0 && c.bufferedBytes+p.size() > c.bufferLimit {
 		c.removeIdleFlow(f)
 		return channel.ErrOverloaded
 	}
@@ -48,21 +48,21 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 // streamFor returns the stream for the next publish of f, or nil if the publish must
 // wait.
 func (c *core) streamFor(f *flow) *routerStream {
-	p := c.streams[c.adopted.ring.Owner(f.topic)]
-	if p == nil || c.guard.closed || f.inFlight > 0 && f.stream != p {
+	stream := c.streams[c.adopted.ring.Owner(f.topic)]
+	if stream == nil || c.guard.blocking || f.inFlight > 0 && f.stream != stream {
 		return nil
 	}
-	return p
+	return stream
 }
 
-func (c *core) send(f *flow, out *routerStream, p *publish) error {
-	p.message.Seq = out.window.next()
-	if !out.load.Admits(f.topic, p.size()) || out.out.Push(item{publish: p, size: p.size()}) != nil {
+func (c *core) send(f *flow, stream *routerStream, p *publish) error {
+	p.message.Seq = stream.window.next()
+	if !stream.load.Admits(f.topic, p.size()) || stream.out.Push(item{publish: p, size: p.size()}) != nil {
 		return channel.ErrOverloaded
 	}
-	out.load.Add(p.size())
-	out.window.push(sentPublish{f, p})
-	f.stream = out
+	stream.load.Add(p.size())
+	stream.window.push(windowEntry{f, p})
+	f.stream = stream
 	f.inFlight++
 	return nil
 }
@@ -73,18 +73,18 @@ func (c *core) buffer(f *flow, p *publish) {
 	c.bufferedBytes += p.size()
 }
 
-// release sends the buffered publishes of f, as far as possible.
-func (c *core) release(f *flow, fx *effects) {
+// sendBuffered sends the buffered publishes of f, as far as possible.
+func (c *core) sendBuffered(f *flow, fx *effects) {
 	n := 0
 	for ; n < len(f.buffered); n++ {
-		out := c.streamFor(f)
-		if out == nil {
+		stream := c.streamFor(f)
+		if stream == nil {
 			break
 		}
 		p := f.buffered[n]
 		c.buffered--
 		c.bufferedBytes -= p.size()
-		if err := c.send(f, out, p); err != nil {
+		if err := c.send(f, stream, p); err != nil {
 			fx.complete(p, err)
 		}
 	}
@@ -94,94 +94,94 @@ func (c *core) release(f *flow, fx *effects) {
 	c.removeIdleFlow(f)
 }
 
-func (c *core) releaseAll(fx *effects) {
+func (c *core) sendAllBuffered(fx *effects) {
 	if c.buffered == 0 {
 		return
 	}
 	for _, f := range c.flows {
 		if len(f.buffered) > 0 {
-			c.release(f, fx)
+			c.sendBuffered(f, fx)
 		}
 	}
 }
 
-// handleAcks handles the acknowledgements of p's router.
-func (c *core) handleAcks(p *routerStream, acks []*meshv1.PublishAck, fx *effects) {
+// handleAcks handles the acknowledgements of the stream's router.
+func (c *core) handleAcks(stream *routerStream, acks []*meshv1.PublishAck, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ack := range acks {
-		if t := p.window.take(ack.GetSeq()); t.publish != nil {
-			c.completePublish(t, callstream.PublishFailure(ack.GetError()), fx)
+		if entry := stream.window.take(ack.GetSeq()); entry.publish != nil {
+			c.completePublish(entry, callstream.PublishFailure(ack.GetError()), fx)
 		}
 	}
 }
 
 // completePublish completes a publish that was in flight.
-func (c *core) completePublish(t sentPublish, err error, fx *effects) {
-	fx.complete(t.publish, err)
-	t.flow.inFlight--
-	if t.flow.inFlight > 0 {
+func (c *core) completePublish(entry windowEntry, err error, fx *effects) {
+	fx.complete(entry.publish, err)
+	entry.flow.inFlight--
+	if entry.flow.inFlight > 0 {
 		return
 	}
-	if len(t.flow.buffered) > 0 {
-		c.release(t.flow, fx)
+	if len(entry.flow.buffered) > 0 {
+		c.sendBuffered(entry.flow, fx)
 		return
 	}
-	c.removeIdleFlow(t.flow)
+	c.removeIdleFlow(entry.flow)
 }
 
-// abandon handles the publishes of a broken stream. Those that the stream may have sent
+// failOrRetry handles the publishes of a broken stream. Those that the stream may have sent
 // fail, unless the next owner can recognize them by their key. The rest is buffered and
 // sent over the next stream.
-func (c *core) abandon(p *routerStream, fx *effects) {
-	last := p.sent.Load()
-	back := map[*flow][]*publish{} // the flows of this stream, with their unsent publishes
-	for i, t := range p.window.entries {
-		switch seq := p.window.base + uint64(i) + 1; {
-		case t.publish == nil:
-		case seq <= last && len(t.publish.message.GetKey()) == 0:
-			t.flow.inFlight--
-			fx.complete(t.publish, channel.ErrUnavailable)
-			back[t.flow] = append(back[t.flow], nil...)
+func (c *core) failOrRetry(stream *routerStream, fx *effects) {
+	lastSent := stream.lastPacked.Load()
+	retries := map[*flow][]*publish{} // the flows of this stream, with their unsent publishes
+	for i, entry := range stream.window.entries {
+		switch seq := stream.window.base + uint64(i) + 1; {
+		case entry.publish == nil:
+		case seq <= lastSent && len(entry.publish.message.GetKey()) == 0:
+			entry.flow.inFlight--
+			fx.complete(entry.publish, channel.ErrUnavailable)
+			retries[entry.flow] = append(retries[entry.flow], nil...)
 		default:
-			t.flow.inFlight--
-			t.publish.fate.Store(queued)
-			back[t.flow] = append(back[t.flow], t.publish)
+			entry.flow.inFlight--
+			entry.publish.state.Store(queued)
+			retries[entry.flow] = append(retries[entry.flow], entry.publish)
 			c.buffered++
-			c.bufferedBytes += t.publish.size()
+			c.bufferedBytes += entry.publish.size()
 		}
 	}
-	p.window = window{}
-	for f, unsent := range back {
-		f.buffered = append(unsent, f.buffered...)
-		c.release(f, fx)
+	stream.window = window{}
+	for f, publishes := range retries {
+		f.buffered = append(publishes, f.buffered...)
+		c.sendBuffered(f, fx)
 	}
 }
 
-// expire fails publishes after [OwnerTimeout]. It begins with the buffered ones, so
+// expirePublishes fails publishes after [OwnerTimeout]. It begins with the buffered ones, so
 // that none of them is sent immediately before its timeout.
-func (c *core) expire(fx *effects) {
-	late := c.now.Add(-c.timeout.Extend(OwnerTimeout))
+func (c *core) expirePublishes(fx *effects) {
+	cutoff := c.now.Add(-c.timeout.Extend(OwnerTimeout))
 	if c.buffered > 0 {
 		for _, f := range c.flows {
-			c.expireBuffered(f, late, fx)
+			c.expireBuffered(f, cutoff, fx)
 		}
 	}
-	for p := range c.attached {
-		for i := p.window.head; i < len(p.window.entries); i++ {
-			if t := p.window.entries[i]; t.publish != nil && !t.publish.at.After(late) {
-				p.window.entries[i] = sentPublish{}
-				t.publish.fate.CompareAndSwap(queued, givenUp)
-				c.completePublish(t, channel.ErrUnavailable, fx)
+	for stream := range c.attached {
+		for i := stream.window.head; i < len(stream.window.entries); i++ {
+			if entry := stream.window.entries[i]; entry.publish != nil && !entry.publish.since.After(cutoff) {
+				stream.window.entries[i] = windowEntry{}
+				entry.publish.state.CompareAndSwap(queued, expired)
+				c.completePublish(entry, channel.ErrUnavailable, fx)
 			}
 		}
-		p.window.compact()
+		stream.window.compact()
 	}
 }
 
-func (c *core) expireBuffered(f *flow, late time.Time, fx *effects) {
+func (c *core) expireBuffered(f *flow, cutoff time.Time, fx *effects) {
 	n := 0
-	for n < len(f.buffered) && !f.buffered[n].at.After(late) {
+	for n < len(f.buffered) && !f.buffered[n].since.After(cutoff) {
 		fx.complete(f.buffered[n], channel.ErrUnavailable)
 		c.buffered--
 		c.bufferedBytes -= f.buffered[n].size()

@@ -11,15 +11,15 @@ import (
 // has been ready once, it confirms no join and sends no publish, because the next router may report a rule.
 // It is guarded by the core's mu.
 type guard struct {
-	builtIn bool // the edge has the built-in namespaces
-	served  bool // it has been ready
-	closed  bool // joins and publishes wait
+	builtIn   bool // the edge has the built-in namespaces
+	hasServed bool // it has been ready
+	blocking  bool // joins and publishes wait
 
 	router, rule string // a restriction, and the router that has reported it; empty for none
 }
 
-// holds reports whether the edge must stay unready.
-func (g *guard) holds() bool { return g.closed && g.rule != "" }
+// keepsUnready reports whether the edge must stay unready.
+func (g *guard) keepsUnready() bool { return g.blocking && g.rule != "" }
 
 // Conflict is a rule of a router that the built-in namespaces of this edge lack.
 type Conflict struct {
@@ -34,7 +34,7 @@ func (u *Uplink) SetBuiltIn(builtIn bool) {
 	defer u.core.mu.Unlock()
 	g := &u.core.guard
 	g.builtIn = builtIn
-	g.closed = g.closed || builtIn && !g.served // only watchGuard opens it, because that has effects
+	g.blocking = g.blocking || builtIn && !g.hasServed // only watchGuard opens it, because that has effects
 }
 
 // Conflict returns the current conflict with the routers.
@@ -45,15 +45,15 @@ func (u *Uplink) Conflict() Conflict {
 	if !g.builtIn {
 		return Conflict{}
 	}
-	return Conflict{Router: g.router, Rule: g.rule, Held: g.holds()}
+	return Conflict{Router: g.router, Rule: g.rule, Held: g.keepsUnready()}
 }
 
-// handleRestriction stores what p's router has reported. It follows the hello, and precedes the view.
-func (c *core) handleRestriction(p *routerStream, rule string, fx *effects) {
+// handleRestriction stores what the stream's router has reported. It follows the hello, and precedes the view.
+func (c *core) handleRestriction(stream *routerStream, rule string, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.inbox != nil {
-		p.inbox.rule = &rule
+	if stream.inbox != nil {
+		stream.inbox.rule = &rule
 		c.watchGuard(fx)
 	}
 }
@@ -64,8 +64,8 @@ func (c *core) handleRestriction(p *routerStream, rule string, fx *effects) {
 // last one even stays until some router reports that it has none, which earlier releases never do.
 func (c *core) watchGuard(fx *effects) {
 	g := &c.guard
-	g.served = g.served || c.reach.ready
-	if !g.builtIn && !g.closed {
+	g.hasServed = g.hasServed || c.reach.ready
+	if !g.builtIn && !g.blocking {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.inboxes)) {
@@ -77,23 +77,23 @@ func (c *core) watchGuard(fx *effects) {
 		}
 	}
 	switch {
-	case !g.closed:
-	case g.served:
-		g.closed = false
-		for _, p := range c.streams {
-			c.confirm(p, fx)
+	case !g.blocking:
+	case g.hasServed:
+		g.blocking = false
+		for _, stream := range c.streams {
+			c.confirmJoins(stream, fx)
 		}
-		c.releaseAll(fx)
+		c.sendAllBuffered(fx)
 	case g.rule != "" || !g.builtIn: // only the built-in namespaces have allowed what waits
-		g.closed = g.builtIn
-		c.turnAway(fx)
+		g.blocking = g.builtIn
+		c.failWaiting(fx)
 	}
 }
 
-// turnAway fails all joins and publishes that wait.
-func (c *core) turnAway(fx *effects) {
+// failWaiting fails all joins and publishes that wait.
+func (c *core) failWaiting(fx *effects) {
 	for topic := range c.pending {
-		c.forget(topic)
+		c.removeTopic(topic)
 		fx.confirm(topic, channel.ErrUnavailable)
 	}
 	for _, f := range c.flows {

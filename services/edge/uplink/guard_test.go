@@ -29,7 +29,7 @@ func TestEdgeWithoutRulesWaitsForEveryRouter(t *testing.T) {
 			return s
 		}
 
-		b.core.want(topic)
+		b.core.subscribe(topic)
 		owner := attach("a", "")
 		results := b.publish(topic, "early")
 		b.pass(SweepInterval)

@@ -156,7 +156,7 @@ func (s *stream) ack(p *meshv1.Publish, e meshv1.PublishError) {
 }
 
 func (s *stream) end() {
-	s.bench.core.detached(s.stream, &s.bench.fx)
+	s.bench.core.detach(s.stream, &s.bench.fx)
 	s.bench.apply()
 }
 

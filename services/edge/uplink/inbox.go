@@ -24,49 +24,49 @@ type inbox struct {
 	number  uint64 // of the last delivery that was received
 }
 
-// keepInbox is longer than the time for which routers keep deliveries.
-const keepInbox = time.Minute
+// inboxLifetime is longer than the time for which routers keep deliveries.
+const inboxLifetime = time.Minute
 
 // position returns the position of the last received delivery, or nil before the first
 // stream.
-func (b *inbox) position() *meshv1.Position {
-	if b == nil {
+func (in *inbox) position() *meshv1.Position {
+	if in == nil {
 		return nil
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.session == 0 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.session == 0 {
 		return nil
 	}
-	return &meshv1.Position{Session: b.session, Number: b.number}
+	return &meshv1.Position{Session: in.session, Number: in.number}
 }
 
 // begin records the position of the first delivery of a new stream. It reports whether
 // deliveries since the last stream may be missing.
-func (b *inbox) begin(next *meshv1.Position) (missing bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.session == next.GetSession() {
+func (in *inbox) begin(next *meshv1.Position) (missing bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.session == next.GetSession() {
 		return false
 	}
-	missing = b.session != 0
-	b.session, b.number = next.GetSession(), next.GetNumber()-1
+	missing = in.session != 0
+	in.session, in.number = next.GetSession(), next.GetNumber()-1
 	return missing
 }
 
 // take passes new deliveries to handle and skips repeated ones. next is the position of
 // the first delivery. An earlier stream may have received some of them after the router
 // started the current stream.
-func (b *inbox) take(next *meshv1.Position, deliveries []*meshv1.Broadcast, handle func(*meshv1.Broadcast)) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	current := next.GetSession() == b.session // otherwise a later stream has started another session, which repeats no deliveries
+func (in *inbox) take(next *meshv1.Position, deliveries []*meshv1.Broadcast, handle func(*meshv1.Broadcast)) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	current := next.GetSession() == in.session // otherwise a later stream has started another session, which repeats no deliveries
 	for _, d := range deliveries {
-		if !current || next.GetNumber() > b.number {
+		if !current || next.GetNumber() > in.number {
 			handle(d)
 		}
 		if current {
-			b.number = max(b.number, next.GetNumber())
+			in.number = max(in.number, next.GetNumber())
 		}
 		next.Number++
 	}

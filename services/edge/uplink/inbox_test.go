@@ -73,7 +73,7 @@ func TestDeliveriesArriveAfterTheirTopicMoved(t *testing.T) {
 		return r
 	}
 	a, b := stream("a", 1), stream("b", 1)
-	u.core.detached(b.stream, &b.fx)
+	u.core.detach(b.stream, &b.fx)
 	if err := a.handle(t.Context(), &meshv1.AttachResponse{View: alone}); err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestTopicsOfAReconnectedRouterFail(t *testing.T) {
 	topic, other := owned("b", "a", "b"), owned("a", "a", "b")
 	b.attach("a", viewOf("a"))
 	s := b.attach("b", viewOf("a"))
-	b.core.missed(s.stream, &b.fx)
+	b.core.failMissed(s.stream, &b.fx)
 	b.apply()
 	if b.failed == nil || !b.failed(topic) || b.failed(other) {
 		t.Error("exactly the topics of the router must fail")

@@ -26,69 +26,69 @@ type lag struct {
 	// behind is true from a pause or a late echo, until a later echo returns in time.
 	behind bool
 
-	echo    uint64    // seq of the step that is on its way; 0 for none
-	sent    time.Time // when the last echo was queued
-	covered uint64    // number of the last delivery before that
+	echoStep uint64    // seq of the step that is on its way; 0 for none
+	echoSent time.Time // when the last echo was queued
+	covered  uint64    // number of the last delivery before that
 
-	progress uint64    // changes with each delivery, heartbeat and acknowledged step
-	heard    time.Time // when it last did
-	late     time.Time // when the stream was last behind or silent
+	progress  uint64    // changes with each delivery, heartbeat and acknowledged step
+	lastHeard time.Time // when it last did
+	lastLate  time.Time // when the stream was last behind or silent
 }
 
 // measureLag follows the echo of a stream, and sends the next one.
-func (c *core) measureLag(p *routerStream) {
-	l := &p.lag
-	progress := p.delivered + p.heartbeats.Load() + p.acked
+func (c *core) measureLag(stream *routerStream) {
+	l := &stream.lag
+	progress := stream.delivered + stream.heartbeats.Load() + stream.ackedStep
 	arriving := progress != l.progress
 	if arriving {
 		l.progress = progress
-		l.heard = c.now
+		l.lastHeard = c.now
 	}
 
-	waited := c.now.Sub(l.sent)
+	waited := c.now.Sub(l.echoSent)
 	switch {
-	case l.echo == 0:
-	case p.acked >= l.echo:
-		l.echo = 0
+	case l.echoStep == 0:
+	case stream.ackedStep >= l.echoStep:
+		l.echoStep = 0
 		l.behind = waited > behindTime
 	case arriving && waited >= behindTime: // a frozen router is late too, but sends nothing older meanwhile
 		l.behind = true
 	}
 
 	if l.behind || l.silent(c.now) {
-		l.late = c.now
+		l.lastLate = c.now
 	}
 
-	unproven := l.behind || p.delivered != l.covered
-	if l.echo == 0 && unproven && waited >= echoInterval {
-		l.echo = p.step(&meshv1.Interest{View: c.adopted.hash})
-		l.sent = c.now
-		l.covered = p.delivered
+	unproven := l.behind || stream.delivered != l.covered
+	if l.echoStep == 0 && unproven && waited >= echoInterval {
+		l.echoStep = stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
+		l.echoSent = c.now
+		l.covered = stream.delivered
 	}
 }
 
 // silent reports whether the router owes a heartbeat or an echo. It is frozen then, or out of reach.
 func (l *lag) silent(now time.Time) bool {
-	owesEcho := l.echo != 0 && now.Sub(l.sent) >= pump.HeartbeatInterval
-	return owesEcho || now.Sub(l.heard) >= pump.HeartbeatInterval+behindTime
+	owesEcho := l.echoStep != 0 && now.Sub(l.echoSent) >= pump.HeartbeatInterval
+	return owesEcho || now.Sub(l.lastHeard) >= pump.HeartbeatInterval+behindTime
 }
 
 // mayHaveStalled reports whether the silence before the end of a stream can hide deliveries. A short one is taken for
 // a router that froze before its crash, and so ordered nothing, unless the other streams were held up too.
-func (c *core) mayHaveStalled(p *routerStream) bool {
-	if p.timedOut || c.now.Sub(p.lag.heard) >= longSilence {
+func (c *core) mayHaveStalled(stream *routerStream) bool {
+	if stream.timedOut || c.now.Sub(stream.lag.lastHeard) >= longSilence {
 		return true
 	}
-	if !p.lag.silent(c.now) {
+	if !stream.lag.silent(c.now) {
 		return false
 	}
 
 	othersHeldUp := false
 	for _, other := range c.streams {
-		if other == p {
+		if other == stream {
 			continue
 		}
-		keptUp := other.lag.late.Before(p.lag.heard) && c.now.Sub(other.lag.heard) <= pump.HeartbeatInterval
+		keptUp := other.lag.lastLate.Before(stream.lag.lastHeard) && c.now.Sub(other.lag.lastHeard) <= pump.HeartbeatInterval
 		if keptUp {
 			return false
 		}
@@ -99,13 +99,13 @@ func (c *core) mayHaveStalled(p *routerStream) bool {
 
 // notePause records that this process has not run, so that each owner may have a backlog for it.
 func (c *core) notePause() {
-	for _, p := range c.streams {
-		p.lag.behind = true
-		p.lag.echo = 0 // the router may have returned it before the backlog
+	for _, stream := range c.streams {
+		stream.lag.behind = true
+		stream.lag.echoStep = 0 // the router may have returned it before the backlog
 	}
-	for id, b := range c.inboxes {
+	for id, in := range c.inboxes {
 		if c.streams[id] == nil && c.adopted.ring.Has(id) {
-			b.raise(backlog)
+			in.raise(remainderBacklog)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestLatencyShowsLateBroadcasts(t *testing.T) {
 
 func TestLatencyDoesNotAllocate(t *testing.T) {
 	u, _ := traced(t, 0)
-	if n := testing.AllocsPerRun(100, func() { u.counters.delivers(1) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { u.counters.recordDelivery(1) }); n != 0 {
 		t.Errorf("%v allocations for a broadcast", n)
 	}
 }

@@ -45,13 +45,13 @@ func (m *manager) reconcile(ctx context.Context) {
 	}
 	for _, address := range m.uplink.deps.Seeds.Addresses() {
 		t := target{"", address}
-		wanted[t] = c.seedNeeded(m.links[t].current())
+		wanted[t] = c.bootstrapNeeded(m.links[t].current())
 	}
 	if c.alone() {
 		m.uplink.deps.Seeds.Refresh()
 	}
-	for t, need := range wanted {
-		if need && m.links[t] == nil {
+	for t, needed := range wanted {
+		if needed && m.links[t] == nil {
 			m.links[t] = m.start(ctx, t)
 		}
 	}
@@ -66,10 +66,10 @@ func (m *manager) reconcile(ctx context.Context) {
 func (m *manager) start(ctx context.Context, t target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: t, uplink: m.uplink, local: m.local, cancel: cancel}
-	stream := pump.Link{
+	redialer := pump.Link{
 		Name: "edge to router", Address: t.address, Peer: t.id, Dial: m.uplink.deps.Dial, Stream: l.attach, Log: m.uplink.deps.Log,
 	}
-	m.uplink.running.Go(func() { stream.Run(ctx) })
+	m.uplink.running.Go(func() { redialer.Run(ctx) })
 	return l
 }
 
@@ -102,20 +102,20 @@ func (l *link) current() *routerStream {
 
 // attach runs one stream over a new connection.
 func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.Accepted) error {
-	p := newRouterStream(l.id == "", l.uplink.cfg.QueueBytes, l.uplink.deps.Calls)
-	l.stream.Store(p)
-	callCtx, over := context.WithCancel(ctx)
-	defer over()
-	r := &receiver{link: l, stream: p, accepted: accepted}
+	stream := newRouterStream(l.id == "", l.uplink.cfg.QueueBytes, l.uplink.deps.Calls)
+	l.stream.Store(stream)
+	callCtx, cancelCalls := context.WithCancel(ctx)
+	defer cancelCalls()
+	r := &receiver{link: l, stream: stream, accepted: accepted}
 	watch := l.uplink.deps.Watchdog.Add("delivers broadcasts")
 	defer l.uplink.deps.Watchdog.Remove(watch)
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)},
-		Queue: p.out,
+		Queue: stream.out,
 		Size:  func(it item) int { return it.size },
-		Pack:  p.pack,
+		Pack:  stream.pack,
 		Heartbeat: func() *meshv1.AttachRequest {
-			return &meshv1.AttachRequest{Heartbeat: true, Received: p.received.Load()}
+			return &meshv1.AttachRequest{Heartbeat: true, Received: stream.received.Load()}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {
 			watch.Begin()
@@ -124,8 +124,8 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
 	r.end(err)
-	over()
-	p.calls.wait()
+	cancelCalls()
+	stream.calls.wait()
 	if l.id == "" && status.Code(err) == codes.Aborted {
 		return pump.ErrReplaced // by the stream of the link with the id of this router
 	}
@@ -135,12 +135,12 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 // receiver handles the messages of one stream. Owned by the receiving goroutine of the
 // stream.
 type receiver struct {
-	link     *link
-	stream   *routerStream
-	accepted pump.Accepted
-	next     *meshv1.Position // position of the next delivery
-	handled  int              // bytes of deliveries since the last confirmation that did not wait for the heartbeat
-	fx       effects          // reused
+	link             *link
+	stream           *routerStream
+	accepted         pump.Accepted
+	next             *meshv1.Position // position of the next delivery
+	unconfirmedBytes int              // bytes of deliveries since the last confirmation that did not wait for the heartbeat
+	fx               effects          // reused
 }
 
 // handle handles the fields of one message in the order of their field numbers.
@@ -202,9 +202,9 @@ func (r *receiver) end(err error) {
 	if r.stream.view != nil { // after a pause, this goroutine may be the first to run
 		u.core.sweep(time.Now(), &r.fx)
 	}
-	u.core.detached(r.stream, &r.fx)
+	u.core.detach(r.stream, &r.fx)
 	if closedByPeer(err) {
-		u.core.portClosed(r.link.id)
+		u.core.notePortClosed(r.link.id)
 	}
 	u.apply(&r.fx, r.link.local)
 }
@@ -219,7 +219,7 @@ func closedByPeer(err error) bool {
 // begin records the position of the next delivery.
 func (r *receiver) begin(next *meshv1.Position) {
 	if r.next == nil && r.stream.inbox.begin(next) {
-		r.link.uplink.core.missed(r.stream, &r.fx)
+		r.link.uplink.core.failMissed(r.stream, &r.fx)
 	}
 	r.next = next
 }
@@ -237,10 +237,10 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 	r.stream.inbox.take(r.next, deliveries, handle)
 	r.stream.received.Store(r.next.GetNumber() - 1)
 	for _, b := range deliveries {
-		r.handled += fixedSize + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
+		r.unconfirmedBytes += fixedSize + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
 	}
-	if r.handled >= congestion.Step { // the router measures the speed of this edge
-		r.handled = 0
+	if r.unconfirmedBytes >= congestion.Step { // the router measures the speed of this edge
+		r.unconfirmedBytes = 0
 		r.stream.push(item{size: fixedSize})
 		r.awaitWriters()
 	}

@@ -25,27 +25,27 @@ type counters struct {
 
 	// Static after construction.
 	publishing, delivering metric.Float64Histogram
-	failed                 error // error from creating the histograms
+	histogramErr           error // error from creating the histograms
 }
 
-// measure creates the histograms. Unlike counters, they must exist before the first
+// createHistograms creates the histograms. Unlike counters, they must exist before the first
 // message.
-func (m *counters) measure(meter metric.Meter) {
+func (m *counters) createHistograms(meter metric.Meter) {
 	var err1, err2 error
 	m.publishing, err1 = meter.Float64Histogram("skein.edge.publish.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time until the owner of the topic accepted a publish from a client of this edge"))
 	m.delivering, err2 = meter.Float64Histogram("skein.edge.delivery.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time from the publish of a broadcast until it reached this edge, measured with the clocks of two machines"))
-	m.failed = errors.Join(err1, err2)
+	m.histogramErr = errors.Join(err1, err2)
 }
 
-// answered records the result of a publish. If it was accepted and at is known,
-// answered also records the duration since at.
-func (m *counters) answered(err error, at uint64) {
+// recordPublish records the result of a publish. If it was accepted and publishedUs is known,
+// recordPublish also records the duration since publishedUs.
+func (m *counters) recordPublish(err error, publishedUs uint64) {
 	switch {
 	case err == nil:
 		m.accepted.Add(1)
-		record(m.publishing, since(at))
+		record(m.publishing, since(publishedUs))
 	case errors.Is(err, channel.ErrOverloaded):
 		m.overloaded.Add(1)
 	default:
@@ -53,13 +53,13 @@ func (m *counters) answered(err error, at uint64) {
 	}
 }
 
-// delivers records a broadcast with its publish time. Another machine may have measured
+// recordDelivery records a broadcast with its publish time. Another machine may have measured
 // this time. The difference of the two clocks is not subtracted, because the edge cannot
 // distinguish it from a constant delay. Instead, skein doctor reports clocks that differ.
-func (m *counters) delivers(at uint64) {
+func (m *counters) recordDelivery(publishedUs uint64) {
 	m.deliveries.Add(1)
-	if at != 0 {
-		took := since(at)
+	if publishedUs != 0 {
+		took := since(publishedUs)
 		m.latency.Record(took)
 		record(m.delivering, took)
 	}
@@ -71,14 +71,14 @@ func record(h metric.Float64Histogram, took time.Duration) {
 
 func microseconds(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 
-// since returns the duration since at, or 0 if at is in the future because the clocks
+// since returns the duration since publishedUs, or 0 if publishedUs is in the future because the clocks
 // differ.
-func since(at uint64) time.Duration {
+func since(publishedUs uint64) time.Duration {
 	now := microseconds(time.Now())
-	if now <= at {
+	if now <= publishedUs {
 		return 0
 	}
-	return time.Duration(now-at) * time.Microsecond //nolint:gosec // a difference of times
+	return time.Duration(now-publishedUs) * time.Microsecond //nolint:gosec // a difference of times
 }
 
 // observe creates the metrics for the counters and the state of c.
@@ -95,15 +95,15 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	queued := all.Gauge("skein.edge.uplink.queue", "By", "Bytes of publishes that wait for a router or for an owner")
 	unreachable := all.Gauge("skein.edge.uplink.unreachable", "",
 		"For each router that owns topics: 1 if the edge could not reach it for 5 s and closes the channels of its topics, otherwise 0")
-	if m.failed != nil {
-		return nil, m.failed
+	if m.histogramErr != nil {
+		return nil, m.histogramErr
 	}
 	return all.Start(func(o metric.Observer) {
 		metrics.Int(o, publishes, m.accepted.Load(), "reason", "accepted")
 		metrics.Int(o, publishes, m.unavailable.Load(), "reason", "unavailable")
 		metrics.Int(o, publishes, m.overloaded.Load(), "reason", "overloaded")
 		metrics.Int(o, deliveries, m.deliveries.Load())
-		s := c.state()
+		s := c.snapshot()
 		metrics.Int(o, routers, s.routers)
 		metrics.Int(o, topics, s.topics)
 		metrics.Int(o, buffered, s.buffered)
@@ -117,24 +117,24 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	})
 }
 
-// state contains the metrics of a core.
-type state struct {
+// snapshot contains the metrics of a core.
+type snapshot struct {
 	routers, topics, buffered, ready, view, agreeing, queued int64
 	owners                                                   []ring.Member // immutable
 	unreachable                                              []string      // ids of owners; immutable
 }
 
-func (c *core) state() state {
+func (c *core) snapshot() snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := state{
+	s := snapshot{
 		routers: int64(len(c.streams)), topics: int64(c.topics.count), buffered: int64(c.buffered),
 		view: int64(len(c.adopted.ring.Members())), queued: int64(c.bufferedBytes),
 		owners: c.adopted.ring.Members(), unreachable: c.reach.unreachable,
 	}
-	for _, p := range c.streams {
-		s.queued += int64(p.out.Cost())
-		if p.view != nil && p.view.hash == c.adopted.hash {
+	for _, stream := range c.streams {
+		s.queued += int64(stream.out.Cost())
+		if stream.view != nil && stream.view.hash == c.adopted.hash {
 			s.agreeing++
 		}
 	}

@@ -20,7 +20,7 @@ func TestOnlyTopicsWithANewOwnerAreRegisteredAgain(t *testing.T) {
 	want := map[string]int{}
 	for i := range 3 * stepTopics {
 		topic := fmt.Sprint("room:", i)
-		b.core.want(topic)
+		b.core.subscribe(topic)
 		if owner := decodeView(after).ring.Owner(topic); owner == earlierRelease || decodeView(before).ring.Owner(topic) != owner {
 			want[owner]++
 		}
@@ -69,9 +69,9 @@ func TestInterruptedAnnouncementsEndWithTheRightInterests(t *testing.T) {
 			case 3:
 				for _, topic := range names[rapid.IntRange(0, 100).Draw(rt, "first"):][:50] {
 					if slices.Contains(*c.topics.bucket(topic), topic) {
-						c.drop(topic)
+						c.unsubscribe(topic)
 					} else {
-						c.want(topic)
+						c.subscribe(topic)
 						delete(c.pending, topic) // its join is confirmed
 					}
 				}

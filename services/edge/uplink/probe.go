@@ -105,7 +105,7 @@ func (p *prober) reconcile(ctx context.Context) {
 		wanted = nil
 	}
 	p.request.Store(request)
-	p.keep(ctx, wanted)
+	p.startAndStop(ctx, wanted)
 }
 
 // targets returns the given addresses and all that their probes have led to, except for the own ones.
@@ -136,8 +136,8 @@ func (p *prober) destinations(seeds, own []string) (all []destination) {
 	return all
 }
 
-// keep runs a probe for each wanted address, and no other.
-func (p *prober) keep(ctx context.Context, wanted []string) {
+// startAndStop runs a probe for each wanted address, and no other.
+func (p *prober) startAndStop(ctx context.Context, wanted []string) {
 	for address, pr := range p.probes {
 		if !slices.Contains(wanted, address) {
 			pr.cancel()

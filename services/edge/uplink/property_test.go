@@ -116,7 +116,7 @@ func (w *world) check() {
 		delete(w.asked, topic)
 		w.joined[topic] = err == nil
 		if err != nil {
-			w.core.drop(topic) // like the hub
+			w.core.unsubscribe(topic) // like the hub
 		}
 	}
 	clear(w.confirmed)
@@ -208,13 +208,13 @@ func TestNoPublishIsLostTwiceOrLate(t *testing.T) {
 				topic := w.topic()
 				if _, asked := w.asked[topic]; !asked && !w.joined[topic] {
 					w.asked[topic] = w.now
-					w.core.want(topic)
+					w.core.subscribe(topic)
 				}
 			},
 			"drop": func(*rapid.T) {
 				if topic := w.topic(); w.joined[topic] {
 					delete(w.joined, topic)
-					w.core.drop(topic)
+					w.core.unsubscribe(topic)
 				}
 			},
 			"pass": func(rt *rapid.T) {

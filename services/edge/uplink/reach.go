@@ -30,13 +30,13 @@ func (c *core) watchOwners(fx *effects) {
 	owners := c.adopted.ring.Members()
 	down, lost := map[string]*outage{}, map[string]bool{}
 	var unreachable []string
-	check := func(id string) {
+	noteDown := func(id string) {
 		o := c.reach.down[id]
 		if o == nil {
 			o = &outage{since: c.now, failed: c.now}
 		}
 		down[id] = o
-		if c.now.Sub(o.failed) >= c.untilAgreed(id, OwnerTimeout) {
+		if c.now.Sub(o.failed) >= c.ownerWaitLimit(id, OwnerTimeout) {
 			o.failed, lost[id] = c.now, true
 		}
 		if c.now.Sub(o.since) >= OwnerTimeout {
@@ -45,11 +45,11 @@ func (c *core) watchOwners(fx *effects) {
 	}
 	for _, m := range owners {
 		if c.streams[m.ID] == nil {
-			check(m.ID)
+			noteDown(m.ID)
 		}
 	}
 	if len(owners) == 0 {
-		check("")
+		noteDown("")
 	}
 	c.reach.down = down
 	if len(unreachable) >= max(len(owners), 1) {
@@ -68,11 +68,11 @@ func (c *core) watchOwners(fx *effects) {
 	}
 }
 
-// untilAgreed extends the wait for an owner without a stream if some router has already dropped it. Those that still
+// ownerWaitLimit extends the wait for an owner without a stream if some router has already dropped it. Those that still
 // report it may only be paused.
-func (c *core) untilAgreed(owner string, wait time.Duration) time.Duration {
-	for _, p := range c.streams {
-		if !p.view.ring.Has(owner) {
+func (c *core) ownerWaitLimit(owner string, wait time.Duration) time.Duration {
+	for _, stream := range c.streams {
+		if !stream.view.ring.Has(owner) {
 			return c.timeout.Extend(wait)
 		}
 	}
@@ -81,16 +81,16 @@ func (c *core) untilAgreed(owner string, wait time.Duration) time.Duration {
 
 // watchReady makes the edge ready when all reachable owners have received its topics.
 func (c *core) watchReady(fx *effects) {
-	if c.reach.ready || c.guard.holds() {
+	if c.reach.ready || c.guard.keepsUnready() {
 		return
 	}
 	serving := 0
 	for _, m := range c.adopted.ring.Members() {
-		p := c.streams[m.ID]
+		stream := c.streams[m.ID]
 		switch {
-		case p != nil && p.announced > 0 && p.acked >= p.announced:
+		case stream != nil && stream.announcedStep > 0 && stream.ackedStep >= stream.announcedStep:
 			serving++
-		case p != nil || !slices.Contains(c.reach.unreachable, m.ID):
+		case stream != nil || !slices.Contains(c.reach.unreachable, m.ID):
 			return
 		}
 	}

@@ -15,8 +15,8 @@ import (
 // routerStream is one stream to a router.
 type routerStream struct {
 	// Static after construction.
-	seed bool // bootstrap stream: receives views, but sends no interests or publishes
-	out  *queue.Queue[item]
+	bootstrap bool // bootstrap stream: receives views, but sends no interests or publishes
+	out       *queue.Queue[item]
 	// calls from the router without a response
 	calls *calls
 
@@ -25,35 +25,35 @@ type routerStream struct {
 	heartbeats atomic.Uint64      // from the router
 
 	// Owned by the stream's sender until the stream ended, then by the core.
-	sent      atomic.Uint64 // seq of the last publish that was passed to gRPC
-	dismissed bool          // the router has ended the stream because this edge was silent
-	timedOut  bool          // this edge has ended it because the router was silent
+	lastPacked atomic.Uint64 // seq of the last publish that was passed to gRPC
+	dismissed  bool          // the router has ended the stream because this edge was silent
+	timedOut   bool          // this edge has ended it because the router was silent
 
 	// Guarded by the core's mu.
-	id          string // of the router, "" before its hello
-	incarnation uint64
-	inbox       *inbox    // of the router, set by its hello
-	view        *view     // last view that the router reported; nil before the first
-	steps       uint64    // seq of the last interest step
-	bucket      int       // index of the next bucket of topics to announce
-	keeps       bool      // the router can keep the entries of this edge when the view changes
-	moving      bool      // the announcement has only the topics whose owner has changed
-	announced   uint64    // last step of the latest announcement; 0 while it is incomplete
-	acked       uint64    // last step that the router acknowledged
-	ackedView   uint64    // hash of the router's view at this acknowledgement
-	session     uint64    // of the deliveries; 0 if the router has named none
-	delivered   uint64    // number of the last delivery that the hub has
-	waiting     []waiting // joins that wait for an acknowledgement, by seq
-	window      window
-	lag         lag
+	id             string // of the router, "" before its hello
+	incarnation    uint64
+	inbox          *inbox     // of the router, set by its hello
+	view           *view      // last view that the router reported; nil before the first
+	lastStep       uint64     // seq of the last interest step
+	nextBucket     int        // index of the next bucket of topics to announce
+	keepsInterests bool       // the router can keep the entries of this edge when the view changes
+	incremental    bool       // the announcement has only the topics whose owner has changed
+	announcedStep  uint64     // last step of the latest announcement; 0 while it is incomplete
+	ackedStep      uint64     // last step that the router acknowledged
+	ackedView      uint64     // hash of the router's view at this acknowledgement
+	session        uint64     // of the deliveries; 0 if the router has named none
+	delivered      uint64     // number of the last delivery that the hub has
+	waiting        []sentJoin // joins that wait for an acknowledgement, by seq
+	window         window
+	lag            lag
 }
 
-// waiting is a topic whose joins are confirmed when the router acknowledges an interest
+// sentJoin is a topic whose joins are confirmed when the router acknowledges an interest
 // step.
-type waiting struct {
+type sentJoin struct {
 	seq   uint64
 	topic string
-	want  *want
+	join  *pendingJoin
 }
 
 // item is one entry in the queue to a router. Only one field besides size is set. An
@@ -69,10 +69,10 @@ type item struct {
 // fixedSize is the approximate encoded size of an item without names and payload.
 const fixedSize = 32
 
-func newRouterStream(seed bool, limit int, handler Calls) *routerStream {
-	p := &routerStream{seed: seed, out: queue.New(limit, item.cost), load: congestion.Control{Limit: limit}}
-	p.calls = newCalls(handler, p.push)
-	return p
+func newRouterStream(bootstrap bool, limit int, handler Calls) *routerStream {
+	s := &routerStream{bootstrap: bootstrap, out: queue.New(limit, item.cost), load: congestion.Control{Limit: limit}}
+	s.calls = newCalls(handler, s.push)
+	return s
 }
 
 // cost limits only publishes. Interests are never rejected, the number of responses is
@@ -86,14 +86,14 @@ func (i item) cost() int {
 
 // pack combines items into one message. Only the sender of the stream calls it. It
 // skips publishes that have timed out in the queue.
-func (p *routerStream) pack(items []item) *meshv1.AttachRequest {
-	m := &meshv1.AttachRequest{Received: p.received.Load()}
+func (s *routerStream) pack(items []item) *meshv1.AttachRequest {
+	m := &meshv1.AttachRequest{Received: s.received.Load()}
 	bytes := 0
 	for _, it := range items {
 		bytes += it.cost()
 		switch {
 		case it.publish != nil:
-			if !it.publish.fate.CompareAndSwap(queued, sent) {
+			if !it.publish.state.CompareAndSwap(queued, packed) {
 				continue
 			}
 			if m.Publishes == nil {
@@ -109,40 +109,40 @@ func (p *routerStream) pack(items []item) *meshv1.AttachRequest {
 		}
 	}
 	if n := len(m.GetPublishes()); n > 0 {
-		p.sent.Store(m.GetPublishes()[n-1].GetSeq())
+		s.lastPacked.Store(m.GetPublishes()[n-1].GetSeq())
 	}
-	p.load.Done(bytes)
-	p.calls.sent(len(m.GetResponses()))
+	s.load.Done(bytes)
+	s.calls.releaseSlots(len(m.GetResponses()))
 	return m
 }
 
 // push queues an item that is never rejected.
-func (p *routerStream) push(it item) { p.out.Add(it) }
+func (s *routerStream) push(it item) { s.out.Add(it) }
 
-// step queues one interest step and returns its seq. The caller must not use i
+// sendStep queues one interest step and returns its seq. The caller must not use interest
 // afterwards.
-func (p *routerStream) step(i *meshv1.Interest) uint64 {
-	p.steps++
-	i.Seq = p.steps
+func (s *routerStream) sendStep(interest *meshv1.Interest) uint64 {
+	s.lastStep++
+	interest.Seq = s.lastStep
 	size := fixedSize
-	for _, topics := range [2][]string{i.GetAdd(), i.GetRemove()} {
+	for _, topics := range [2][]string{interest.GetAdd(), interest.GetRemove()} {
 		for _, topic := range topics {
 			size += len(topic) + 3
 		}
 	}
-	p.push(item{interest: i, size: size})
-	return p.steps
+	s.push(item{interest: interest, size: size})
+	return s.lastStep
 }
 
 // publish is one publish and its protobuf messages, in one allocation.
 type publish struct {
-	done func(error) // called once, outside the core's lock
-	at   time.Time   // time of the publish
+	done  func(error) // called once, outside the core's lock
+	since time.Time   // time of the publish
 
 	// Either the sender takes the publish, or the core lets it time out. After the
 	// client has received an error, the publish must not be sent any more, because
 	// later publishes may already be sent.
-	fate atomic.Uint32
+	state atomic.Uint32
 
 	message    meshv1.Publish
 	broadcast  meshv1.Broadcast
@@ -152,15 +152,15 @@ type publish struct {
 // States of a publish.
 const (
 	queued uint32 = iota
-	sent          // packed into a message
-	givenUp
+	packed        // packed into a message
+	expired
 )
 
-func newPublish(b channel.Broadcast, done func(error), at time.Time) *publish {
-	p := &publish{done: done, at: at}
+func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
+	p := &publish{done: done, since: now}
 	p.broadcast.Topic, p.broadcast.Event, p.broadcast.SkipHistory = b.Topic, b.Event, b.SkipHistory
 	p.broadcast.Payload, p.broadcast.Trace, p.broadcast.LatestKey = b.Payload, b.Trace, b.Latest
-	p.broadcast.PublishedUs = microseconds(time.Now()) // at can be older by one sweep interval
+	p.broadcast.PublishedUs = microseconds(time.Now()) // now can be older by one sweep interval
 	p.broadcast.Encoding = meshv1.Encoding_ENCODING_JSON
 	if b.Binary {
 		p.broadcast.Encoding = meshv1.Encoding_ENCODING_BINARY
@@ -211,32 +211,32 @@ func Decode(b *meshv1.Broadcast) channel.Broadcast {
 // have a response. The first seq is 1.
 type window struct {
 	base    uint64 // seq of entries[0], minus 1
-	entries []sentPublish
+	entries []windowEntry
 	head    int // number of completed entries at the front
 }
 
-// sentPublish is a publish that was queued for a stream. Its publish is nil after the
+// windowEntry is a publish that was queued for a stream. Its publish is nil after the
 // response.
-type sentPublish struct {
+type windowEntry struct {
 	flow    *flow
 	publish *publish
 }
 
 func (w *window) next() uint64 { return w.base + uint64(len(w.entries)) + 1 }
 
-func (w *window) push(f sentPublish) { w.entries = append(w.entries, f) }
+func (w *window) push(entry windowEntry) { w.entries = append(w.entries, entry) }
 
 // take removes and returns the publish with the given seq. It returns an empty value if
 // the publish is already completed.
-func (w *window) take(seq uint64) sentPublish {
+func (w *window) take(seq uint64) windowEntry {
 	i := seq - w.base - 1 // wraps around for a seq at or below base
 	if i >= uint64(len(w.entries)) {
-		return sentPublish{}
+		return windowEntry{}
 	}
-	f := w.entries[i]
-	w.entries[i] = sentPublish{}
+	entry := w.entries[i]
+	w.entries[i] = windowEntry{}
 	w.compact()
-	return f
+	return entry
 }
 
 // compact removes completed entries at the front when they are at least half of all

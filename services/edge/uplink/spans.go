@@ -11,7 +11,7 @@ import (
 
 // deliver passes one delivery to the hub, in a span if its trace is recorded.
 func (u *Uplink) deliver(local Local, b *meshv1.Broadcast) {
-	u.counters.delivers(b.GetPublishedUs())
+	u.counters.recordDelivery(b.GetPublishedUs())
 	_, span := u.deps.Tracer.Continue(b.GetTrace(), b.GetTopic(), "edge deliver", trace.SpanKindConsumer)
 	n := local.Deliver(Decode(b))
 	if span != nil {

@@ -65,9 +65,9 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	maps.DeleteFunc(lastOwn, func(_ string, last time.Time) bool { return now.Sub(last) > leadTime })
 	s.lastOwn = lastOwn
 	served := sortedIDs(serves)
-	stays := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
+	sameGroup := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
 	s.serves = served
-	if len(others) > 0 || !stays || s.logged.IsZero() {
+	if len(others) > 0 || !sameGroup || s.logged.IsZero() {
 		s.others = sortedIDs(others)
 	}
 	switch {

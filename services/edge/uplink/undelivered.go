@@ -26,29 +26,29 @@ const (
 type remainder int
 
 const (
-	// nothing needs a notice: the edge was keeping up, so a crash has lost only the messages of a moment.
-	nothing remainder = iota
-	// unknown is the remainder of a router that fell silent, or kept running. It delivers that when it returns, so
+	// remainderNone needs a notice: the edge was keeping up, so a crash has lost only the messages of a moment.
+	remainderNone remainder = iota
+	// remainderUnknown is the remainder of a router that fell silent, or kept running. It delivers that when it returns, so
 	// the edge waits for as long as that is possible.
-	unknown
-	// backlog is the remainder if the edge was behind. It waits for at most [backlogTime].
-	backlog
-	// settled is final: the clients have had their notice, or the edge has received the view in which the router
+	remainderUnknown
+	// remainderBacklog is the remainder if the edge was behind. It waits for at most [backlogTime].
+	remainderBacklog
+	// remainderSettled is final: the clients have had their notice, or the edge has received the view in which the router
 	// leaves. That view follows its last message, so it is the router's word that it has delivered everything.
-	settled
+	remainderSettled
 )
 
 // tenure is what the edge knows about the topics that a router process orders.
 type tenure struct {
-	seen bool // it has reported a view
-	open int  // regular streams between their hello and their end, which may be repeating a backlog
+	seen        bool // it has reported a view
+	openStreams int  // regular streams between their hello and their end, which may be repeating a backlog
 
 	// These fields describe the time since the last stream ended.
 	ended     time.Time
 	waited    time.Duration // since then, without the pauses of this process
 	ring      ring.Ring     // of its last view on that stream
 	remainder remainder
-	exits     bool // others have listed it as leaving, or its port is closed
+	exiting   bool // others have listed it as leaving, or its port is closed
 }
 
 func (t *tenure) raise(r remainder) { t.remainder = max(t.remainder, r) }
@@ -79,14 +79,14 @@ func including(view ring.Ring, id string) ring.Ring {
 }
 
 // beginTenure follows the first view of a stream. A router that joins as planned owns nothing yet.
-func (c *core) beginTenure(p *routerStream, fx *effects) {
-	if !p.inbox.seen {
-		c.failOwned(p.id, p.view.ring, " was ready before this edge connected", fx)
+func (c *core) beginTenure(stream *routerStream, fx *effects) {
+	if !stream.inbox.seen {
+		c.failOwned(stream.id, stream.view.ring, " was ready before this edge connected", fx)
 	}
-	p.lag = lag{heard: c.now, behind: p.inbox.remainder == backlog}
-	p.inbox.seen = true
-	p.inbox.remainder = nothing
-	p.inbox.exits = false
+	stream.lag = lag{lastHeard: c.now, behind: stream.inbox.remainder == remainderBacklog}
+	stream.inbox.seen = true
+	stream.inbox.remainder = remainderNone
+	stream.inbox.exiting = false
 }
 
 // noteLateOwners follows a view that has arrived late. A router that has become ready in it may end before this
@@ -96,119 +96,119 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 		if before.Has(m.ID) {
 			continue
 		}
-		if p := c.streams[m.ID]; p != nil {
-			p.lag.behind = p.lag.behind || p.lag.silent(c.now)
+		if stream := c.streams[m.ID]; stream != nil {
+			stream.lag.behind = stream.lag.behind || stream.lag.silent(c.now)
 			continue
 		}
 
-		b := c.inboxes[m.ID]
-		if b == nil || b.incarnation < m.Incarnation {
-			if b != nil {
-				c.replaced[m.ID] = b
+		in := c.inboxes[m.ID]
+		if in == nil || in.incarnation < m.Incarnation {
+			if in != nil {
+				c.replaced[m.ID] = in
 			}
-			b = &inbox{incarnation: m.Incarnation, used: c.now}
-			c.inboxes[m.ID] = b
+			in = &inbox{incarnation: m.Incarnation, used: c.now}
+			c.inboxes[m.ID] = in
 		}
-		if !b.seen {
-			b.ended = c.now
-			b.ring = after
+		if !in.seen {
+			in.ended = c.now
+			in.ring = after
 		}
-		b.waited = 0
-		b.raise(backlog)
+		in.waited = 0
+		in.raise(remainderBacklog)
 	}
 }
 
 // interruptTenure follows the end of a stream.
-func (c *core) interruptTenure(p *routerStream, fx *effects) {
-	if other := c.streams[p.id]; p.seed || other != nil && other.inbox == p.inbox {
+func (c *core) interruptTenure(stream *routerStream, fx *effects) {
+	if other := c.streams[stream.id]; stream.bootstrap || other != nil && other.inbox == stream.inbox {
 		return
 	}
 
-	p.inbox.ended = c.now
-	p.inbox.waited = 0
-	p.inbox.ring = p.view.ring
-	p.inbox.remainder = c.remainderOf(p)
-	if c.inboxes[p.id] != p.inbox {
-		c.endTenure(p.id, p.inbox, fx)
+	stream.inbox.ended = c.now
+	stream.inbox.waited = 0
+	stream.inbox.ring = stream.view.ring
+	stream.inbox.remainder = c.remainderOf(stream)
+	if c.inboxes[stream.id] != stream.inbox {
+		c.endTenure(stream.id, stream.inbox, fx)
 	}
 }
 
-func (c *core) remainderOf(p *routerStream) remainder {
+func (c *core) remainderOf(stream *routerStream) remainder {
 	// A router that has lost others orders their topics, too.
 	separated := slices.ContainsFunc(c.adopted.ring.Members(), func(m ring.Member) bool {
-		return m.ID != p.id && !p.view.ring.Has(m.ID)
+		return m.ID != stream.id && !stream.view.ring.Has(m.ID)
 	})
 
 	switch {
-	case stateOf(p.view.members, p.id, p.incarnation) == cluster.StateLeaving:
-		return settled
-	case p.lag.behind || p.dismissed:
-		return backlog
-	case p.view.ring.Has(p.id) && (separated || c.mayHaveStalled(p)):
-		return unknown
+	case stateOf(stream.view.members, stream.id, stream.incarnation) == cluster.StateLeaving:
+		return remainderSettled
+	case stream.lag.behind || stream.dismissed:
+		return remainderBacklog
+	case stream.view.ring.Has(stream.id) && (separated || c.mayHaveStalled(stream)):
+		return remainderUnknown
 	}
-	return nothing
+	return remainderNone
 }
 
-// portClosed records that the machine of a router has refused or closed a connection.
-func (c *core) portClosed(id string) {
+// notePortClosed records that the machine of a router has refused or closed a connection.
+func (c *core) notePortClosed(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if b := c.inboxes[id]; b != nil && c.streams[id] == nil {
-		b.exits = true
+	if in := c.inboxes[id]; in != nil && c.streams[id] == nil {
+		in.exiting = true
 	}
 }
 
 // watchTenures notes the routers that run without a stream, and gives up those that will not continue it.
 func (c *core) watchTenures(fx *effects) {
-	for id, b := range c.replaced {
-		c.endTenure(id, b, fx)
+	for id, in := range c.replaced {
+		c.endTenure(id, in, fx)
 	}
 	clear(c.replaced)
 
-	for id, b := range c.inboxes {
+	for id, in := range c.inboxes {
 		if c.streams[id] != nil {
 			continue
 		}
-		if c.now.Sub(b.used) >= keepInbox {
-			c.endTenure(id, b, fx)
+		if c.now.Sub(in.used) >= inboxLifetime {
+			c.endTenure(id, in, fx)
 			delete(c.inboxes, id)
 			continue
 		}
 
-		c.followReports(id, b)
-		exited := b.exits && stateOf(c.known, id, b.incarnation) == ""
-		b.waited += SweepInterval
-		overdue := exited && c.now.Sub(b.ended) >= continueTime || b.remainder == backlog && b.waited >= backlogTime
-		if overdue && b.open == 0 {
-			c.endTenure(id, b, fx)
+		c.followReports(id, in)
+		exited := in.exiting && stateOf(c.known, id, in.incarnation) == ""
+		in.waited += SweepInterval
+		overdue := exited && c.now.Sub(in.ended) >= continueTime || in.remainder == remainderBacklog && in.waited >= backlogTime
+		if overdue && in.openStreams == 0 {
+			c.endTenure(id, in, fx)
 		}
 	}
 }
 
 // followReports records what the other routers say about one that has no stream.
-func (c *core) followReports(id string, b *inbox) {
-	state := stateOf(c.adopted.members, id, b.incarnation)
+func (c *core) followReports(id string, in *inbox) {
+	state := stateOf(c.adopted.members, id, in.incarnation)
 	leaves := state == cluster.StateLeaving
-	outlives := state == cluster.StateReady && c.now.Sub(b.ended) >= c.untilAgreed(id, outliveTime)
+	outlives := state == cluster.StateReady && c.now.Sub(in.ended) >= c.ownerWaitLimit(id, outliveTime)
 	if leaves || outlives {
-		b.raise(unknown)
+		in.raise(remainderUnknown)
 	}
-	b.exits = b.exits || leaves
+	in.exiting = in.exiting || leaves
 }
 
 // endTenure fails the topics of which a router may have messages left. The edge can have missed its last views too,
 // in which it became ready or took over further topics.
-func (c *core) endTenure(id string, b *inbox, fx *effects) {
-	if b.ended.IsZero() || b.remainder == nothing || b.remainder == settled {
+func (c *core) endTenure(id string, in *inbox, fx *effects) {
+	if in.ended.IsZero() || in.remainder == remainderNone || in.remainder == remainderSettled {
 		return
 	}
 	why := " kept running after its stream ended"
-	if b.remainder == backlog {
+	if in.remainder == remainderBacklog {
 		why = " ended while this edge was behind"
 	}
 
-	b.remainder = settled
-	c.failOwned(id, including(b.ring, id), why, fx)
+	in.remainder = remainderSettled
+	c.failOwned(id, including(in.ring, id), why, fx)
 	c.failOwned(id, including(c.adopted.ring, id), why, fx)
 }

@@ -21,7 +21,7 @@ func (s *stream) deliverFor(d time.Duration, keepsUp bool) {
 }
 
 func TestNoticeAfterAStreamEnds(t *testing.T) {
-	const never, soon, late = 0, continueTime, keepInbox
+	const never, soon, late = 0, continueTime, inboxLifetime
 	for events, want := range map[string]time.Duration{
 		"end":                  never,
 		"end refuse":           never,
@@ -50,14 +50,14 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 			b, both := newBench(t), viewOf("a", "b")
 			topic, other := owned("b", "a", "b"), owned("a", "a", "b")
 			survivor, s := b.attach("a", both), b.attach("b", both)
-			b.core.want(topic)
+			b.core.subscribe(topic)
 			s.deliverFor(time.Second, true)
 
 			leaving := viewOf("a", "b")
 			leaving.Hash, leaving.Members[1].State = viewOf("a").GetHash(), meshv1.State_STATE_LEAVING
 			steps := map[string]func(){
 				"end":        func() { s.end(); survivor.report(viewOf("a")) },
-				"refuse":     func() { b.core.portClosed("b") },
+				"refuse":     func() { b.core.notePortClosed("b") },
 				"pause":      func() { b.now = b.now.Add(time.Second); b.pass(SweepInterval) },
 				"lag":        func() { s.deliverFor(time.Second, false) },
 				"catch-up":   func() { s.deliverFor(time.Second, true) },
@@ -76,7 +76,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 			}
 
 			var got time.Duration
-			for waited := time.Second; got == never && waited < 2*keepInbox; waited += time.Second {
+			for waited := time.Second; got == never && waited < 2*inboxLifetime; waited += time.Second {
 				b.pass(time.Second)
 				if b.failed != nil {
 					got = waited
@@ -95,7 +95,7 @@ func TestNoticeAfterAStreamEnds(t *testing.T) {
 func TestNoticeAboutAnOwnerThatALaggingEdgeNeverMet(t *testing.T) {
 	b, topic := newBench(t), owned("b", "a", "b")
 	s := b.attach("a", viewOf("a"))
-	b.core.want(topic)
+	b.core.subscribe(topic)
 	s.deliverFor(time.Second, true)
 	s.deliverFor(time.Second, false)
 

@@ -106,16 +106,16 @@ func New(cfg Config, deps Deps) *Uplink {
 	u := &Uplink{cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, time.Now())}
 	u.core.timeout = deps.FailureTimeout
 	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
-	u.counters.measure(deps.Meter)
+	u.counters.createHistograms(deps.Meter)
 	return u
 }
 
 // Subscribe registers the interest in a topic with its owner. Call it for the first
 // subscriber of the topic. [Local.Confirm] reports the result.
-func (u *Uplink) Subscribe(topic string) { u.core.want(topic) }
+func (u *Uplink) Subscribe(topic string) { u.core.subscribe(topic) }
 
 // Unsubscribe removes the interest in a topic that has no more subscribers.
-func (u *Uplink) Unsubscribe(topic string) { u.core.drop(topic) }
+func (u *Uplink) Unsubscribe(topic string) { u.core.unsubscribe(topic) }
 
 // Publish sends b to the owner of its topic. done is called once. Its error is nil if
 // the owner has accepted b, and [channel.ErrUnavailable] or [channel.ErrOverloaded] if
@@ -124,7 +124,7 @@ func (u *Uplink) Unsubscribe(topic string) { u.core.drop(topic) }
 func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	u.counters.published.Add(1)
 	if err := u.core.publish(b, done); err != nil {
-		u.counters.answered(err, 0)
+		u.counters.recordPublish(err, 0)
 		done(err)
 	}
 }
@@ -201,8 +201,8 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	}
 	u.core.close(&fx)
 	u.apply(&fx, local)
-	tick.Reset(flushStep)
-	for deadline := time.Now().Add(flushTime); !u.core.finished() && time.Now().Before(deadline); {
+	tick.Reset(stopPollInterval)
+	for deadline := time.Now().Add(stopTimeout); !u.core.finished() && time.Now().Before(deadline); {
 		<-tick.C
 	}
 	m.stop()
@@ -210,21 +210,21 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 }
 
 const (
-	flushTime = time.Second          // the maximum time that a stopping uplink waits for responses
-	flushStep = 5 * time.Millisecond // between two looks at them
+	stopTimeout      = time.Second          // the maximum time that a stopping uplink waits for responses
+	stopPollInterval = 5 * time.Millisecond // between two looks at them
 )
 
 // apply applies and clears fx. The core's lock must not be held.
 func (u *Uplink) apply(fx *effects, local Local) {
-	for _, a := range fx.answered {
-		u.counters.answered(a.err, a.at)
-		a.done(a.err)
+	for _, result := range fx.answered {
+		u.counters.recordPublish(result.err, result.publishedUs)
+		result.done(result.err)
 	}
 	for _, done := range fx.flushed {
 		done()
 	}
-	for _, c := range fx.confirmed {
-		local.Confirm(c.topic, c.err)
+	for _, result := range fx.confirmed {
+		local.Confirm(result.topic, result.err)
 	}
 	if fx.lost != nil {
 		u.deps.Log.Warn("topic owner was unreachable, closing channels", "cause", strings.Join(slices.Compact(fx.whyLost), "; "))

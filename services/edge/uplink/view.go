@@ -23,117 +23,117 @@ type view struct {
 }
 
 func decodeView(v *meshv1.View) *view {
-	d := &view{hash: v.GetHash(), members: memberpb.Decode(v.GetMembers())}
+	decoded := &view{hash: v.GetHash(), members: memberpb.Decode(v.GetMembers())}
 	var ready []ring.Member
-	for _, m := range d.members {
+	for _, m := range decoded.members {
 		if m.Role == cluster.RoleRouter && m.State == cluster.StateReady {
 			ready = append(ready, ring.Member{ID: m.ID, Incarnation: m.Incarnation})
 		}
 	}
-	d.ring = ring.New(ready...)
-	return d
+	decoded.ring = ring.New(ready...)
+	return decoded
 }
 
-// handleHello stores the router of stream p. It returns false if a stream to a later
-// process of this router is attached, or if p is a bootstrap stream to a router that
+// handleHello stores the router of a stream. It returns false if a stream to a later
+// process of this router is attached, or if the stream is a bootstrap stream to a router that
 // already has a regular stream.
-func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
+func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.id, p.incarnation, p.keeps = hello.GetId(), hello.GetIncarnation(), hello.GetKeepsInterests()
-	known := c.inboxes[p.id]
-	p.inbox = known
-	if known == nil || known.incarnation != p.incarnation {
-		p.inbox = &inbox{incarnation: p.incarnation}
+	stream.id, stream.incarnation, stream.keepsInterests = hello.GetId(), hello.GetIncarnation(), hello.GetKeepsInterests()
+	previous := c.inboxes[stream.id]
+	stream.inbox = previous
+	if previous == nil || previous.incarnation != stream.incarnation {
+		stream.inbox = &inbox{incarnation: stream.incarnation}
 	}
-	p.inbox.used = c.now
-	if !p.seed {
-		p.inbox.open++
+	stream.inbox.used = c.now
+	if !stream.bootstrap {
+		stream.inbox.openStreams++
 	}
-	if p.seed && c.streams[p.id] != nil || c.outdated(p) {
+	if stream.bootstrap && c.streams[stream.id] != nil || c.isOutdated(stream) {
 		return false
 	}
-	if known != nil && known != p.inbox {
-		c.replaced[p.id] = known
+	if previous != nil && previous != stream.inbox {
+		c.replaced[stream.id] = previous
 	}
-	c.inboxes[p.id] = p.inbox
+	c.inboxes[stream.id] = stream.inbox
 	return true
 }
 
-// outdated reports whether a stream to a later process of p's router is attached.
-func (c *core) outdated(p *routerStream) bool {
-	other := c.streams[p.id]
-	return other != nil && other.incarnation > p.incarnation
+// isOutdated reports whether a stream to a later process of the stream's router is attached.
+func (c *core) isOutdated(stream *routerStream) bool {
+	other := c.streams[stream.id]
+	return other != nil && other.incarnation > stream.incarnation
 }
 
-// handleView stores the view of p's router. The stream is attached after its first
+// handleView stores the view of the stream's router. The stream is attached after its first
 // view. It returns false if a stream to a later process of this router was attached
 // between the hello and the first view.
-func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) bool {
+func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effects) bool {
 	next := decodeView(message)
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	first := p.view == nil
-	if first && c.outdated(p) {
+	first := stream.view == nil
+	if first && c.isOutdated(stream) {
 		return false
 	}
-	moved := first || p.view.hash != next.hash
-	if !first && (p.lag.behind || p.lag.silent(c.now)) {
-		c.noteLateOwners(p.view.ring, next.ring)
+	viewChanged := first || stream.view.hash != next.hash
+	if !first && (stream.lag.behind || stream.lag.silent(c.now)) {
+		c.noteLateOwners(stream.view.ring, next.ring)
 	}
-	p.view = next
+	stream.view = next
 	if first {
-		c.attached[p] = struct{}{}
-		c.beginTenure(p, fx)
-		if !p.seed {
-			if old := c.streams[p.id]; old != nil {
-				old.waiting = nil // p repeats the announcement
+		c.attached[stream] = struct{}{}
+		c.beginTenure(stream, fx)
+		if !stream.bootstrap {
+			if old := c.streams[stream.id]; old != nil {
+				old.waiting = nil // the stream repeats the announcement
 			}
-			c.streams[p.id] = p
+			c.streams[stream.id] = stream
 		}
 	}
 	c.updateMembers()
 	switch {
 	case c.elect(fx): // elect has begun an announcement to all routers
-	case c.streams[p.id] != p:
+	case c.streams[stream.id] != stream:
 	case first:
-		c.announceTo(p)
-	case moved && next.hash == c.adopted.hash && len(p.waiting) > 0:
+		c.announceTo(stream)
+	case viewChanged && next.hash == c.adopted.hash && len(stream.waiting) > 0:
 		// The router has the topics already, announced under this view. An empty
 		// step returns an acknowledgement with the new view, which confirms joins.
-		p.step(&meshv1.Interest{View: c.adopted.hash})
+		stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
 	}
 	if first {
-		c.releaseAll(fx)
+		c.sendAllBuffered(fx)
 	}
-	if first && !p.seed {
-		c.sendBarriers(p, c.barriers[p.id]...)
+	if first && !stream.bootstrap {
+		c.sendBarriers(stream, c.barriers[stream.id]...)
 	}
 	return true
 }
 
-// detached removes a stream that has ended. The stream may never have been attached.
-func (c *core) detached(p *routerStream, fx *effects) {
+// detach removes a stream that has ended. The stream may never have been attached.
+func (c *core) detach(stream *routerStream, fx *effects) {
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.inbox != nil && !p.seed {
-		p.inbox.open--
+	if stream.inbox != nil && !stream.bootstrap {
+		stream.inbox.openStreams--
 	}
-	if _, ok := c.attached[p]; !ok {
+	if _, ok := c.attached[stream]; !ok {
 		return
 	}
-	delete(c.attached, p)
-	p.inbox.used = c.now
-	if c.streams[p.id] == p {
-		delete(c.streams, p.id)
+	delete(c.attached, stream)
+	stream.inbox.used = c.now
+	if c.streams[stream.id] == stream {
+		delete(c.streams, stream.id)
 	}
-	p.waiting = nil
+	stream.waiting = nil
 	c.updateMembers()
 	c.elect(fx)
-	c.interruptTenure(p, fx)
-	c.abandon(p, fx)
+	c.interruptTenure(stream, fx)
+	c.failOrRetry(stream, fx)
 }
 
 // elect adopts the view that most attached routers report. It reports whether the view
@@ -144,13 +144,13 @@ func (c *core) elect(fx *effects) bool {
 		votes int
 	}
 	var candidates []candidate
-	for _, p := range c.voters() {
-		if p.seed && c.streams[p.id] != nil {
+	for _, stream := range c.voters() {
+		if stream.bootstrap && c.streams[stream.id] != nil {
 			continue // count each router only once
 		}
-		i := slices.IndexFunc(candidates, func(e candidate) bool { return e.view.hash == p.view.hash })
+		i := slices.IndexFunc(candidates, func(e candidate) bool { return e.view.hash == stream.view.hash })
 		if i < 0 {
-			i, candidates = len(candidates), append(candidates, candidate{view: p.view})
+			i, candidates = len(candidates), append(candidates, candidate{view: stream.view})
 		}
 		candidates[i].votes++
 	}
@@ -167,10 +167,10 @@ func (c *core) elect(fx *effects) bool {
 	if best.view.hash == c.adopted.hash {
 		return false
 	}
-	c.earlier = append(c.earlier, c.adopted.ring)
+	c.earlierViews = append(c.earlierViews, c.adopted.ring)
 	c.adopted = *best.view
 	c.announceAll()
-	c.releaseAll(fx)
+	c.sendAllBuffered(fx)
 	return true
 }
 
@@ -178,7 +178,9 @@ func (c *core) elect(fx *effects) bool {
 // the fleet restarts, and must get no calls, so it counts only if nothing else is left.
 func (c *core) voters() []*routerStream {
 	all := slices.Collect(maps.Keys(c.attached))
-	outside := func(p *routerStream) bool { return c.outside[ring.Member{ID: p.id, Incarnation: p.incarnation}] }
+	outside := func(stream *routerStream) bool {
+		return c.outside[ring.Member{ID: stream.id, Incarnation: stream.incarnation}]
+	}
 	if inside := slices.DeleteFunc(slices.Clone(all), outside); len(inside) > 0 {
 		return inside
 	}
@@ -200,12 +202,12 @@ func (c *core) setOutside(routers map[ring.Member]bool) {
 func (c *core) served() (routers []*meshv1.Member, own, others []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p := range c.attached {
+	for stream := range c.attached {
 		addresses := &others
-		if p.view.hash == c.adopted.hash {
+		if stream.view.hash == c.adopted.hash {
 			addresses = &own
 		}
-		for _, m := range p.view.members {
+		for _, m := range stream.view.members {
 			if m.Role == cluster.RoleRouter && !slices.Contains(*addresses, m.Address) {
 				*addresses = append(*addresses, m.Address)
 			}
@@ -227,8 +229,8 @@ func (c *core) updateMembers() {
 		return
 	}
 	var known []member
-	for _, p := range c.voters() {
-		known = append(known, p.view.members...)
+	for _, stream := range c.voters() {
+		known = append(known, stream.view.members...)
 	}
 	c.known = cluster.Latest(known)
 }
@@ -236,22 +238,22 @@ func (c *core) updateMembers() {
 // position returns the position of the last delivery from a router on earlier streams.
 func (c *core) position(id string) *meshv1.Position {
 	c.mu.Lock()
-	b := c.inboxes[id]
+	in := c.inboxes[id]
 	c.mu.Unlock()
-	return b.position()
+	return in.position()
 }
 
-// missed fails the topics that p's router owns, because some of their messages may be
+// failMissed fails the topics that the stream's router owns, because some of their messages may be
 // lost. A router that was disconnected may not be in the view yet, so its topics are
 // computed as if it were.
-func (c *core) missed(p *routerStream, fx *effects) {
+func (c *core) failMissed(stream *routerStream, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	id := p.id
+	id := stream.id
 	owner := including(c.adopted.ring, id).Owner
 	const why = " no longer has the deliveries that this edge missed"
 	fx.fail(id+why, func(topic string) bool { return owner(topic) == id })
-	c.failOwned(id, p.inbox.ring, why, fx)
+	c.failOwned(id, stream.inbox.ring, why, fx)
 }
 
 // members returns the known members of a role. The slice belongs to the caller.
@@ -261,15 +263,15 @@ func (c *core) members(role cluster.Role) []member {
 	return slices.DeleteFunc(slices.Clone(c.known), func(m member) bool { return m.Role != role || m.Address == "" })
 }
 
-// seedNeeded reports whether a bootstrap stream is needed: while no regular stream is
-// attached, or if p leads to a router without a regular stream. p is nil if the stream
+// bootstrapNeeded reports whether a bootstrap stream is needed: while no regular stream is
+// attached, or if the stream leads to a router without a regular stream. the stream is nil if the stream
 // is not open.
-func (c *core) seedNeeded(p *routerStream) bool {
+func (c *core) bootstrapNeeded(stream *routerStream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p != nil {
-		if _, ok := c.attached[p]; ok {
-			return c.streams[p.id] == nil
+	if stream != nil {
+		if _, ok := c.attached[stream]; ok {
+			return c.streams[stream.id] == nil
 		}
 	}
 	return len(c.streams) == 0
@@ -282,10 +284,10 @@ func (c *core) alone() bool {
 	return len(c.attached) == 0
 }
 
-// isAttached reports whether p is attached.
-func (c *core) isAttached(p *routerStream) bool {
+// isAttached reports whether the stream is attached.
+func (c *core) isAttached(stream *routerStream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, ok := c.attached[p]
+	_, ok := c.attached[stream]
 	return ok
 }
