@@ -56,7 +56,8 @@ func (t *topicSet) remove(topic string) bool {
 		return false
 	}
 	t.count--
-	if *b = slices.Delete(*b, i, i+1); len(*b) == 0 {
+	*b = slices.Delete(*b, i, i+1)
+	if len(*b) == 0 {
 		*b = nil
 	}
 	return true
@@ -66,7 +67,9 @@ func (t *topicSet) remove(topic string) bool {
 // call [core.announceRest] after it has released mu.
 func (c *core) announceAll() {
 	for _, stream := range c.streams {
-		stream.incremental = stream.keepsInterests && (stream.incremental || stream.announcedStep > 0) && c.adopted.hash != 0 // only a reset can express a view without routers
+		hasBaseline := stream.incremental || stream.announcedStep > 0
+		hasRouters := c.adopted.hash != 0 // only a reset can express a view without routers
+		stream.incremental = stream.keepsInterests && hasBaseline && hasRouters
 		stream.beginAnnouncement()
 	}
 	c.announceStep()
@@ -79,7 +82,11 @@ func (c *core) announceTo(stream *routerStream) {
 }
 
 // beginAnnouncement restarts the announcement with the first bucket.
-func (s *routerStream) beginAnnouncement() { s.nextBucket, s.announcedStep, s.waiting = 0, 0, nil }
+func (s *routerStream) beginAnnouncement() {
+	s.nextBucket = 0
+	s.announcedStep = 0
+	s.waiting = nil
+}
 
 // announceRest completes all announcements. The caller must not hold mu.
 func (c *core) announceRest() {
@@ -106,17 +113,20 @@ func (c *core) announceStep() (more bool) {
 		c.earlierViews = nil
 		return false
 	}
-	steps, next := map[string]*meshv1.Interest{}, first
+	steps := map[string]*meshv1.Interest{}
 	for id, stream := range c.streams {
 		if stream.nextBucket == first {
 			steps[id] = &meshv1.Interest{View: c.adopted.hash}
 		}
 	}
-	for n := 0; next < until && n < stepTopics; next++ {
+	next := first
+	visited := 0
+	for next < until && visited < stepTopics {
 		for _, topic := range c.topics.buckets[next] {
 			c.addToSteps(topic, steps)
-			n++
+			visited++
 		}
+		next++
 	}
 	for id, step := range steps {
 		c.sendAnnouncement(c.streams[id], step, next)
@@ -141,8 +151,11 @@ func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
 	var scratch [4]string
 	ids := c.appendOwners(scratch[:0], topic)
 	owner, earlier := ids[0], ids[1:]
-	if step := steps[owner]; step != nil && (len(earlier) > 0 || !c.streams[owner].incremental || c.pending[topic] != nil) {
-		step.Add = append(step.Add, topic)
+	if step := steps[owner]; step != nil {
+		ownerMayLackIt := len(earlier) > 0 || !c.streams[owner].incremental
+		if ownerMayLackIt || c.pending[topic] != nil {
+			step.Add = append(step.Add, topic)
+		}
 	}
 	for _, id := range earlier {
 		if step := steps[id]; step != nil && c.streams[id].incremental {
@@ -154,14 +167,17 @@ func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
 // sendAnnouncement sends the stream the step with its topics of the buckets before next.
 func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, next int) {
 	begins := stream.nextBucket == 0
-	stream.nextBucket, step.Complete = next, next == buckets
+	stream.nextBucket = next
+	step.Complete = next == buckets
+	empty := len(step.GetAdd())+len(step.GetRemove()) == 0
+	if empty && !begins && !step.GetComplete() {
+		return
+	}
 	if begins {
 		step.Reset_ = !stream.incremental
 		for _, m := range c.adopted.ring.Members() {
 			step.Routers = append(step.Routers, m.ID)
 		}
-	} else if !step.GetComplete() && len(step.GetAdd())+len(step.GetRemove()) == 0 {
-		return
 	}
 	added := step.GetAdd()
 	seq := stream.sendStep(step)

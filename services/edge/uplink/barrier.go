@@ -30,7 +30,8 @@ func (b *barrier) reached() bool {
 // It needs no round trip to the router that has queued last. last may be nil.
 func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
 	for i, id := range routers {
-		if u.core.addBarrier(id, last, func() { u.FlushUntil(routers[i+1:], last, done) }) {
+		flushRest := func() { u.FlushUntil(routers[i+1:], last, done) }
+		if waits := u.core.addBarrier(id, last, flushRest); waits {
 			return
 		}
 	}
@@ -43,13 +44,15 @@ func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
 	defer c.mu.Unlock()
 	stream := c.streams[id]
 	numbered := stream != nil && stream.session != 0 && stream.session == last.GetSession() // sessions are random, so last is of this router
-	if !c.mayStillDeliver(id) || numbered && last.GetNumber() <= stream.delivered {
+	alreadyDelivered := numbered && last.GetNumber() <= stream.delivered
+	if !c.mayStillDeliver(id) || alreadyDelivered {
 		return false
 	}
 	b := &barrier{since: c.now, done: done}
 	c.barriers[id] = append(c.barriers[id], b)
 	if numbered {
-		b.stream, b.number = stream, last.GetNumber()
+		b.stream = stream
+		b.number = last.GetNumber()
 	} else if stream != nil {
 		c.sendBarriers(stream, b)
 	}
@@ -60,7 +63,8 @@ func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
 func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	stream.session, stream.delivered = next.GetSession(), next.GetNumber()-1
+	stream.session = next.GetSession()
+	stream.delivered = next.GetNumber() - 1
 	if len(c.barriers) > 0 {
 		c.completeBarriers(stream.id, fx)
 	}
@@ -69,7 +73,10 @@ func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *
 // mayStillDeliver reports whether deliveries of a router can still arrive. The next stream to an owner
 // continues after the last delivery.
 func (c *core) mayStillDeliver(id string) bool {
-	return !c.closed && (c.streams[id] != nil || c.adopted.ring.Has(id))
+	if c.closed {
+		return false
+	}
+	return c.streams[id] != nil || c.adopted.ring.Has(id)
 }
 
 func (c *core) sendBarriers(stream *routerStream, barriers ...*barrier) {
@@ -78,16 +85,19 @@ func (c *core) sendBarriers(stream *routerStream, barriers ...*barrier) {
 	}
 	seq := stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
 	for _, b := range barriers {
-		b.stream, b.seq = stream, seq
+		b.stream = stream
+		b.seq = seq
 	}
 }
 
 // completeBarriers ends the barriers of a router that are reached, or that wait in vain.
 func (c *core) completeBarriers(id string, fx *effects) {
-	barriers, mayDeliver := c.barriers[id], c.mayStillDeliver(id)
+	barriers := c.barriers[id]
+	mayDeliver := c.mayStillDeliver(id)
 	n := 0
 	for _, b := range barriers {
-		if !b.reached() && mayDeliver && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout) {
+		stillWaits := !b.reached() && mayDeliver && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout)
+		if stillWaits {
 			break
 		}
 		fx.flushed = append(fx.flushed, b.done)

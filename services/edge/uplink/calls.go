@@ -36,7 +36,10 @@ type calls struct {
 
 func newCalls(handler Calls, enqueue func(item)) *calls {
 	return &calls{
-		handler: handler, enqueue: enqueue, slots: make(chan struct{}, maxResponses), cancel: map[uint64]context.CancelFunc{},
+		handler: handler,
+		enqueue: enqueue,
+		slots:   make(chan struct{}, maxResponses),
+		cancel:  map[uint64]context.CancelFunc{},
 	}
 }
 

@@ -59,6 +59,10 @@ type pendingJoin struct {
 	acked time.Time // when the owner received it under another view; zero if it did not
 }
 
+func (j *pendingJoin) viewTimedOut(now time.Time) bool {
+	return !j.acked.IsZero() && now.Sub(j.acked) >= ViewTimeout
+}
+
 // effects are the results of a core method. The caller applies them after the core's
 // lock is released, in this order.
 type effects struct {
@@ -100,10 +104,18 @@ func (fx *effects) confirm(topic string, err error) {
 
 func newCore(limit int, now time.Time) *core {
 	return &core{
-		bufferLimit: limit, changed: make(chan struct{}, 1), swept: now, now: now,
-		attached: map[*routerStream]struct{}{}, streams: map[string]*routerStream{}, inboxes: map[string]*inbox{},
-		replaced: map[string]*inbox{},
-		topics:   newTopicSet(), pending: map[string]*pendingJoin{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
+		bufferLimit: limit,
+		changed:     make(chan struct{}, 1),
+		swept:       now,
+		now:         now,
+		attached:    map[*routerStream]struct{}{},
+		streams:     map[string]*routerStream{},
+		inboxes:     map[string]*inbox{},
+		replaced:    map[string]*inbox{},
+		topics:      newTopicSet(),
+		pending:     map[string]*pendingJoin{},
+		flows:       map[string]*flow{},
+		barriers:    map[string][]*barrier{},
 	}
 }
 
@@ -149,7 +161,8 @@ func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, 
 	if ack.GetSeq() < stream.ackedStep {
 		return
 	}
-	stream.ackedStep, stream.ackedView = ack.GetSeq(), ack.GetView()
+	stream.ackedStep = ack.GetSeq()
+	stream.ackedView = ack.GetView()
 	c.confirmJoins(stream, fx)
 	c.completeBarriers(stream.id, fx)
 	c.watchReady(fx)
@@ -168,7 +181,7 @@ func (c *core) confirmJoins(stream *routerStream, fx *effects) {
 		case c.pending[sent.topic] != sent.join: // removed or timed out since then
 		case sent.seq > stream.ackedStep:
 			kept = append(kept, sent)
-		case sameView || !sent.join.acked.IsZero() && c.now.Sub(sent.join.acked) >= ViewTimeout:
+		case sameView || sent.join.viewTimedOut(c.now):
 			delete(c.pending, sent.topic)
 			fx.confirm(sent.topic, nil)
 		default:
@@ -236,7 +249,8 @@ func (c *core) finished() bool {
 func (c *core) close(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.closed, c.reach.ready = true, false
+	c.closed = true
+	c.reach.ready = false
 	c.completeAllBarriers(fx)
 	for _, f := range c.flows {
 		for _, p := range f.buffered {

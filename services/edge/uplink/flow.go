@@ -37,7 +37,8 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 			return err
 		}
 	}
-	if c.bufferedBytes > 0 && c.bufferedBytes+p.size() > c.bufferLimit {
+	bufferFull := c.bufferedBytes > 0 && c.bufferedBytes+p.size() > c.bufferLimit
+	if bufferFull {
 		c.removeIdleFlow(f)
 		return channel.ErrOverloaded
 	}
@@ -49,7 +50,8 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 // wait.
 func (c *core) streamFor(f *flow) *routerStream {
 	stream := c.streams[c.adopted.ring.Owner(f.topic)]
-	if stream == nil || c.guard.blocking || f.inFlight > 0 && f.stream != stream {
+	couldOvertake := f.inFlight > 0 && f.stream != stream
+	if stream == nil || c.guard.blocking || couldOvertake {
 		return nil
 	}
 	return stream
@@ -57,7 +59,10 @@ func (c *core) streamFor(f *flow) *routerStream {
 
 func (c *core) send(f *flow, stream *routerStream, p *publish) error {
 	p.message.Seq = stream.window.next()
-	if !stream.load.Admits(f.topic, p.size()) || stream.out.Push(item{publish: p, size: p.size()}) != nil {
+	if !stream.load.Admits(f.topic, p.size()) {
+		return channel.ErrOverloaded
+	}
+	if err := stream.out.Push(item{publish: p, size: p.size()}); err != nil {
 		return channel.ErrOverloaded
 	}
 	stream.load.Add(p.size())
@@ -110,7 +115,8 @@ func (c *core) handleAcks(stream *routerStream, acks []*meshv1.PublishAck, fx *e
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ack := range acks {
-		if entry := stream.window.take(ack.GetSeq()); entry.publish != nil {
+		entry := stream.window.take(ack.GetSeq())
+		if entry.publish != nil {
 			c.completePublish(entry, callstream.PublishFailure(ack.GetError()), fx)
 		}
 	}
@@ -137,14 +143,16 @@ func (c *core) failOrRetry(stream *routerStream, fx *effects) {
 	lastSent := stream.lastPacked.Load()
 	retries := map[*flow][]*publish{} // the flows of this stream, with their unsent publishes
 	for i, entry := range stream.window.entries {
-		switch seq := stream.window.base + uint64(i) + 1; {
-		case entry.publish == nil:
-		case seq <= lastSent && len(entry.publish.message.GetKey()) == 0:
-			entry.flow.inFlight--
+		if entry.publish == nil {
+			continue
+		}
+		entry.flow.inFlight--
+		seq := stream.window.base + uint64(i) + 1
+		couldDuplicate := seq <= lastSent && len(entry.publish.message.GetKey()) == 0
+		if couldDuplicate {
 			fx.complete(entry.publish, channel.ErrUnavailable)
 			retries[entry.flow] = append(retries[entry.flow], nil...)
-		default:
-			entry.flow.inFlight--
+		} else {
 			entry.publish.state.Store(queued)
 			retries[entry.flow] = append(retries[entry.flow], entry.publish)
 			c.buffered++
@@ -169,7 +177,9 @@ func (c *core) expirePublishes(fx *effects) {
 	}
 	for stream := range c.attached {
 		for i := stream.window.head; i < len(stream.window.entries); i++ {
-			if entry := stream.window.entries[i]; entry.publish != nil && !entry.publish.since.After(cutoff) {
+			entry := stream.window.entries[i]
+			overdue := entry.publish != nil && !entry.publish.since.After(cutoff)
+			if overdue {
 				stream.window.entries[i] = windowEntry{}
 				entry.publish.state.CompareAndSwap(queued, expired)
 				c.completePublish(entry, channel.ErrUnavailable, fx)

@@ -34,7 +34,9 @@ func (u *Uplink) SetBuiltIn(builtIn bool) {
 	defer u.core.mu.Unlock()
 	g := &u.core.guard
 	g.builtIn = builtIn
-	g.blocking = g.blocking || builtIn && !g.hasServed // only watchGuard opens it, because that has effects
+	if builtIn && !g.hasServed {
+		g.blocking = true // only watchGuard clears it, because that has effects
+	}
 }
 
 // Conflict returns the current conflict with the routers.
@@ -70,7 +72,8 @@ func (c *core) watchGuard(fx *effects) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.inboxes)) {
 		if rule := c.inboxes[id].rule; rule != nil {
-			g.router, g.rule = id, *rule
+			g.router = id
+			g.rule = *rule
 			if g.rule != "" {
 				break
 			}

@@ -50,7 +50,8 @@ func (in *inbox) begin(next *meshv1.Position) (missing bool) {
 		return false
 	}
 	missing = in.session != 0
-	in.session, in.number = next.GetSession(), next.GetNumber()-1
+	in.session = next.GetSession()
+	in.number = next.GetNumber() - 1
 	return missing
 }
 
@@ -62,7 +63,8 @@ func (in *inbox) take(next *meshv1.Position, deliveries []*meshv1.Broadcast, han
 	defer in.mu.Unlock()
 	current := next.GetSession() == in.session // otherwise a later stream has started another session, which repeats no deliveries
 	for _, d := range deliveries {
-		if !current || next.GetNumber() > in.number {
+		duplicate := current && next.GetNumber() <= in.number
+		if !duplicate {
 			handle(d)
 		}
 		if current {

@@ -55,7 +55,7 @@ func (c *core) measureLag(stream *routerStream) {
 		l.behind = true
 	}
 
-	if l.behind || l.silent(c.now) {
+	if l.late(c.now) {
 		l.lastLate = c.now
 	}
 
@@ -66,6 +66,8 @@ func (c *core) measureLag(stream *routerStream) {
 		l.covered = stream.delivered
 	}
 }
+
+func (l *lag) late(now time.Time) bool { return l.behind || l.silent(now) }
 
 // silent reports whether the router owes a heartbeat or an echo. It is frozen then, or out of reach.
 func (l *lag) silent(now time.Time) bool {
@@ -88,7 +90,8 @@ func (c *core) mayHaveStalled(stream *routerStream) bool {
 		if other == stream {
 			continue
 		}
-		keptUp := other.lag.lastLate.Before(stream.lag.lastHeard) && c.now.Sub(other.lag.lastHeard) <= pump.HeartbeatInterval
+		keptUp := other.lag.lastLate.Before(stream.lag.lastHeard) &&
+			c.now.Sub(other.lag.lastHeard) <= pump.HeartbeatInterval
 		if keptUp {
 			return false
 		}

@@ -56,7 +56,11 @@ func (m *manager) reconcile(ctx context.Context) {
 		}
 	}
 	for t, l := range m.links {
-		if !wanted[t] && (t.id == "" || !c.isAttached(l.current())) {
+		if wanted[t] {
+			continue
+		}
+		mayStillDeliver := t.id != "" && c.isAttached(l.current())
+		if !mayStillDeliver {
 			l.cancel()
 			delete(m.links, t)
 		}
@@ -67,7 +71,12 @@ func (m *manager) start(ctx context.Context, t target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: t, uplink: m.uplink, local: m.local, cancel: cancel}
 	redialer := pump.Link{
-		Name: "edge to router", Address: t.address, Peer: t.id, Dial: m.uplink.deps.Dial, Stream: l.attach, Log: m.uplink.deps.Log,
+		Name:    "edge to router",
+		Address: t.address,
+		Peer:    t.id,
+		Dial:    m.uplink.deps.Dial,
+		Stream:  l.attach,
+		Log:     m.uplink.deps.Log,
 	}
 	m.uplink.running.Go(func() { redialer.Run(ctx) })
 	return l
@@ -161,7 +170,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		if r.stream.view == nil {
 			r.accepted(r.stream.id)
 		}
-		if !c.handleView(r.stream, v, &r.fx) {
+		if ok := c.handleView(r.stream, v, &r.fx); !ok {
 			return pump.ErrReplaced
 		}
 	}
@@ -171,7 +180,8 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if d := m.GetDeliveries(); len(d) > 0 {
 		r.deliver(d)
 	}
-	if r.next != nil && (m.GetNext() != nil || len(m.GetDeliveries()) > 0) {
+	positionChanged := m.GetNext() != nil || len(m.GetDeliveries()) > 0
+	if r.next != nil && positionChanged {
 		c.handleDelivered(r.stream, r.next, &r.fx)
 	}
 	if acks := m.GetAcks(); len(acks) > 0 {
@@ -218,8 +228,11 @@ func closedByPeer(err error) bool {
 
 // begin records the position of the next delivery.
 func (r *receiver) begin(next *meshv1.Position) {
-	if r.next == nil && r.stream.inbox.begin(next) {
-		r.link.uplink.core.failMissed(r.stream, &r.fx)
+	if r.next == nil {
+		missing := r.stream.inbox.begin(next)
+		if missing {
+			r.link.uplink.core.failMissed(r.stream, &r.fx)
+		}
 	}
 	r.next = next
 }
@@ -250,7 +263,8 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 // could only close sockets. The wait ends before the stream times out.
 func (r *receiver) awaitWriters() {
 	behind := r.link.uplink.deps.Behind
-	for began := time.Now(); behind != nil && behind() && time.Since(began) < pump.HeartbeatInterval; {
+	began := time.Now()
+	for behind != nil && behind() && time.Since(began) < pump.HeartbeatInterval {
 		<-time.After(time.Millisecond)
 	}
 }
@@ -266,7 +280,7 @@ func (r *receiver) greet(hello *meshv1.Hello) error {
 	if want := r.link.id; want != "" && want != hello.GetId() {
 		return fmt.Errorf("%w: %q at %s instead of %q", errWrongRouter, hello.GetId(), r.link.address, want)
 	}
-	if !r.link.uplink.core.handleHello(r.stream, hello) {
+	if ok := r.link.uplink.core.handleHello(r.stream, hello); !ok {
 		return pump.ErrReplaced
 	}
 	return nil

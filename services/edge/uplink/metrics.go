@@ -35,7 +35,8 @@ func (m *counters) createHistograms(meter metric.Meter) {
 	m.publishing, err1 = meter.Float64Histogram("skein.edge.publish.duration", metric.WithUnit("s"),
 		metric.WithDescription("Time until the owner of the topic accepted a publish from a client of this edge"))
 	m.delivering, err2 = meter.Float64Histogram("skein.edge.delivery.duration", metric.WithUnit("s"),
-		metric.WithDescription("Time from the publish of a broadcast until it reached this edge, measured with the clocks of two machines"))
+		metric.WithDescription("Time from the publish of a broadcast until it reached this edge, "+
+			"measured with the clocks of two machines"))
 	m.histogramErr = errors.Join(err1, err2)
 }
 
@@ -94,7 +95,8 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	agreeing := all.Gauge("skein.edge.uplink.view.agreeing", "", "Connected routers with the same view as the edge")
 	queued := all.Gauge("skein.edge.uplink.queue", "By", "Bytes of publishes that wait for a router or for an owner")
 	unreachable := all.Gauge("skein.edge.uplink.unreachable", "",
-		"For each router that owns topics: 1 if the edge could not reach it for 5 s and closes the channels of its topics, otherwise 0")
+		"For each router that owns topics: 1 if the edge could not reach it for 5 s "+
+			"and closes the channels of its topics, otherwise 0")
 	if m.histogramErr != nil {
 		return nil, m.histogramErr
 	}
@@ -128,9 +130,13 @@ func (c *core) snapshot() snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := snapshot{
-		routers: int64(len(c.streams)), topics: int64(c.topics.count), buffered: int64(c.buffered),
-		view: int64(len(c.adopted.ring.Members())), queued: int64(c.bufferedBytes),
-		owners: c.adopted.ring.Members(), unreachable: c.reach.unreachable,
+		routers:     int64(len(c.streams)),
+		topics:      int64(c.topics.count),
+		buffered:    int64(c.buffered),
+		view:        int64(len(c.adopted.ring.Members())),
+		queued:      int64(c.bufferedBytes),
+		owners:      c.adopted.ring.Members(),
+		unreachable: c.reach.unreachable,
 	}
 	for _, stream := range c.streams {
 		s.queued += int64(stream.out.Cost())

@@ -77,7 +77,9 @@ func (p *prober) reconcile(ctx context.Context) {
 	request := &meshv1.ProbeRequest{Edge: u.cfg.ID, Serves: serves}
 	seeds := u.deps.Seeds.Addresses()
 	wanted := p.targets(slices.Concat(seeds, others), own)
-	outside, foreign, found := map[ring.Member]bool{}, map[ring.Member]time.Time{}, map[string]*adminv1.Finding{}
+	outside := map[ring.Member]bool{}
+	foreign := map[ring.Member]time.Time{}
+	found := map[string]*adminv1.Finding{}
 	for _, address := range wanted {
 		response, _ := p.probes[address].result()
 		for _, r := range response.GetGroup() {
@@ -111,10 +113,13 @@ func (p *prober) reconcile(ctx context.Context) {
 // targets returns the given addresses and all that their probes have led to, except for the own ones.
 func (p *prober) targets(addresses, own []string) (all []string) {
 	for i := 0; i < len(addresses); i++ {
-		if address := addresses[i]; !slices.Contains(own, address) && !slices.Contains(all, address) {
-			_, further := p.probes[address].result()
-			all, addresses = append(all, address), append(addresses, further...)
+		address := addresses[i]
+		if slices.Contains(own, address) || slices.Contains(all, address) {
+			continue
 		}
+		_, further := p.probes[address].result()
+		all = append(all, address)
+		addresses = append(addresses, further...)
 	}
 	return all
 }
@@ -129,7 +134,8 @@ func (p *prober) destinations(seeds, own []string) (all []destination) {
 			if address == seed && !slices.Contains(resolved, seed) {
 				d.name += strings.Join(resolved, " ")
 			}
-			d.own = d.own || response != nil && len(d.others) == 0
+			knowsOwnRouters := response != nil && len(d.others) == 0
+			d.own = d.own || knowsOwnRouters
 			all = append(all, d)
 		}
 	}
@@ -172,14 +178,16 @@ func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding, 
 // run repeats a probe until ctx ends. Errors are normal, because a list may have old and spare addresses.
 func (p *prober) run(ctx context.Context, pr *probe) {
 	rejections := wait.Backoff{First: aliasInterval, Max: maxProbePause, Shorter: 0.2}
-	for pause := time.Duration(0); wait.Sleep(ctx, pause); {
+	var pause time.Duration
+	for wait.Sleep(ctx, pause) {
 		err := p.connect(ctx, pr)
 		if err != nil {
 			p.uplink.deps.Log.DebugContext(ctx, "probe failed", "address", pr.address, "error", err)
 		}
 		switch {
 		case err == nil, status.Code(err) == codes.Unimplemented:
-			rejections.Failures, pause = 0, wait.Jitter(aliasInterval, 0.2, 0)
+			rejections.Failures = 0
+			pause = wait.Jitter(aliasInterval, 0.2, 0)
 		case vacant(err):
 			pause = wait.Jitter(probeInterval, 0.2, 0)
 		default:
@@ -214,7 +222,10 @@ func (p *prober) connect(ctx context.Context, pr *probe) error {
 		response, err := meshv1.NewProbeServiceClient(conn).Probe(call, p.request.Load())
 		cancel()
 		pr.record(resolved, response)
-		if !slices.ContainsFunc(response.GetGroup(), direct) || !wait.Sleep(ctx, wait.Jitter(probeInterval, 0.2, 0)) {
+		if !slices.ContainsFunc(response.GetGroup(), direct) {
+			return err
+		}
+		if !wait.Sleep(ctx, wait.Jitter(probeInterval, 0.2, 0)) {
 			return err
 		}
 	}
@@ -241,7 +252,8 @@ func (pr *probe) record(resolved []string, response *meshv1.ProbeResponse) {
 	defer pr.mu.Unlock()
 	changed := !slices.Equal(resolved, pr.resolved)
 	maps.DeleteFunc(pr.leads, func(_ string, last time.Time) bool { return changed || time.Since(last) > leadTime })
-	pr.response, pr.resolved = response, resolved
+	pr.response = response
+	pr.resolved = resolved
 	for _, r := range response.GetGroup() {
 		pr.leads[r.GetAddress()] = time.Now()
 	}

@@ -28,7 +28,8 @@ type outage struct {
 // could connect.
 func (c *core) watchOwners(fx *effects) {
 	owners := c.adopted.ring.Members()
-	down, lost := map[string]*outage{}, map[string]bool{}
+	down := map[string]*outage{}
+	lost := map[string]bool{}
 	var unreachable []string
 	noteDown := func(id string) {
 		o := c.reach.down[id]
@@ -37,7 +38,8 @@ func (c *core) watchOwners(fx *effects) {
 		}
 		down[id] = o
 		if c.now.Sub(o.failed) >= c.ownerWaitLimit(id, OwnerTimeout) {
-			o.failed, lost[id] = c.now, true
+			o.failed = c.now
+			lost[id] = true
 		}
 		if c.now.Sub(o.since) >= OwnerTimeout {
 			unreachable = append(unreachable, id)
@@ -52,7 +54,8 @@ func (c *core) watchOwners(fx *effects) {
 		noteDown("")
 	}
 	c.reach.down = down
-	if len(unreachable) >= max(len(owners), 1) {
+	noOwnerReachable := len(unreachable) >= max(len(owners), 1)
+	if noOwnerReachable {
 		c.reach.ready = false
 	}
 	if len(owners) == 0 {
@@ -60,11 +63,13 @@ func (c *core) watchOwners(fx *effects) {
 	}
 	slices.Sort(unreachable)
 	if !slices.Equal(unreachable, c.reach.unreachable) {
-		c.reach.unreachable, c.reach.changed = unreachable, c.swept
+		c.reach.unreachable = unreachable
+		c.reach.changed = c.swept
 	}
 	if len(lost) > 0 {
 		owner := c.adopted.ring.Owner
-		fx.fail(fmt.Sprint("no stream to it for ", OwnerTimeout), func(topic string) bool { return lost[owner(topic)] })
+		why := fmt.Sprint("no stream to it for ", OwnerTimeout)
+		fx.fail(why, func(topic string) bool { return lost[owner(topic)] })
 	}
 }
 
@@ -87,8 +92,9 @@ func (c *core) watchReady(fx *effects) {
 	serving := 0
 	for _, m := range c.adopted.ring.Members() {
 		stream := c.streams[m.ID]
+		hasAllTopics := stream != nil && stream.announcedStep > 0 && stream.ackedStep >= stream.announcedStep
 		switch {
-		case stream != nil && stream.announcedStep > 0 && stream.ackedStep >= stream.announcedStep:
+		case hasAllTopics:
 			serving++
 		case stream != nil || !slices.Contains(c.reach.unreachable, m.ID):
 			return

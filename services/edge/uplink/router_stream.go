@@ -70,7 +70,11 @@ type item struct {
 const fixedSize = 32
 
 func newRouterStream(bootstrap bool, limit int, handler Calls) *routerStream {
-	s := &routerStream{bootstrap: bootstrap, out: queue.New(limit, item.cost), load: congestion.Control{Limit: limit}}
+	s := &routerStream{
+		bootstrap: bootstrap,
+		out:       queue.New(limit, item.cost),
+		load:      congestion.Control{Limit: limit},
+	}
 	s.calls = newCalls(handler, s.push)
 	return s
 }
@@ -93,7 +97,8 @@ func (s *routerStream) pack(items []item) *meshv1.AttachRequest {
 		bytes += it.cost()
 		switch {
 		case it.publish != nil:
-			if !it.publish.state.CompareAndSwap(queued, packed) {
+			claimed := it.publish.state.CompareAndSwap(queued, packed)
+			if !claimed {
 				continue
 			}
 			if m.Publishes == nil {
@@ -158,16 +163,22 @@ const (
 
 func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
 	p := &publish{done: done, since: now}
-	p.broadcast.Topic, p.broadcast.Event, p.broadcast.SkipHistory = b.Topic, b.Event, b.SkipHistory
-	p.broadcast.Payload, p.broadcast.Trace, p.broadcast.LatestKey = b.Payload, b.Trace, b.Latest
+	p.broadcast.Topic = b.Topic
+	p.broadcast.Event = b.Event
+	p.broadcast.SkipHistory = b.SkipHistory
+	p.broadcast.Payload = b.Payload
+	p.broadcast.Trace = b.Trace
+	p.broadcast.LatestKey = b.Latest
 	p.broadcast.PublishedUs = microseconds(time.Now()) // now can be older by one sweep interval
 	p.broadcast.Encoding = meshv1.Encoding_ENCODING_JSON
 	if b.Binary {
 		p.broadcast.Encoding = meshv1.Encoding_ENCODING_BINARY
 	}
 	if b.Except != (channel.Connection{}) || b.ExceptUser != "" {
-		p.connection.Edge, p.connection.Id = b.Except.Edge, b.Except.ID
-		p.connection.Incarnation, p.connection.User = b.Except.Incarnation, b.ExceptUser
+		p.connection.Edge = b.Except.Edge
+		p.connection.Id = b.Except.ID
+		p.connection.Incarnation = b.Except.Incarnation
+		p.connection.User = b.ExceptUser
 		p.broadcast.Except = &p.connection
 	}
 	p.message.Broadcast = &p.broadcast
@@ -175,7 +186,8 @@ func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
 	case !b.Durable: // no history would recognize a repetition
 	case b.Key != "":
 		key, content := pushkey.Cut(b.Key)
-		p.message.Key, p.message.Content = []byte(key), []byte(content)
+		p.message.Key = []byte(key)
+		p.message.Content = []byte(content)
 	default:
 		p.message.Key = newKey()
 	}
@@ -197,8 +209,14 @@ func (p *publish) size() int {
 // Decode returns the broadcast of a router.
 func Decode(b *meshv1.Broadcast) channel.Broadcast {
 	d := channel.Broadcast{
-		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Trace: b.GetTrace(), SkipHistory: b.GetSkipHistory(), Latest: b.GetLatestKey(),
-		Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()},
+		Topic:       b.GetTopic(),
+		Event:       b.GetEvent(),
+		Payload:     b.GetPayload(),
+		Trace:       b.GetTrace(),
+		SkipHistory: b.GetSkipHistory(),
+		Latest:      b.GetLatestKey(),
+		Binary:      b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY,
+		Position:    channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()},
 	}
 	if e := b.GetExcept(); e != nil {
 		d.Except = channel.Connection{Edge: e.GetEdge(), ID: e.GetId(), Incarnation: e.GetIncarnation()}
@@ -251,5 +269,6 @@ func (w *window) compact() {
 	n := copy(w.entries, w.entries[w.head:])
 	clear(w.entries[n:])
 	w.base += uint64(w.head) //nolint:gosec // an index
-	w.entries, w.head = w.entries[:n], 0
+	w.entries = w.entries[:n]
+	w.head = 0
 }

@@ -67,19 +67,23 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	served := sortedIDs(serves)
 	sameGroup := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
 	s.serves = served
-	if len(others) > 0 || !sameGroup || s.logged.IsZero() {
+	keepsOthers := len(others) == 0 && sameGroup && !s.logged.IsZero()
+	if !keepsOthers {
 		s.others = sortedIDs(others)
 	}
+	stranded := len(lastOwn) == 0 && len(s.others) > 0 && len(serves) > 0
 	switch {
-	case len(lastOwn) > 0 || len(s.others) == 0 || len(serves) == 0:
-		s.since, s.others = time.Time{}, nil
+	case !stranded:
+		s.since = time.Time{}
+		s.others = nil
 	case s.since.IsZero():
 		s.since = now
 	case now.Sub(s.since) >= strandedTime:
 		return checks.FleetSplit.Finding(checks.Details{
 			Subject: edge,
-			Text: fmt.Sprintf("edge %s serves the routers %v, but its option routers leads only to the separate group %v; "+
-				"check which group is right", edge, served, s.others),
+			Text: fmt.Sprintf(
+				"edge %s serves the routers %v, but its option routers leads only to the separate group %v; "+
+					"check which group is right", edge, served, s.others),
 			Meaning: "Its clients receive the messages of the first group, and miss those of the second.",
 			Advice:  strandedAdvice,
 		})

@@ -65,7 +65,8 @@ func stateOf(members []member, id string, incarnation uint64) cluster.State {
 
 // failOwned fails the topics that a router owns in a view. why follows its id in the log.
 func (c *core) failOwned(id string, view ring.Ring, why string, fx *effects) {
-	if view.Has(id) && c.topics.count > len(c.pending) { // joins that still wait have missed nothing
+	hasConfirmedTopics := c.topics.count > len(c.pending) // joins that still wait have missed nothing
+	if view.Has(id) && hasConfirmedTopics {
 		fx.fail(id+why, func(topic string) bool { return view.Owner(topic) == id })
 	}
 }
@@ -97,7 +98,7 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 			continue
 		}
 		if stream := c.streams[m.ID]; stream != nil {
-			stream.lag.behind = stream.lag.behind || stream.lag.silent(c.now)
+			stream.lag.behind = stream.lag.late(c.now)
 			continue
 		}
 
@@ -120,7 +121,9 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 
 // interruptTenure follows the end of a stream.
 func (c *core) interruptTenure(stream *routerStream, fx *effects) {
-	if other := c.streams[stream.id]; stream.bootstrap || other != nil && other.inbox == stream.inbox {
+	other := c.streams[stream.id]
+	continued := other != nil && other.inbox == stream.inbox
+	if stream.bootstrap || continued {
 		return
 	}
 
@@ -144,7 +147,9 @@ func (c *core) remainderOf(stream *routerStream) remainder {
 		return remainderSettled
 	case stream.lag.behind || stream.dismissed:
 		return remainderBacklog
-	case stream.view.ring.Has(stream.id) && (separated || c.mayHaveStalled(stream)):
+	case !stream.view.ring.Has(stream.id):
+		return remainderNone
+	case separated || c.mayHaveStalled(stream):
 		return remainderUnknown
 	}
 	return remainderNone
@@ -177,9 +182,11 @@ func (c *core) watchTenures(fx *effects) {
 		}
 
 		c.followReports(id, in)
-		exited := in.exiting && stateOf(c.known, id, in.incarnation) == ""
 		in.waited += SweepInterval
-		overdue := exited && c.now.Sub(in.ended) >= continueTime || in.remainder == remainderBacklog && in.waited >= backlogTime
+		exited := in.exiting && stateOf(c.known, id, in.incarnation) == ""
+		goneForGood := exited && c.now.Sub(in.ended) >= continueTime
+		backlogOverdue := in.remainder == remainderBacklog && in.waited >= backlogTime
+		overdue := goneForGood || backlogOverdue
 		if overdue && in.openStreams == 0 {
 			c.endTenure(id, in, fx)
 		}

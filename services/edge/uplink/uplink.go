@@ -202,7 +202,8 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	u.core.close(&fx)
 	u.apply(&fx, local)
 	tick.Reset(stopPollInterval)
-	for deadline := time.Now().Add(stopTimeout); !u.core.finished() && time.Now().Before(deadline); {
+	deadline := time.Now().Add(stopTimeout)
+	for !u.core.finished() && time.Now().Before(deadline) {
 		<-tick.C
 	}
 	m.stop()
@@ -227,20 +228,28 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		local.Confirm(result.topic, result.err)
 	}
 	if fx.lost != nil {
-		u.deps.Log.Warn("topic owner was unreachable, closing channels", "cause", strings.Join(slices.Compact(fx.whyLost), "; "))
+		u.deps.Log.Warn("topic owner was unreachable, closing channels",
+			"cause", strings.Join(slices.Compact(fx.whyLost), "; "))
 		u.deps.Pauses.Blame("The edge may have missed messages, so clients of topics without a history had to rejoin.")
 		local.Fail(fx.lost)
 	}
 	clear(fx.answered)
 	clear(fx.flushed)
 	clear(fx.confirmed)
-	fx.answered, fx.flushed, fx.confirmed = fx.answered[:0], fx.flushed[:0], fx.confirmed[:0]
-	fx.lost, fx.whyLost = nil, nil
+	fx.answered = fx.answered[:0]
+	fx.flushed = fx.flushed[:0]
+	fx.confirmed = fx.confirmed[:0]
+	fx.lost = nil
+	fx.whyLost = nil
 }
 
 // hello returns the first message to a router. router is "" for a bootstrap stream.
 func (u *Uplink) hello(router string) *meshv1.Hello {
 	return &meshv1.Hello{
-		Id: u.cfg.ID, Incarnation: u.cfg.Incarnation, Version: u.cfg.Version, Bootstrap: router == "", Received: u.core.position(router),
+		Id:          u.cfg.ID,
+		Incarnation: u.cfg.Incarnation,
+		Version:     u.cfg.Version,
+		Bootstrap:   router == "",
+		Received:    u.core.position(router),
 	}
 }

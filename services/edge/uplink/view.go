@@ -40,7 +40,9 @@ func decodeView(v *meshv1.View) *view {
 func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	stream.id, stream.incarnation, stream.keepsInterests = hello.GetId(), hello.GetIncarnation(), hello.GetKeepsInterests()
+	stream.id = hello.GetId()
+	stream.incarnation = hello.GetIncarnation()
+	stream.keepsInterests = hello.GetKeepsInterests()
 	previous := c.inboxes[stream.id]
 	stream.inbox = previous
 	if previous == nil || previous.incarnation != stream.incarnation {
@@ -50,7 +52,7 @@ func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	if !stream.bootstrap {
 		stream.inbox.openStreams++
 	}
-	if stream.bootstrap && c.streams[stream.id] != nil || c.isOutdated(stream) {
+	if c.isRedundant(stream) || c.isOutdated(stream) {
 		return false
 	}
 	if previous != nil && previous != stream.inbox {
@@ -58,6 +60,10 @@ func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	}
 	c.inboxes[stream.id] = stream.inbox
 	return true
+}
+
+func (c *core) isRedundant(stream *routerStream) bool {
+	return stream.bootstrap && c.streams[stream.id] != nil
 }
 
 // isOutdated reports whether a stream to a later process of the stream's router is attached.
@@ -79,7 +85,7 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 		return false
 	}
 	viewChanged := first || stream.view.hash != next.hash
-	if !first && (stream.lag.behind || stream.lag.silent(c.now)) {
+	if !first && stream.lag.late(c.now) {
 		c.noteLateOwners(stream.view.ring, next.ring)
 	}
 	stream.view = next
@@ -94,12 +100,14 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 		}
 	}
 	c.updateMembers()
+	adoptedNewView := c.elect(fx)
+	routerCaughtUp := viewChanged && next.hash == c.adopted.hash
 	switch {
-	case c.elect(fx): // elect has begun an announcement to all routers
+	case adoptedNewView: // elect has begun an announcement to all routers
 	case c.streams[stream.id] != stream:
 	case first:
 		c.announceTo(stream)
-	case viewChanged && next.hash == c.adopted.hash && len(stream.waiting) > 0:
+	case routerCaughtUp && len(stream.waiting) > 0:
 		// The router has the topics already, announced under this view. An empty
 		// step returns an acknowledgement with the new view, which confirms joins.
 		stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
@@ -145,12 +153,13 @@ func (c *core) elect(fx *effects) bool {
 	}
 	var candidates []candidate
 	for _, stream := range c.voters() {
-		if stream.bootstrap && c.streams[stream.id] != nil {
+		if c.isRedundant(stream) {
 			continue // count each router only once
 		}
 		i := slices.IndexFunc(candidates, func(e candidate) bool { return e.view.hash == stream.view.hash })
 		if i < 0 {
-			i, candidates = len(candidates), append(candidates, candidate{view: stream.view})
+			i = len(candidates)
+			candidates = append(candidates, candidate{view: stream.view})
 		}
 		candidates[i].votes++
 	}
