@@ -27,7 +27,8 @@ const stepTopics = 1000
 // bucket.
 const buckets = 1024
 
-// topicSet is a set in buckets.
+// topicSet is a set of topics, divided into buckets by hash. A topic never changes its bucket, so an announcement can
+// resume at a bucket although the set has changed in the meantime. It is guarded by the core's mu.
 type topicSet struct {
 	seed    maphash.Seed
 	buckets [buckets][]string // sorted; a map needs twice the memory
@@ -55,6 +56,7 @@ func (t *topicSet) remove(topic string) bool {
 	if !found {
 		return false
 	}
+
 	t.count--
 	*b = slices.Delete(*b, i, i+1)
 	if len(*b) == 0 {
@@ -67,11 +69,13 @@ func (t *topicSet) remove(topic string) bool {
 // call [core.announceRest] after it has released mu.
 func (c *core) announceAll() {
 	for _, stream := range c.streams {
+		// Changes alone are enough only if the stream has already carried one complete announcement.
 		hasBaseline := stream.incremental || stream.announcedStep > 0
 		hasRouters := c.adopted.hash != 0 // only a reset can express a view without routers
 		stream.incremental = stream.keepsInterests && hasBaseline && hasRouters
 		stream.beginAnnouncement()
 	}
+
 	c.announceStep()
 }
 
@@ -81,7 +85,8 @@ func (c *core) announceTo(stream *routerStream) {
 	c.announceStep()
 }
 
-// beginAnnouncement restarts the announcement with the first bucket.
+// beginAnnouncement restarts the announcement with the first bucket. It forgets the waiting joins, because the
+// announcement sends each of them again, to its current owner.
 func (s *routerStream) beginAnnouncement() {
 	s.nextBucket = 0
 	s.announcedStep = 0
@@ -100,25 +105,28 @@ func (c *core) announceRest() {
 // announceStep announces the next topics to the routers that have received the fewest
 // buckets. It returns false if all announcements were complete. The caller holds mu.
 func (c *core) announceStep() (more bool) {
+	// The step ends when it catches up with a stream that is further ahead, so that both share the remaining steps.
 	first, until := buckets, buckets
 	for _, stream := range c.streams {
 		first = min(first, stream.nextBucket)
 	}
 	for _, stream := range c.streams {
 		if stream.nextBucket > first {
-			until = min(until, stream.nextBucket) // from this bucket on, both routers receive the same topics
+			until = min(until, stream.nextBucket)
 		}
 	}
 	if first == buckets {
 		c.earlierViews = nil
 		return false
 	}
+
 	steps := map[string]*meshv1.Interest{}
 	for id, stream := range c.streams {
 		if stream.nextBucket == first {
 			steps[id] = &meshv1.Interest{View: c.adopted.hash}
 		}
 	}
+
 	next := first
 	visited := 0
 	for next < until && visited < stepTopics {
@@ -128,6 +136,7 @@ func (c *core) announceStep() (more bool) {
 		}
 		next++
 	}
+
 	for id, step := range steps {
 		c.sendAnnouncement(c.streams[id], step, next)
 	}
@@ -151,12 +160,15 @@ func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
 	var scratch [4]string
 	ids := c.appendOwners(scratch[:0], topic)
 	owner, earlier := ids[0], ids[1:]
+
 	if step := steps[owner]; step != nil {
 		ownerMayLackIt := len(earlier) > 0 || !c.streams[owner].incremental
 		if ownerMayLackIt || c.pending[topic] != nil {
 			step.Add = append(step.Add, topic)
 		}
 	}
+
+	// An announcement that is not incremental begins with a reset, so it has nothing to remove.
 	for _, id := range earlier {
 		if step := steps[id]; step != nil && c.streams[id].incremental {
 			step.Remove = append(step.Remove, topic)
@@ -164,11 +176,13 @@ func (c *core) addToSteps(topic string, steps map[string]*meshv1.Interest) {
 	}
 }
 
-// sendAnnouncement sends the stream the step with its topics of the buckets before next.
+// sendAnnouncement sends one step of an announcement, which covers the buckets up to, but not including, next.
 func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, next int) {
 	begins := stream.nextBucket == 0
 	stream.nextBucket = next
 	step.Complete = next == buckets
+
+	// The router needs the first and the last step even without topics, because they delimit the announcement.
 	empty := len(step.GetAdd())+len(step.GetRemove()) == 0
 	if empty && !begins && !step.GetComplete() {
 		return
@@ -179,6 +193,7 @@ func (c *core) sendAnnouncement(stream *routerStream, step *meshv1.Interest, nex
 			step.Routers = append(step.Routers, m.ID)
 		}
 	}
+
 	added := step.GetAdd()
 	seq := stream.sendStep(step)
 	for _, topic := range added {

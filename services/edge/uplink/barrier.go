@@ -7,9 +7,14 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// barrier waits for the deliveries that one router has queued for this edge. If the position of
-// the last one is unknown, it sends an empty interest step, which routers of every version
-// acknowledge behind these deliveries.
+// barrier waits until the hub has the deliveries that one router has queued for this edge. This keeps a handler's
+// reply behind the broadcasts that the router has published for it. A barrier is in one of three states:
+//   - stream is nil: it waits for a stream to the router.
+//   - stream is set and seq is 0: it waits for the delivery whose number the caller has supplied.
+//   - seq is set: it waits for the acknowledgement of an empty interest step, which routers of every version send
+//     behind their queued deliveries.
+//
+// A new stream puts all barriers of its router into the last state. Barriers are guarded by the core's mu.
 type barrier struct {
 	stream *routerStream // that it waits for; nil before the router has one
 	seq    uint64        // of the step; 0 without one
@@ -25,9 +30,9 @@ func (b *barrier) reached() bool {
 	return b.seq <= b.stream.ackedStep
 }
 
-// FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued
-// before the call. It does not wait for a router that has left, nor for longer than [OwnerTimeout].
-// It needs no round trip to the router that has queued last. last may be nil.
+// FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued before the call.
+// It does not wait for a router that has left, nor for longer than [OwnerTimeout] for each router. last is the
+// position of the last such delivery at one of the routers, and saves the round trip to that router. It may be nil.
 func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
 	for i, id := range routers {
 		flushRest := func() { u.FlushUntil(routers[i+1:], last, done) }
@@ -42,12 +47,15 @@ func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()
 func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	stream := c.streams[id]
-	numbered := stream != nil && stream.session != 0 && stream.session == last.GetSession() // sessions are random, so last is of this router
+	// Sessions are random numbers, so an equal session shows that last belongs to this router.
+	numbered := stream != nil && stream.session != 0 && stream.session == last.GetSession()
 	alreadyDelivered := numbered && last.GetNumber() <= stream.delivered
 	if !c.mayStillDeliver(id) || alreadyDelivered {
 		return false
 	}
+
 	b := &barrier{since: c.now, done: done}
 	c.barriers[id] = append(c.barriers[id], b)
 	if numbered {
@@ -63,8 +71,10 @@ func (c *core) addBarrier(id string, last *meshv1.Position, done func()) bool {
 func (c *core) handleDelivered(stream *routerStream, next *meshv1.Position, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	stream.session = next.GetSession()
 	stream.delivered = next.GetNumber() - 1
+
 	if len(c.barriers) > 0 {
 		c.completeBarriers(stream.id, fx)
 	}
@@ -79,6 +89,7 @@ func (c *core) mayStillDeliver(id string) bool {
 	return c.streams[id] != nil || c.adopted.ring.Has(id)
 }
 
+// sendBarriers sends one empty step, and lets the barriers wait for its acknowledgement.
 func (c *core) sendBarriers(stream *routerStream, barriers ...*barrier) {
 	if len(barriers) == 0 {
 		return
@@ -90,10 +101,12 @@ func (c *core) sendBarriers(stream *routerStream, barriers ...*barrier) {
 	}
 }
 
-// completeBarriers ends the barriers of a router that are reached, or that wait in vain.
+// completeBarriers ends the barriers of a router that are reached, have timed out, or can no longer be reached. It
+// stops at the first one that still waits, so that they complete in their order.
 func (c *core) completeBarriers(id string, fx *effects) {
 	barriers := c.barriers[id]
 	mayDeliver := c.mayStillDeliver(id)
+
 	n := 0
 	for _, b := range barriers {
 		stillWaits := !b.reached() && mayDeliver && c.now.Sub(b.since) < c.timeout.Extend(OwnerTimeout)
@@ -103,6 +116,7 @@ func (c *core) completeBarriers(id string, fx *effects) {
 		fx.flushed = append(fx.flushed, b.done)
 		n++
 	}
+
 	if n == len(barriers) {
 		delete(c.barriers, id)
 	} else if n > 0 {

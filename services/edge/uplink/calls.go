@@ -21,7 +21,9 @@ type Calls interface {
 // how long a publish waits for responses before it. Responses to polls are the largest.
 const maxResponses = 4
 
-// calls contains the calls of one stream. Only the receiver of the stream uses begin.
+// calls runs the calls that a router makes over one stream, each in its own goroutine. A call has an entry in cancel
+// until its handler returns or the router cancels it. Its response then occupies a slot until the stream's sender has
+// packed it. Only the receiver of the stream uses begin.
 type calls struct {
 	// Static after construction.
 	handler Calls // nil if no calls are supported
@@ -50,10 +52,12 @@ func (c *calls) begin(ctx context.Context, call *meshv1.EdgeCall) {
 		c.end(seq)
 		return
 	}
+
 	callCtx, cancel := context.WithCancel(ctx)
 	c.mu.Lock()
 	c.cancel[seq] = cancel
 	c.mu.Unlock()
+
 	c.running.Go(func() {
 		response := &meshv1.EdgeResponse{}
 		if c.handler != nil {
@@ -63,6 +67,8 @@ func (c *calls) begin(ctx context.Context, call *meshv1.EdgeCall) {
 		}
 		response.Seq = seq
 		c.end(seq)
+
+		// The router expects a response to a cancelled call too, so only the end of the stream discards it.
 		select {
 		case c.slots <- struct{}{}:
 			c.enqueue(item{response: response, size: responseSize(response)})
@@ -77,6 +83,7 @@ func (c *calls) end(seq uint64) {
 	cancel := c.cancel[seq]
 	delete(c.cancel, seq)
 	c.mu.Unlock()
+
 	if cancel != nil {
 		cancel()
 	}

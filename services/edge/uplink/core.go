@@ -22,8 +22,15 @@ const (
 	SweepInterval = 100 * time.Millisecond
 )
 
-// core makes all decisions of the uplink, see the package documentation. All methods
-// may be called concurrently.
+// core makes all decisions of the uplink. It adopts a view of the fleet, and follows each join and each publish until
+// it has a result. These invariants hold whenever mu is free:
+//   - Every stream in streams is also in attached, and every attached stream has a view and an inbox.
+//   - Every topic in pending is also in topics.
+//   - Every flow has at least one publish, either buffered or in flight.
+//   - buffered and bufferedBytes are the totals of the buffered publishes of all flows.
+//
+// The methods that lock mu are the entry points, and may be called concurrently. All others require that the caller
+// holds mu. No method runs a callback, because it could call the core again; see [effects].
 type core struct {
 	// Static after construction.
 	bufferLimit int // maximum size of the buffered publishes, in bytes
@@ -31,26 +38,35 @@ type core struct {
 	changed     chan struct{} // capacity one; signals that the known routers may have changed
 
 	// mu guards the fields below.
-	mu            sync.Mutex
-	swept         time.Time // time of the last sweep
-	now           time.Time // swept, without the time in which the process was stopped; publishes use it instead of reading the clock
-	closed        bool
-	attached      map[*routerStream]struct{} // streams whose router reported its view
-	inboxes       map[string]*inbox          // by router id
-	replaced      map[string]*inbox          // those of earlier processes with these ids, until the next sweep
-	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
-	outside       map[ring.Member]bool       // routers that refuse backends, because the edges serve another group
-	adopted       view
-	earlierViews  []ring.Ring             // the views before it, until all announcements are complete
-	known         []member                // last known members of all reported views
+	mu sync.Mutex
+
+	// swept is the time of the last sweep.
+	swept time.Time
+	// now is the clock of all timeouts. Only a sweep advances it, by at most [longestPause], so it falls behind swept
+	// when the process has been paused.
+	now time.Time
+	// closed is set for good when the edge stops.
+	closed bool
+
+	attached map[*routerStream]struct{} // streams whose router reported its view
+	inboxes  map[string]*inbox          // by router id
+	replaced map[string]*inbox          // the inboxes of routers that have restarted, until the next sweep
+	streams  map[string]*routerStream   // the attached streams without bootstrap streams, by router id
+	outside  map[ring.Member]bool       // routers of another group, see [core.voters]
+
+	adopted      view        // decides which router owns a topic
+	earlierViews []ring.Ring // the views before it, until all announcements are complete
+	known        []member    // last known members of all reported views
+
 	topics        topicSet                // topics with subscribers on this edge
 	pending       map[string]*pendingJoin // topics whose joins are not confirmed yet
 	flows         map[string]*flow        // by topic
 	barriers      map[string][]*barrier   // by router id, in their order
 	buffered      int                     // number of buffered publishes
 	bufferedBytes int
-	reach         reach
-	guard         guard
+
+	reach reach
+	guard guard
 }
 
 // pendingJoin is a topic whose first subscribers wait for a confirmation by its owner.
@@ -59,6 +75,7 @@ type pendingJoin struct {
 	acked time.Time // when the owner received it under another view; zero if it did not
 }
 
+// viewTimedOut reports whether the join has waited long enough for the owner to reach the edge's view.
 func (j *pendingJoin) viewTimedOut(now time.Time) bool {
 	return !j.acked.IsZero() && now.Sub(j.acked) >= ViewTimeout
 }
@@ -67,18 +84,20 @@ func (j *pendingJoin) viewTimedOut(now time.Time) bool {
 // lock is released, in this order.
 type effects struct {
 	answered  []publishResult
-	flushed   []func()
+	flushed   []func() // the callbacks of completed barriers
 	confirmed []joinResult
 	lost      func(topic string) bool // matches the topics that fail; nil for none
 	whyLost   []string                // for the log
 }
 
+// publishResult is the outcome of a publish, with the callback that receives it.
 type publishResult struct {
 	done        func(error)
 	err         error
 	publishedUs uint64 // time of the publish, see [meshv1.Broadcast]
 }
 
+// joinResult is the outcome of a [pendingJoin], for [Local.Confirm].
 type joinResult struct {
 	topic string
 	err   error
@@ -119,15 +138,18 @@ func newCore(limit int, now time.Time) *core {
 	}
 }
 
-// subscribe registers a topic with its owner. The result follows in [effects].
+// subscribe registers a topic with its owner. The result is among the [effects] of a later call.
 func (c *core) subscribe(topic string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	join := &pendingJoin{since: c.now}
 	c.topics.add(topic)
 	c.pending[topic] = join
+
 	stream := c.streams[c.adopted.ring.Owner(topic)]
 	if stream == nil {
+		// The announcement on the owner's next stream will include the topic.
 		return
 	}
 	seq := stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Add: []string{topic}})
@@ -146,8 +168,10 @@ func (c *core) removeTopic(topic string) {
 		return
 	}
 	delete(c.pending, topic)
+
+	// An earlier owner may still have the topic, and a running announcement will not visit it any more.
 	var scratch [4]string
-	for _, id := range c.appendOwners(scratch[:0], topic) { // the announcement will not remove it from earlier owners
+	for _, id := range c.appendOwners(scratch[:0], topic) {
 		if stream := c.streams[id]; stream != nil {
 			stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
 		}
@@ -158,22 +182,25 @@ func (c *core) removeTopic(topic string) {
 func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if ack.GetSeq() < stream.ackedStep {
 		return
 	}
 	stream.ackedStep = ack.GetSeq()
 	stream.ackedView = ack.GetView()
+
 	c.confirmJoins(stream, fx)
 	c.completeBarriers(stream.id, fx)
 	c.watchReady(fx)
 }
 
-// confirmJoins confirms the joins that the stream's router has received, if the router has the same
-// view or after [ViewTimeout].
+// confirmJoins confirms the joins that the stream's router has acknowledged. A router with another view may not
+// consider itself the owner, so a join first waits up to [ViewTimeout] for the views to agree.
 func (c *core) confirmJoins(stream *routerStream, fx *effects) {
 	if c.guard.blocking {
 		return
 	}
+
 	sameView := stream.ackedView == c.adopted.hash
 	kept := stream.waiting[:0]
 	for _, sent := range stream.waiting {
@@ -204,12 +231,14 @@ const longestPause = 10 * SweepInterval
 func (c *core) sweep(now time.Time, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	elapsed := max(now.Sub(c.swept), 0) // two callers can overtake each other
 	c.now = c.now.Add(min(elapsed, longestPause))
 	c.swept = now
 	if elapsed >= behindTime {
 		c.notePause()
 	}
+
 	c.expirePublishes(fx)
 	c.completeAllBarriers(fx)
 	for _, stream := range c.streams {
@@ -224,6 +253,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 			fx.confirm(topic, channel.ErrUnavailable)
 		}
 	}
+
 	if c.closed {
 		return
 	}
@@ -245,13 +275,16 @@ func (c *core) finished() bool {
 	return len(c.flows) == 0
 }
 
-// close rejects new publishes, fails the buffered ones, and tells the routers that this edge stops.
+// close rejects new publishes, fails the buffered ones, and reports to the routers that this edge stops. Publishes in
+// flight can still get their responses.
 func (c *core) close(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.closed = true
 	c.reach.ready = false
 	c.completeAllBarriers(fx)
+
 	for _, f := range c.flows {
 		for _, p := range f.buffered {
 			fx.complete(p, channel.ErrUnavailable)
@@ -261,6 +294,8 @@ func (c *core) close(fx *effects) {
 		c.removeIdleFlow(f)
 	}
 	c.bufferedBytes = 0
+
+	// Without this step, a router could take the end of the stream for a network partition.
 	for _, stream := range c.streams {
 		stream.sendStep(&meshv1.Interest{View: c.adopted.hash, Stopping: true})
 	}

@@ -18,10 +18,17 @@
 // The publishes of a topic go to one router at a time. When another router becomes the
 // owner, new publishes wait until the earlier ones have a response or their stream breaks.
 // If a stream breaks, all publishes fail that the router may have received, unless a history
-// recognizes their repetition by their key.
+// can recognize a retry by its key.
 //
 // A router acknowledges a publish behind its delivery. [Uplink.FlushUntil] gives the same order to
 // broadcasts that a router has published for a handler.
+//
+// # Lost messages
+//
+// A new stream to a router continues after the last delivery of the previous one. If that is
+// impossible and messages may be missing, the edge fails the router's topics: [Local.Fail]
+// closes their channels, so that the clients rejoin. undelivered.go decides this for streams
+// that have ended, and reach.go for owners that the edge cannot reach.
 //
 // # Calls
 //

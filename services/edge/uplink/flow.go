@@ -8,8 +8,12 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// flow contains the publishes of one topic that have no response yet. An empty flow is
-// removed.
+// flow keeps the publishes of one topic in order until they have a result. Each of them is either in flight, which
+// means that it is in the window of a stream, or buffered here. Two invariants preserve the order:
+//   - All publishes in flight use the same stream.
+//   - The buffered publishes are newer than those in flight, and leave the buffer from its front.
+//
+// The core removes a flow as soon as it is empty. Flows are guarded by the core's mu.
 type flow struct {
 	topic    string
 	stream   *routerStream // stream of the publishes in flight
@@ -21,15 +25,19 @@ type flow struct {
 func (c *core) publish(b channel.Broadcast, done func(error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.closed || c.guard.keepsUnready() {
 		return channel.ErrUnavailable
 	}
+
 	p := newPublish(b, done, c.now)
 	f := c.flows[b.Topic]
 	if f == nil {
 		f = &flow{topic: b.Topic}
 		c.flows[b.Topic] = f
 	}
+
+	// A new publish must not overtake buffered ones.
 	if len(f.buffered) == 0 {
 		if stream := c.streamFor(f); stream != nil {
 			err := c.send(f, stream, p)
@@ -37,6 +45,8 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 			return err
 		}
 	}
+
+	// An empty buffer accepts any publish, even one that is larger than the limit.
 	bufferFull := c.bufferedBytes > 0 && c.bufferedBytes+p.size() > c.bufferLimit
 	if bufferFull {
 		c.removeIdleFlow(f)
@@ -57,7 +67,9 @@ func (c *core) streamFor(f *flow) *routerStream {
 	return stream
 }
 
+// send puts p in flight on a stream, unless the stream's queue is congested or full.
 func (c *core) send(f *flow, stream *routerStream, p *publish) error {
+	// The sender can take p as soon as it is queued, so p needs its seq first.
 	p.message.Seq = stream.window.next()
 	if !stream.load.Admits(f.topic, p.size()) {
 		return channel.ErrOverloaded
@@ -65,6 +77,7 @@ func (c *core) send(f *flow, stream *routerStream, p *publish) error {
 	if err := stream.out.Push(item{publish: p, size: p.size()}); err != nil {
 		return channel.ErrOverloaded
 	}
+
 	stream.load.Add(p.size())
 	stream.window.push(windowEntry{f, p})
 	f.stream = stream
@@ -93,6 +106,7 @@ func (c *core) sendBuffered(f *flow, fx *effects) {
 			fx.complete(p, err)
 		}
 	}
+
 	if n > 0 {
 		f.buffered = append(f.buffered[:0:0], f.buffered[n:]...)
 	}
@@ -129,6 +143,8 @@ func (c *core) completePublish(entry windowEntry, err error, fx *effects) {
 	if entry.flow.inFlight > 0 {
 		return
 	}
+
+	// Nothing can be overtaken any more, so the flow may move to another stream.
 	if len(entry.flow.buffered) > 0 {
 		c.sendBuffered(entry.flow, fx)
 		return
@@ -136,21 +152,23 @@ func (c *core) completePublish(entry windowEntry, err error, fx *effects) {
 	c.removeIdleFlow(entry.flow)
 }
 
-// failOrRetry handles the publishes of a broken stream. Those that the stream may have sent
-// fail, unless the next owner can recognize them by their key. The rest is buffered and
-// sent over the next stream.
+// failOrRetry handles the publishes that were in flight when a stream ended. A publish that the router may have
+// received fails, unless it has a key by which a history recognizes the duplicate. The others return to the buffers
+// of their flows, and are sent again.
 func (c *core) failOrRetry(stream *routerStream, fx *effects) {
 	lastSent := stream.lastPacked.Load()
-	retries := map[*flow][]*publish{} // the flows of this stream, with their unsent publishes
+	retries := map[*flow][]*publish{} // the flows of this stream, with the publishes to send again
 	for i, entry := range stream.window.entries {
 		if entry.publish == nil {
 			continue
 		}
 		entry.flow.inFlight--
+
 		seq := stream.window.base + uint64(i) + 1
 		couldDuplicate := seq <= lastSent && len(entry.publish.message.GetKey()) == 0
 		if couldDuplicate {
 			fx.complete(entry.publish, channel.ErrUnavailable)
+			// The flow needs an entry even without a retry, so that the loop below resumes or removes it.
 			retries[entry.flow] = append(retries[entry.flow], nil...)
 		} else {
 			entry.publish.state.Store(queued)
@@ -160,6 +178,8 @@ func (c *core) failOrRetry(stream *routerStream, fx *effects) {
 		}
 	}
 	stream.window = window{}
+
+	// The retries are older than the publishes that were already buffered.
 	for f, publishes := range retries {
 		f.buffered = append(publishes, f.buffered...)
 		c.sendBuffered(f, fx)
@@ -175,6 +195,7 @@ func (c *core) expirePublishes(fx *effects) {
 			c.expireBuffered(f, cutoff, fx)
 		}
 	}
+
 	for stream := range c.attached {
 		for i := stream.window.head; i < len(stream.window.entries); i++ {
 			entry := stream.window.entries[i]
@@ -189,6 +210,7 @@ func (c *core) expirePublishes(fx *effects) {
 	}
 }
 
+// expireBuffered fails the buffered publishes of f that began at or before cutoff.
 func (c *core) expireBuffered(f *flow, cutoff time.Time, fx *effects) {
 	n := 0
 	for n < len(f.buffered) && !f.buffered[n].since.After(cutoff) {
@@ -197,6 +219,7 @@ func (c *core) expireBuffered(f *flow, cutoff time.Time, fx *effects) {
 		c.bufferedBytes -= f.buffered[n].size()
 		n++
 	}
+
 	if n > 0 {
 		f.buffered = append(f.buffered[:0:0], f.buffered[n:]...)
 		c.removeIdleFlow(f)

@@ -7,9 +7,14 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 )
 
-// guard keeps an edge that has no rules of its own from serving a fleet that has some. Until such an edge
-// has been ready once, it confirms no join and sends no publish, because the next router may report a rule.
-// It is guarded by the core's mu.
+// guard keeps an edge that has no rules of its own from serving a fleet that has some, because it would admit clients
+// that those rules keep out. It has three states:
+//   - Not blocking: the edge has its own namespaces, or has been ready before. Joins and publishes proceed.
+//   - Blocking without a rule: joins and publishes wait until the edge is ready, because the next router may report a
+//     rule.
+//   - Blocking with a rule: joins and publishes fail, and the edge stays unready.
+//
+// Once the edge has served clients, the guard never blocks again. The core's mu protects all fields.
 type guard struct {
 	builtIn   bool // the edge has the built-in namespaces
 	hasServed bool // it has been ready
@@ -60,16 +65,18 @@ func (c *core) handleRestriction(stream *routerStream, rule string, fx *effects)
 	}
 }
 
-// watchGuard follows the reports of the routers, the readiness and the namespaces of the edge.
+// watchGuard updates the guard from the routers' reports, the edge's readiness and its namespaces.
 //
-// A rule counts as long as the inbox of its router, so that a restart of this router opens nothing. The
-// last one even stays until some router reports that it has none, which earlier releases never do.
+// A rule counts for as long as the inbox of its router exists, so that a restart of this router admits no clients.
+// The last rule even stays until some router reports that it has none, which earlier releases never do.
 func (c *core) watchGuard(fx *effects) {
 	g := &c.guard
 	g.hasServed = g.hasServed || c.reach.ready
 	if !g.builtIn && !g.blocking {
 		return
 	}
+
+	// The ids are sorted so that the reported conflict does not alternate between routers.
 	for _, id := range slices.Sorted(maps.Keys(c.inboxes)) {
 		if rule := c.inboxes[id].rule; rule != nil {
 			g.router = id
@@ -79,6 +86,7 @@ func (c *core) watchGuard(fx *effects) {
 			}
 		}
 	}
+
 	switch {
 	case !g.blocking:
 	case g.hasServed:
@@ -87,7 +95,9 @@ func (c *core) watchGuard(fx *effects) {
 			c.confirmJoins(stream, fx)
 		}
 		c.sendAllBuffered(fx)
-	case g.rule != "" || !g.builtIn: // only the built-in namespaces have allowed what waits
+	case g.rule != "" || !g.builtIn:
+		// The waiting joins and publishes were checked only against the built-in namespaces. They must fail if a
+		// router has a rule, and also if a reload has given the edge its own namespaces.
 		g.blocking = g.builtIn
 		c.failWaiting(fx)
 	}
@@ -99,6 +109,7 @@ func (c *core) failWaiting(fx *effects) {
 		c.removeTopic(topic)
 		fx.confirm(topic, channel.ErrUnavailable)
 	}
+
 	for _, f := range c.flows {
 		c.expireBuffered(f, c.now, fx)
 	}

@@ -7,8 +7,11 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// inbox stores the number of the last delivery from one router process. The next stream
-// to this process continues there, so that no delivery is lost or repeated.
+// inbox is what the edge remembers about one router process from one stream to the next. It holds no messages, but
+// the position of the last delivery. The next stream continues there, so that no delivery is lost or duplicated.
+// Within a session, that position never decreases.
+//
+// All streams to the process share its inbox, and a router that restarts gets a new one.
 type inbox struct {
 	incarnation uint64 // of the router
 
@@ -24,7 +27,7 @@ type inbox struct {
 	number  uint64 // of the last delivery that was received
 }
 
-// inboxLifetime is longer than the time for which routers keep deliveries.
+// inboxLifetime is how long an inbox outlasts its last stream. It exceeds the time for which routers keep deliveries.
 const inboxLifetime = time.Minute
 
 // position returns the position of the last received delivery, or nil before the first
@@ -33,6 +36,7 @@ func (in *inbox) position() *meshv1.Position {
 	if in == nil {
 		return nil
 	}
+
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.session == 0 {
@@ -46,22 +50,26 @@ func (in *inbox) position() *meshv1.Position {
 func (in *inbox) begin(next *meshv1.Position) (missing bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
+
 	if in.session == next.GetSession() {
 		return false
 	}
+
+	// A router begins another session when it cannot continue the previous one.
 	missing = in.session != 0
 	in.session = next.GetSession()
 	in.number = next.GetNumber() - 1
 	return missing
 }
 
-// take passes new deliveries to handle and skips repeated ones. next is the position of
-// the first delivery. An earlier stream may have received some of them after the router
-// started the current stream.
+// take passes new deliveries to handle. It skips duplicates, which an earlier stream may have received after the
+// router started the current stream. next is the position of the first delivery, and take advances it past the last.
 func (in *inbox) take(next *meshv1.Position, deliveries []*meshv1.Broadcast, handle func(*meshv1.Broadcast)) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	current := next.GetSession() == in.session // otherwise a later stream has started another session, which repeats no deliveries
+
+	// If a later stream has started another session, that session repeats none of these deliveries.
+	current := next.GetSession() == in.session
 	for _, d := range deliveries {
 		duplicate := current && next.GetNumber() <= in.number
 		if !duplicate {

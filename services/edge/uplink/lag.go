@@ -21,21 +21,23 @@ const (
 	longSilence = failure.Stream + pump.HeartbeatInterval
 )
 
-// lag is the measurement of one stream. It is guarded by the core's mu.
+// lag tracks whether the edge keeps up with one stream. A stream can be late in two ways: the edge is behind if the
+// router may have a backlog for it, and the router is silent if an expected message has not arrived. At most one echo
+// is awaited at a time. lag is guarded by the core's mu.
 type lag struct {
 	// behind is true from a pause or a late echo, until a later echo returns in time.
 	behind bool
 
 	echoStep uint64    // seq of the step that is on its way; 0 for none
 	echoSent time.Time // when the last echo was queued
-	covered  uint64    // number of the last delivery before that
+	covered  uint64    // number of the last delivery that had arrived by then
 
 	progress  uint64    // changes with each delivery, heartbeat and acknowledged step
-	lastHeard time.Time // when it last did
+	lastHeard time.Time // when progress last changed
 	lastLate  time.Time // when the stream was last behind or silent
 }
 
-// measureLag follows the echo of a stream, and sends the next one.
+// measureLag checks whether the echo of a stream has returned in time, and sends the next one when it is due.
 func (c *core) measureLag(stream *routerStream) {
 	l := &stream.lag
 	progress := stream.delivered + stream.heartbeats.Load() + stream.ackedStep
@@ -51,7 +53,8 @@ func (c *core) measureLag(stream *routerStream) {
 	case stream.ackedStep >= l.echoStep:
 		l.echoStep = 0
 		l.behind = waited > behindTime
-	case arriving && waited >= behindTime: // a frozen router is late too, but sends nothing older meanwhile
+	case arriving && waited >= behindTime:
+		// Other messages arrive ahead of the echo, so the router has a backlog. A frozen router would send nothing.
 		l.behind = true
 	}
 
@@ -67,6 +70,7 @@ func (c *core) measureLag(stream *routerStream) {
 	}
 }
 
+// late reports whether the stream may be out of date, whichever side is the cause.
 func (l *lag) late(now time.Time) bool { return l.behind || l.silent(now) }
 
 // silent reports whether the router owes a heartbeat or an echo. It is frozen then, or out of reach.
@@ -75,8 +79,9 @@ func (l *lag) silent(now time.Time) bool {
 	return owesEcho || now.Sub(l.lastHeard) >= pump.HeartbeatInterval+behindTime
 }
 
-// mayHaveStalled reports whether the silence before the end of a stream can hide deliveries. A short one is taken for
-// a router that froze before its crash, and so ordered nothing, unless the other streams were held up too.
+// mayHaveStalled reports whether a stalled connection may have held back deliveries before the stream ended. The edge
+// assumes that after a long silence. It attributes a short silence to a router that froze before its crash, and so
+// ordered nothing, unless all other streams were held up too.
 func (c *core) mayHaveStalled(stream *routerStream) bool {
 	if stream.timedOut || c.now.Sub(stream.lag.lastHeard) >= longSilence {
 		return true
@@ -106,6 +111,7 @@ func (c *core) notePause() {
 		stream.lag.behind = true
 		stream.lag.echoStep = 0 // the router may have returned it before the backlog
 	}
+
 	for id, in := range c.inboxes {
 		if c.streams[id] == nil && c.adopted.ring.Has(id) {
 			in.raise(remainderBacklog)

@@ -28,15 +28,16 @@ type target struct {
 	address string
 }
 
-// manager manages the links to all known routers. Owned by Uplink.Run.
+// manager keeps one link to each known router, and bootstrap links to the seeds while they are needed. Only the
+// goroutine of [Uplink.Run] uses it.
 type manager struct {
 	uplink *Uplink
 	local  Local
 	links  map[target]*link
 }
 
-// reconcile starts missing links and stops those that are not needed. Attached streams
-// are not stopped; their router closes them.
+// reconcile starts missing links and stops those that are not needed. It leaves a regular link running while its
+// stream is attached, even if no view lists the router any more. The router closes that stream.
 func (m *manager) reconcile(ctx context.Context) {
 	c := m.uplink.core
 	wanted := map[target]bool{}
@@ -50,11 +51,13 @@ func (m *manager) reconcile(ctx context.Context) {
 	if c.alone() {
 		m.uplink.deps.Seeds.Refresh()
 	}
+
 	for t, needed := range wanted {
 		if needed && m.links[t] == nil {
 			m.links[t] = m.start(ctx, t)
 		}
 	}
+
 	for t, l := range m.links {
 		if wanted[t] {
 			continue
@@ -70,6 +73,7 @@ func (m *manager) reconcile(ctx context.Context) {
 func (m *manager) start(ctx context.Context, t target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: t, uplink: m.uplink, local: m.local, cancel: cancel}
+
 	redialer := pump.Link{
 		Name:    "edge to router",
 		Address: t.address,
@@ -90,7 +94,8 @@ func (m *manager) stop() {
 	m.uplink.running.Wait()
 }
 
-// link manages the stream to one router.
+// link connects the edge to one target until the manager cancels it. Its goroutine runs one stream at a time, and
+// reconnects when that stream ends.
 type link struct {
 	// Static after construction.
 	target
@@ -116,8 +121,10 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	callCtx, cancelCalls := context.WithCancel(ctx)
 	defer cancelCalls()
 	r := &receiver{link: l, stream: stream, accepted: accepted}
+
 	watch := l.uplink.deps.Watchdog.Add("delivers broadcasts")
 	defer l.uplink.deps.Watchdog.Remove(watch)
+
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)},
 		Queue: stream.out,
@@ -132,32 +139,36 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return r.handle(callCtx, m)
 		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
+
 	r.end(err)
 	cancelCalls()
 	stream.calls.wait()
+
 	if l.id == "" && status.Code(err) == codes.Aborted {
 		return pump.ErrReplaced // by the stream of the link with the id of this router
 	}
 	return err
 }
 
-// receiver handles the messages of one stream. Owned by the receiving goroutine of the
-// stream.
+// receiver passes the messages of one stream to the core and the hub. The receiving goroutine of the stream owns it.
+// When that goroutine has finished, the goroutine of the link calls end.
 type receiver struct {
 	link             *link
 	stream           *routerStream
 	accepted         pump.Accepted
-	next             *meshv1.Position // position of the next delivery
-	unconfirmedBytes int              // bytes of deliveries since the last confirmation that did not wait for the heartbeat
-	fx               effects          // reused
+	next             *meshv1.Position // of the next delivery; nil until the router has sent a position
+	unconfirmedBytes int              // of the deliveries since deliver last queued a confirmation
+	fx               effects          // reused for each message, to save allocations
 }
 
-// handle handles the fields of one message in the order of their field numbers.
+// handle processes one batch from the router.
 func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	u, c := r.link.uplink, r.link.uplink.core
 	if m.GetHeartbeat() {
 		r.stream.heartbeats.Add(1)
 	}
+
+	// The restriction precedes the view, so that the guard knows a rule before the edge can become ready.
 	if hello := m.GetHello(); hello != nil {
 		if err := r.greet(hello); err != nil {
 			return err
@@ -174,6 +185,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 			return pump.ErrReplaced
 		}
 	}
+
 	if n := m.GetNext(); n != nil {
 		r.begin(n)
 	}
@@ -184,6 +196,8 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if r.next != nil && positionChanged {
 		c.handleDelivered(r.stream, r.next, &r.fx)
 	}
+
+	// Acknowledgements and the fence come after the deliveries, because they imply that the hub has those.
 	if acks := m.GetAcks(); len(acks) > 0 {
 		c.handleAcks(r.stream, acks, &r.fx)
 	}
@@ -193,9 +207,11 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if n := m.GetFence(); n != 0 {
 		r.stream.push(item{fenced: n, size: fixedSize})
 	}
+
 	for _, call := range m.GetCalls() {
 		r.stream.calls.begin(ctx, call)
 	}
+
 	u.apply(&r.fx, r.link.local)
 	return nil
 }
@@ -209,7 +225,9 @@ func (r *receiver) end(err error) {
 		u.deps.Pauses.Blame("Routers closed the streams of the edge, and its clients may have appeared offline.")
 	}
 
-	if r.stream.view != nil { // after a pause, this goroutine may be the first to run
+	// After a pause of the process, this goroutine may be the first to run. The sweep notices the pause before detach
+	// decides whether messages may be lost.
+	if r.stream.view != nil {
 		u.core.sweep(time.Now(), &r.fx)
 	}
 	u.core.detach(r.stream, &r.fx)
@@ -226,7 +244,8 @@ func closedByPeer(err error) bool {
 	return grpccall.PortClosed(err) || strings.Contains(text, "connection reset") || strings.Contains(text, "EOF")
 }
 
-// begin records the position of the next delivery.
+// begin records the position of the next delivery. The first position on a stream shows whether the router continues
+// the previous stream.
 func (r *receiver) begin(next *meshv1.Position) {
 	if r.next == nil {
 		missing := r.stream.inbox.begin(next)
@@ -247,20 +266,24 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 		}
 		return
 	}
+
 	r.stream.inbox.take(r.next, deliveries, handle)
 	r.stream.received.Store(r.next.GetNumber() - 1)
+
+	// The router measures the speed of this edge by its confirmations, so they cannot all wait for a heartbeat.
 	for _, b := range deliveries {
 		r.unconfirmedBytes += fixedSize + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
 	}
-	if r.unconfirmedBytes >= congestion.Step { // the router measures the speed of this edge
+	if r.unconfirmedBytes >= congestion.Step {
 		r.unconfirmedBytes = 0
 		r.stream.push(item{size: fixedSize})
 		r.awaitWriters()
 	}
 }
 
-// awaitWriters leaves further deliveries at the router, which can reject publishes. Full outboxes
-// could only close sockets. The wait ends before the stream times out.
+// awaitWriters applies backpressure while the edge cannot write to its clients fast enough. Further deliveries stay
+// at the router, which can reject publishes, whereas full send queues could only close sockets. The wait ends before
+// the stream times out.
 func (r *receiver) awaitWriters() {
 	behind := r.link.uplink.deps.Behind
 	began := time.Now()
@@ -269,7 +292,7 @@ func (r *receiver) awaitWriters() {
 	}
 }
 
-// greet checks the version of the router only while this edge knows no other router. So the
+// greet checks the router's hello, and passes it to the core. Only bootstrap links check the version, so that the
 // upgrade of one router does not disconnect an edge that already runs.
 func (r *receiver) greet(hello *meshv1.Hello) error {
 	if r.link.id == "" {
@@ -280,6 +303,7 @@ func (r *receiver) greet(hello *meshv1.Hello) error {
 	if want := r.link.id; want != "" && want != hello.GetId() {
 		return fmt.Errorf("%w: %q at %s instead of %q", errWrongRouter, hello.GetId(), r.link.address, want)
 	}
+
 	if ok := r.link.uplink.core.handleHello(r.stream, hello); !ok {
 		return pump.ErrReplaced
 	}

@@ -40,8 +40,7 @@ func (m *counters) createHistograms(meter metric.Meter) {
 	m.histogramErr = errors.Join(err1, err2)
 }
 
-// recordPublish records the result of a publish. If it was accepted and publishedUs is known,
-// recordPublish also records the duration since publishedUs.
+// recordPublish counts the result of a publish. If it was accepted, it also records the time since publishedUs.
 func (m *counters) recordPublish(err error, publishedUs uint64) {
 	switch {
 	case err == nil:
@@ -90,7 +89,8 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	routers := all.Gauge("skein.edge.uplink.routers", "", "Routers that the edge is connected to")
 	topics := all.Gauge("skein.edge.uplink.topics", "", "Topics with subscribers on the edge")
 	buffered := all.Gauge("skein.edge.uplink.buffered", "", "Publishes that wait for an owner")
-	ready := all.Gauge("skein.edge.uplink.ready", "", "1 while the edge can reach a router that owns topics, otherwise 0")
+	ready := all.Gauge("skein.edge.uplink.ready", "",
+		"1 while the edge can reach a router that owns topics, otherwise 0")
 	views := all.Gauge("skein.edge.uplink.view.routers", "", "Routers that own topics in the view of the edge")
 	agreeing := all.Gauge("skein.edge.uplink.view.agreeing", "", "Connected routers with the same view as the edge")
 	queued := all.Gauge("skein.edge.uplink.queue", "By", "Bytes of publishes that wait for a router or for an owner")
@@ -100,11 +100,13 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	if m.histogramErr != nil {
 		return nil, m.histogramErr
 	}
+
 	return all.Start(func(o metric.Observer) {
 		metrics.Int(o, publishes, m.accepted.Load(), "reason", "accepted")
 		metrics.Int(o, publishes, m.unavailable.Load(), "reason", "unavailable")
 		metrics.Int(o, publishes, m.overloaded.Load(), "reason", "overloaded")
 		metrics.Int(o, deliveries, m.deliveries.Load())
+
 		s := c.snapshot()
 		metrics.Int(o, routers, s.routers)
 		metrics.Int(o, topics, s.topics)
@@ -119,7 +121,7 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 	})
 }
 
-// snapshot contains the metrics of a core.
+// snapshot has the values of the gauges, copied at one moment so that they can be reported without the core's lock.
 type snapshot struct {
 	routers, topics, buffered, ready, view, agreeing, queued int64
 	owners                                                   []ring.Member // immutable
@@ -129,6 +131,7 @@ type snapshot struct {
 func (c *core) snapshot() snapshot {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	s := snapshot{
 		routers:     int64(len(c.streams)),
 		topics:      int64(c.topics.count),
@@ -138,6 +141,7 @@ func (c *core) snapshot() snapshot {
 		owners:      c.adopted.ring.Members(),
 		unreachable: c.reach.unreachable,
 	}
+
 	for _, stream := range c.streams {
 		s.queued += int64(stream.out.Cost())
 		if stream.view != nil && stream.view.hash == c.adopted.hash {

@@ -33,24 +33,29 @@ const (
 	// leadTime is how long the edge probes a router to which an address has led. A load balancer rarely picks
 	// the same router again, and never after it was corrected.
 	leadTime = time.Minute
-	// choiceTime is how long a new edge can still choose another group. Later, a restart in its own must not move it.
+	// choiceTime is how long a newly found router of another group keeps its vote, so that a new edge can still choose
+	// that group. After that, a restart of the edge's own routers must not move the edge.
 	choiceTime = 2 * time.Second
 	// maxProbePause limits the backoff at a server that rejects probes, and may log each attempt.
 	maxProbePause = 5 * time.Minute
 	probeTimeout  = 2 * time.Second
 )
 
-// prober keeps a probe for each address that may lead to another group of routers.
+// prober keeps a probe for each address that may lead to another group of routers, and turns the responses into
+// findings. The goroutine of [Uplink.Run] owns it. Other goroutines use only uplink and the two atomic fields, whose
+// values are replaced as a whole and never modified.
 type prober struct {
 	uplink    *Uplink
-	probes    map[string]*probe         // by address; owned by [Uplink.Run], like foreign
+	probes    map[string]*probe         // by address
 	foreign   map[ring.Member]time.Time // since when each router has belonged to another group
-	stranding stranding                 // owned by [Uplink.Run]
-	request   atomic.Pointer[meshv1.ProbeRequest]
-	findings  atomic.Value // a map by subject
+	stranding stranding
+
+	request  atomic.Pointer[meshv1.ProbeRequest] // what the probes send
+	findings atomic.Value                        // a map by subject
 }
 
-// probe calls one address.
+// probe holds the latest results for one address. Its own goroutine writes them in [prober.run], and
+// [prober.reconcile] reads them. A lead is the address of a router that a response has listed; it gets a probe too.
 type probe struct {
 	address string
 	cancel  context.CancelFunc
@@ -73,10 +78,13 @@ func (p *prober) reconcile(ctx context.Context) {
 	if u.deps.Probe == nil {
 		return
 	}
+
 	serves, own, others := u.core.served()
 	request := &meshv1.ProbeRequest{Edge: u.cfg.ID, Serves: serves}
 	seeds := u.deps.Seeds.Addresses()
 	wanted := p.targets(slices.Concat(seeds, others), own)
+
+	// Routers of other groups lose their vote, so that they cannot draw the edge away from its fleet.
 	outside := map[ring.Member]bool{}
 	foreign := map[ring.Member]time.Time{}
 	found := map[string]*adminv1.Finding{}
@@ -96,11 +104,14 @@ func (p *prober) reconcile(ctx context.Context) {
 	}
 	p.foreign = foreign
 	u.core.setOutside(outside)
+
 	stranded := p.stranding.update(time.Now(), u.cfg.ID, serves, p.destinations(seeds, own))
 	p.stranding.log(ctx, u.deps.Log, time.Now(), stranded)
 	request.Stranded = stranded != nil
 	p.report(ctx, found, stranded)
-	if len(request.GetReaches()) > 0 { // its own routers need to know that it lists both groups
+
+	// The edge's own routers need to know that it lists both groups.
+	if len(request.GetReaches()) > 0 {
 		wanted = append(wanted, own...)
 	}
 	if len(serves) == 0 {
@@ -110,13 +121,15 @@ func (p *prober) reconcile(ctx context.Context) {
 	p.startAndStop(ctx, wanted)
 }
 
-// targets returns the given addresses and all that their probes have led to, except for the own ones.
+// targets returns the given addresses and all that their probes have led to, directly or indirectly. It omits the
+// addresses in own.
 func (p *prober) targets(addresses, own []string) (all []string) {
 	for i := 0; i < len(addresses); i++ {
 		address := addresses[i]
 		if slices.Contains(own, address) || slices.Contains(all, address) {
 			continue
 		}
+
 		_, further := p.probes[address].result()
 		all = append(all, address)
 		addresses = append(addresses, further...)
@@ -124,7 +137,7 @@ func (p *prober) targets(addresses, own []string) (all []string) {
 	return all
 }
 
-// destinations says where the seeds lead, and each address of their hosts.
+// destinations returns where each seed leads, and where each IP address of its host leads.
 func (p *prober) destinations(seeds, own []string) (all []destination) {
 	for _, seed := range seeds {
 		resolved := p.probes[seed].addresses()
@@ -134,6 +147,7 @@ func (p *prober) destinations(seeds, own []string) (all []destination) {
 			if address == seed && !slices.Contains(resolved, seed) {
 				d.name += strings.Join(resolved, " ")
 			}
+			// A router lists its group only if that group is separate from the edge's routers.
 			knowsOwnRouters := response != nil && len(d.others) == 0
 			d.own = d.own || knowsOwnRouters
 			all = append(all, d)
@@ -150,6 +164,7 @@ func (p *prober) startAndStop(ctx context.Context, wanted []string) {
 			delete(p.probes, address)
 		}
 	}
+
 	for _, address := range wanted {
 		if p.probes[address] == nil {
 			ctx, cancel := context.WithCancel(ctx)
@@ -160,7 +175,8 @@ func (p *prober) startAndStop(ctx context.Context, wanted []string) {
 	}
 }
 
-// report publishes the findings, and logs the new ones of routers. stranded may be nil.
+// report stores the findings for [Uplink.Findings], and logs those that routers have newly reported. stranded may be
+// nil.
 func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding, stranded *adminv1.Finding) {
 	logged, _ := p.findings.Load().(map[string]*adminv1.Finding)
 	for subject, f := range found {
@@ -169,6 +185,7 @@ func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding, 
 				"problem", f.GetText(), "fix", f.GetAdvice())
 		}
 	}
+
 	if stranded != nil {
 		found[stranded.GetSubject()] = stranded
 	}
@@ -184,6 +201,7 @@ func (p *prober) run(ctx context.Context, pr *probe) {
 		if err != nil {
 			p.uplink.deps.Log.DebugContext(ctx, "probe failed", "address", pr.address, "error", err)
 		}
+
 		switch {
 		case err == nil, status.Code(err) == codes.Unimplemented:
 			rejections.Failures = 0
@@ -211,17 +229,20 @@ func (p *prober) connect(ctx context.Context, pr *probe) error {
 		pr.record(nil, nil)
 		return fmt.Errorf("name resolver: %w", err)
 	}
+
 	conn, err := p.uplink.deps.Probe(pr.address)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // its calls are complete
+
 	direct := func(r *meshv1.Member) bool { return r.GetAddress() == pr.address }
 	for {
 		call, cancel := context.WithTimeout(ctx, probeTimeout)
 		response, err := meshv1.NewProbeServiceClient(conn).Probe(call, p.request.Load())
 		cancel()
 		pr.record(resolved, response)
+
 		if !slices.ContainsFunc(response.GetGroup(), direct) {
 			return err
 		}
@@ -237,6 +258,7 @@ func (p *prober) resolve(ctx context.Context, address string) (all []string, err
 	if err != nil || p.uplink.deps.Resolve == nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	ips, err := p.uplink.deps.Resolve(ctx, host)
@@ -250,8 +272,10 @@ func (p *prober) resolve(ctx context.Context, address string) (all []string, err
 func (pr *probe) record(resolved []string, response *meshv1.ProbeResponse) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
+
 	changed := !slices.Equal(resolved, pr.resolved)
 	maps.DeleteFunc(pr.leads, func(_ string, last time.Time) bool { return changed || time.Since(last) > leadTime })
+
 	pr.response = response
 	pr.resolved = resolved
 	for _, r := range response.GetGroup() {
@@ -264,6 +288,7 @@ func (pr *probe) result() (response *meshv1.ProbeResponse, further []string) {
 	if pr == nil {
 		return nil, nil
 	}
+
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	if len(pr.resolved) > 1 {
@@ -272,7 +297,7 @@ func (pr *probe) result() (response *meshv1.ProbeResponse, further []string) {
 	return pr.response, slices.AppendSeq(further, maps.Keys(pr.leads))
 }
 
-// addresses returns those of the probed host. pr may be nil. The caller must not change the slice.
+// addresses returns the resolved addresses of the probed host. pr may be nil. The caller must not change the slice.
 func (pr *probe) addresses() []string {
 	if pr == nil {
 		return nil

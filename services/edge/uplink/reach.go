@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// reach tracks which owners the edge can reach. It is guarded by the core's mu.
+// reach tracks which owners the edge can reach, and whether that is enough to serve clients. An owner is down from
+// the first sweep that finds it without a stream, and unreachable after [OwnerTimeout]. The first sweep that finds it
+// with a stream, or no longer in the view, ends its outage. reach is guarded by the core's mu.
 type reach struct {
-	ready       bool
+	ready       bool               // see [Uplink.Ready]
 	down        map[string]*outage // owners without a stream, by router id; "" if there is no owner at all
 	unreachable []string           // ids of the routers in down for at least OwnerTimeout; sorted, immutable
 	changed     time.Time          // time of the last change of unreachable
@@ -17,7 +19,7 @@ type reach struct {
 // outage is the time in which an owner has no stream.
 type outage struct {
 	since  time.Time
-	failed time.Time // time when its topics last failed
+	failed time.Time // when its topics last failed; equal to since before the first time
 }
 
 // watchOwners fails the topics of owners that are unreachable for [OwnerTimeout]. It
@@ -37,6 +39,7 @@ func (c *core) watchOwners(fx *effects) {
 			o = &outage{since: c.now, failed: c.now}
 		}
 		down[id] = o
+
 		if c.now.Sub(o.failed) >= c.ownerWaitLimit(id, OwnerTimeout) {
 			o.failed = c.now
 			lost[id] = true
@@ -45,6 +48,7 @@ func (c *core) watchOwners(fx *effects) {
 			unreachable = append(unreachable, id)
 		}
 	}
+
 	for _, m := range owners {
 		if c.streams[m.ID] == nil {
 			noteDown(m.ID)
@@ -54,10 +58,12 @@ func (c *core) watchOwners(fx *effects) {
 		noteDown("")
 	}
 	c.reach.down = down
+
 	noOwnerReachable := len(unreachable) >= max(len(owners), 1)
 	if noOwnerReachable {
 		c.reach.ready = false
 	}
+
 	if len(owners) == 0 {
 		unreachable = nil // there is no router to report
 	}
@@ -66,6 +72,7 @@ func (c *core) watchOwners(fx *effects) {
 		c.reach.unreachable = unreachable
 		c.reach.changed = c.swept
 	}
+
 	if len(lost) > 0 {
 		owner := c.adopted.ring.Owner
 		why := fmt.Sprint("no stream to it for ", OwnerTimeout)
@@ -73,8 +80,8 @@ func (c *core) watchOwners(fx *effects) {
 	}
 }
 
-// ownerWaitLimit extends the wait for an owner without a stream if some router has already dropped it. Those that still
-// report it may only be paused.
+// ownerWaitLimit returns how long to wait for an owner without a stream. The option failure_timeout extends wait only
+// if some router has already dropped the owner, because the routers that still report it may just be paused.
 func (c *core) ownerWaitLimit(owner string, wait time.Duration) time.Duration {
 	for _, stream := range c.streams {
 		if !stream.view.ring.Has(owner) {
@@ -89,6 +96,7 @@ func (c *core) watchReady(fx *effects) {
 	if c.reach.ready || c.guard.keepsUnready() {
 		return
 	}
+
 	serving := 0
 	for _, m := range c.adopted.ring.Members() {
 		stream := c.streams[m.ID]
@@ -97,9 +105,11 @@ func (c *core) watchReady(fx *effects) {
 		case hasAllTopics:
 			serving++
 		case stream != nil || !slices.Contains(c.reach.unreachable, m.ID):
+			// This owner may still receive its topics, so the edge waits for it.
 			return
 		}
 	}
+
 	c.reach.ready = serving > 0
 	c.watchGuard(fx)
 }

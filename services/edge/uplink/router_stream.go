@@ -12,15 +12,24 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// routerStream is one stream to a router.
+// routerStream is the edge's state for one stream to a router. It is never reused, and passes through these stages,
+// although it can end at any of them:
+//   - Opened: the router is still unknown.
+//   - Greeted: the router's hello has set id, incarnation and inbox.
+//   - Attached: the router has reported a view. Unless it is a bootstrap stream, it now takes the interests and
+//     publishes for this router, until a newer stream replaces it.
+//   - Detached: the stream has ended, and the publishes in its window have failed or returned to their flows.
+//
+// Three independent sequences count its traffic: the edge numbers its interest steps and its publishes, and the
+// router numbers its deliveries.
 type routerStream struct {
 	// Static after construction.
 	bootstrap bool // bootstrap stream: receives views, but sends no interests or publishes
 	out       *queue.Queue[item]
-	// calls from the router without a response
-	calls *calls
+	calls     *calls // from the router
 
-	load       congestion.Control // of out
+	// Safe for concurrent use.
+	load       congestion.Control // rejects the busiest topics while out is congested
 	received   atomic.Uint64      // number of the last delivery
 	heartbeats atomic.Uint64      // from the router
 
@@ -29,23 +38,26 @@ type routerStream struct {
 	dismissed  bool          // the router has ended the stream because this edge was silent
 	timedOut   bool          // this edge has ended it because the router was silent
 
-	// Guarded by the core's mu.
-	id             string // of the router, "" before its hello
-	incarnation    uint64
-	inbox          *inbox     // of the router, set by its hello
-	view           *view      // last view that the router reported; nil before the first
-	lastStep       uint64     // seq of the last interest step
-	nextBucket     int        // index of the next bucket of topics to announce
-	keepsInterests bool       // the router can keep the entries of this edge when the view changes
-	incremental    bool       // the announcement has only the topics whose owner has changed
-	announcedStep  uint64     // last step of the latest announcement; 0 while it is incomplete
-	ackedStep      uint64     // last step that the router acknowledged
-	ackedView      uint64     // hash of the router's view at this acknowledgement
-	session        uint64     // of the deliveries; 0 if the router has named none
-	delivered      uint64     // number of the last delivery that the hub has
-	waiting        []sentJoin // joins that wait for an acknowledgement, by seq
-	window         window
-	lag            lag
+	// The core's mu guards all remaining fields.
+	id          string // of the router, "" before its hello
+	incarnation uint64
+	inbox       *inbox // of the router, set by its hello
+	view        *view  // last view that the router reported; nil before the first
+
+	lastStep       uint64 // seq of the last interest step
+	nextBucket     int    // index of the next bucket of topics to announce
+	keepsInterests bool   // the router can keep the entries of this edge when the view changes
+	incremental    bool   // the announcement has only the topics whose owner has changed
+	announcedStep  uint64 // last step of the latest announcement; 0 while it is incomplete
+	ackedStep      uint64 // last step that the router acknowledged
+	ackedView      uint64 // hash of the router's view at this acknowledgement
+
+	session   uint64 // of the deliveries; 0 if the router has named none
+	delivered uint64 // number of the last delivery that the hub has
+
+	waiting []sentJoin // joins that wait for an acknowledgement, by seq
+	window  window
+	lag     lag
 }
 
 // sentJoin is a topic whose joins are confirmed when the router acknowledges an interest
@@ -62,8 +74,8 @@ type item struct {
 	interest *meshv1.Interest
 	publish  *publish
 	response *meshv1.EdgeResponse
-	fenced   uint64
-	size     int // approximate encoded size
+	fenced   uint64 // a fence that the edge returns to the router
+	size     int    // approximate encoded size
 }
 
 // fixedSize is the approximate encoded size of an item without names and payload.
@@ -113,6 +125,7 @@ func (s *routerStream) pack(items []item) *meshv1.AttachRequest {
 			m.Fenced = it.fenced
 		}
 	}
+
 	if n := len(m.GetPublishes()); n > 0 {
 		s.lastPacked.Store(m.GetPublishes()[n-1].GetSeq())
 	}
@@ -129,6 +142,7 @@ func (s *routerStream) push(it item) { s.out.Add(it) }
 func (s *routerStream) sendStep(interest *meshv1.Interest) uint64 {
 	s.lastStep++
 	interest.Seq = s.lastStep
+
 	size := fixedSize
 	for _, topics := range [2][]string{interest.GetAdd(), interest.GetRemove()} {
 		for _, topic := range topics {
@@ -144,9 +158,9 @@ type publish struct {
 	done  func(error) // called once, outside the core's lock
 	since time.Time   // time of the publish
 
-	// Either the sender takes the publish, or the core lets it time out. After the
-	// client has received an error, the publish must not be sent any more, because
-	// later publishes may already be sent.
+	// state settles the race between the stream's sender and the timeout: only one of them can take the publish out
+	// of the state queued. After the client has received an error, the publish must not be sent any more, because
+	// later publishes may already be sent. A retry sets the state back to queued.
 	state atomic.Uint32
 
 	message    meshv1.Publish
@@ -156,9 +170,9 @@ type publish struct {
 
 // States of a publish.
 const (
-	queued uint32 = iota
-	packed        // packed into a message
-	expired
+	queued  uint32 = iota // in the buffer of a flow or the queue of a stream
+	packed                // packed into a message
+	expired               // timed out in the queue of a stream
 )
 
 func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
@@ -174,6 +188,7 @@ func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
 	if b.Binary {
 		p.broadcast.Encoding = meshv1.Encoding_ENCODING_BINARY
 	}
+
 	if b.Except != (channel.Connection{}) || b.ExceptUser != "" {
 		p.connection.Edge = b.Except.Edge
 		p.connection.Id = b.Except.ID
@@ -182,8 +197,10 @@ func newPublish(b channel.Broadcast, done func(error), now time.Time) *publish {
 		p.broadcast.Except = &p.connection
 	}
 	p.message.Broadcast = &p.broadcast
+
+	// A key makes it safe to retry the publish after a broken stream.
 	switch {
-	case !b.Durable: // no history would recognize a repetition
+	case !b.Durable: // no history would recognize a duplicate
 	case b.Key != "":
 		key, content := pushkey.Cut(b.Key)
 		p.message.Key = []byte(key)
@@ -225,8 +242,11 @@ func Decode(b *meshv1.Broadcast) channel.Broadcast {
 	return d
 }
 
-// window contains the publishes of one stream in the order of their seq, until they
-// have a response. The first seq is 1.
+// window holds the publishes in flight on one stream, so that an acknowledgement finds its publish by seq. entries[i]
+// has the seq base+i+1, and the first seq is 1. Publishes can complete in any order, so a completed one leaves an
+// empty entry until compact removes it. All entries before head are empty.
+//
+// The window is guarded by the core's mu.
 type window struct {
 	base    uint64 // seq of entries[0], minus 1
 	entries []windowEntry
@@ -251,6 +271,7 @@ func (w *window) take(seq uint64) windowEntry {
 	if i >= uint64(len(w.entries)) {
 		return windowEntry{}
 	}
+
 	entry := w.entries[i]
 	w.entries[i] = windowEntry{}
 	w.compact()
@@ -266,6 +287,7 @@ func (w *window) compact() {
 	if w.head == 0 || w.head < len(w.entries)/2 {
 		return
 	}
+
 	n := copy(w.entries, w.entries[w.head:])
 	clear(w.entries[n:])
 	w.base += uint64(w.head) //nolint:gosec // an index

@@ -37,16 +37,18 @@ type destination struct {
 
 // stranding finds out whether an edge is stranded: it serves one group of routers, but its option routers leads only
 // to another. The edge never moves for that reason, because the option may be what is wrong.
+//
+// A stranded edge first waits for [strandedTime], and then has a finding until it is no longer stranded. Only the
+// goroutine of [Uplink.Run] uses this type.
 type stranding struct {
 	// lastOwn says when each destination last led to the edge's own routers. It still counts for [leadTime], because
 	// its router may be restarting, and a load balancer reaches only one router with each probe.
 	lastOwn map[string]time.Time
 	// since is when the edge became stranded, and is zero while it is not.
 	since time.Time
-	// serves and others are the two groups since then. An address that is down does not show that the edge is no longer
-	// stranded, so others stays until an address leads to the edge's own routers, or none of serves is left.
+	// serves has the ids of the edge's routers at the last update, and others has those of the separate group.
 	serves, others []string
-	// logged is when the log last said so, and is zero while there is no finding.
+	// logged is when the finding was last logged, and is zero while there is no finding.
 	logged time.Time
 }
 
@@ -64,6 +66,9 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	}
 	maps.DeleteFunc(lastOwn, func(_ string, last time.Time) bool { return now.Sub(last) > leadTime })
 	s.lastOwn = lastOwn
+
+	// An address that is down does not show that the problem is solved. Once the edge has reported the other group,
+	// it therefore remembers that group while it still serves one of the same routers.
 	served := sortedIDs(serves)
 	sameGroup := slices.ContainsFunc(served, func(id string) bool { return slices.Contains(s.serves, id) })
 	s.serves = served
@@ -71,6 +76,7 @@ func (s *stranding) update(now time.Time, edge string, serves []*meshv1.Member, 
 	if !keepsOthers {
 		s.others = sortedIDs(others)
 	}
+
 	stranded := len(lastOwn) == 0 && len(s.others) > 0 && len(serves) > 0
 	switch {
 	case !stranded:
@@ -96,7 +102,8 @@ func (s *stranding) log(ctx context.Context, log *slog.Logger, now time.Time, f 
 	switch {
 	case f != nil && now.Sub(s.logged) >= strandedReminder:
 		s.logged = now
-		log.WarnContext(ctx, "this edge serves other routers than it lists", "problem", f.GetText(), "fix", f.GetAdvice())
+		log.WarnContext(ctx, "this edge serves other routers than it lists",
+			"problem", f.GetText(), "fix", f.GetAdvice())
 	case f == nil && !s.logged.IsZero():
 		s.logged = time.Time{}
 		log.InfoContext(ctx, "this edge no longer serves other routers than it lists")

@@ -8,39 +8,48 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
-// A router acknowledges a message before the edge has it. If their stream breaks, the next one
-// continues it. This file fails the topics of a router process when there is no such pair of streams:
-// it has ordered messages before the first one, or may have some left after the last one.
+// A router acknowledges a message before the edge has it. That is safe while each broken stream is continued by
+// another. This file covers the two other cases: a router process has ordered messages before the edge's first stream
+// to it, or may have some left after the last stream. The edge then fails the router's topics, so that their clients
+// rejoin instead of missing messages silently. docs/decisions/0051-slow-processes.md has the reasons.
 
 const (
 	// outliveTime is the time within which other routers report that a crash broke a stream.
 	outliveTime = time.Second
 	// continueTime is the time in which a router that still runs accepts the next stream.
 	continueTime = 4 * time.Second
-	// backlogTime replaces it if nothing shows that the router has exited, because it may be slow too. With the
-	// spread of the rejoins, it stays below 15 s.
+	// backlogTime is how long an edge that was behind waits for the next stream if nothing shows that the router has
+	// exited, because the router may be slow too. Together with the spread of the rejoins, it stays below 15 s.
 	backlogTime = 9 * time.Second
 )
 
-// remainder is what a router may still have for this edge after their stream has ended.
+// remainder is what a router may still have for this edge after their stream has ended. The order of the values
+// matters: until the next stream begins, new evidence can only raise the remainder.
 type remainder int
 
 const (
-	// remainderNone needs a notice: the edge was keeping up, so a crash has lost only the messages of a moment.
+	// remainderNone means that the edge was keeping up. A crash has lost only the messages of a moment, and the
+	// clients are not notified.
 	remainderNone remainder = iota
-	// remainderUnknown is the remainder of a router that fell silent, or kept running. It delivers that when it returns, so
+	// remainderUnknown means that the router fell silent, or kept running. It delivers its messages if it returns, so
 	// the edge waits for as long as that is possible.
 	remainderUnknown
-	// remainderBacklog is the remainder if the edge was behind. It waits for at most [backlogTime].
+	// remainderBacklog means that the edge was behind. It waits [backlogTime] for the next stream, or less if the
+	// router has exited.
 	remainderBacklog
-	// remainderSettled is final: the clients have had their notice, or the edge has received the view in which the router
-	// leaves. That view follows its last message, so it is the router's word that it has delivered everything.
+	// remainderSettled means that the clients have been notified, or that the edge has received the view in which the
+	// router leaves. That view follows the router's last message, so nothing is missing.
 	remainderSettled
 )
 
-// tenure is what the edge knows about the topics that a router process orders.
+// tenure follows the time in which a router process may order messages for this edge. It has three states:
+//   - Running: a stream has reported its first view, which resets the remainder ([core.beginTenure]).
+//   - Interrupted: the last regular stream has ended, and the edge waits for another ([core.interruptTenure]).
+//   - Ended: the edge has stopped waiting, and has failed the topics that may lack messages ([core.endTenure]).
+//
+// A new stream makes it run again. It is part of the router's inbox, and is guarded by the core's mu.
 type tenure struct {
-	seen        bool // it has reported a view
+	seen        bool // the process has reported a view on some stream
 	openStreams int  // regular streams between their hello and their end, which may be repeating a backlog
 
 	// These fields describe the time since the last stream ended.
@@ -48,7 +57,7 @@ type tenure struct {
 	waited    time.Duration // since then, without the pauses of this process
 	ring      ring.Ring     // of its last view on that stream
 	remainder remainder
-	exiting   bool // others have listed it as leaving, or its port is closed
+	exiting   bool // other routers have listed it as leaving, or its port is closed
 }
 
 func (t *tenure) raise(r remainder) { t.remainder = max(t.remainder, r) }
@@ -79,19 +88,22 @@ func including(view ring.Ring, id string) ring.Ring {
 	return ring.New(append(slices.Clone(view.Members()), ring.Member{ID: id})...)
 }
 
-// beginTenure follows the first view of a stream. A router that joins as planned owns nothing yet.
+// beginTenure handles the first view of a stream. A router that already owns topics at the first contact may have
+// ordered messages without this edge, so these topics fail. A router that joins as planned owns nothing yet.
 func (c *core) beginTenure(stream *routerStream, fx *effects) {
 	if !stream.inbox.seen {
 		c.failOwned(stream.id, stream.view.ring, " was ready before this edge connected", fx)
 	}
+
 	stream.lag = lag{lastHeard: c.now, behind: stream.inbox.remainder == remainderBacklog}
 	stream.inbox.seen = true
 	stream.inbox.remainder = remainderNone
 	stream.inbox.exiting = false
 }
 
-// noteLateOwners follows a view that has arrived late. A router that has become ready in it may end before this
-// edge has heard that from the router itself.
+// noteLateOwners handles a view that has arrived late. A router that has become ready in it may already have ordered
+// messages, and may exit before the edge hears from it. The edge therefore assumes a backlog at each such router,
+// unless it has a stream to it that is up to date.
 func (c *core) noteLateOwners(before, after ring.Ring) {
 	for _, m := range after.Members() {
 		if before.Has(m.ID) {
@@ -110,6 +122,7 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 			in = &inbox{incarnation: m.Incarnation, used: c.now}
 			c.inboxes[m.ID] = in
 		}
+
 		if !in.seen {
 			in.ended = c.now
 			in.ring = after
@@ -119,7 +132,7 @@ func (c *core) noteLateOwners(before, after ring.Ring) {
 	}
 }
 
-// interruptTenure follows the end of a stream.
+// interruptTenure handles the end of a stream, and records what its router may have left undelivered.
 func (c *core) interruptTenure(stream *routerStream, fx *effects) {
 	other := c.streams[stream.id]
 	continued := other != nil && other.inbox == stream.inbox
@@ -131,11 +144,14 @@ func (c *core) interruptTenure(stream *routerStream, fx *effects) {
 	stream.inbox.waited = 0
 	stream.inbox.ring = stream.view.ring
 	stream.inbox.remainder = c.remainderOf(stream)
+
+	// If the router has restarted in the meantime, no stream can continue this one.
 	if c.inboxes[stream.id] != stream.inbox {
 		c.endTenure(stream.id, stream.inbox, fx)
 	}
 }
 
+// remainderOf estimates what the router still had for this edge when the stream ended.
 func (c *core) remainderOf(stream *routerStream) remainder {
 	// A router that has lost others orders their topics, too.
 	separated := slices.ContainsFunc(c.adopted.ring.Members(), func(m ring.Member) bool {
@@ -164,7 +180,7 @@ func (c *core) notePortClosed(id string) {
 	}
 }
 
-// watchTenures notes the routers that run without a stream, and gives up those that will not continue it.
+// watchTenures checks the routers that have no stream, and ends the tenure of each that has restarted or is overdue.
 func (c *core) watchTenures(fx *effects) {
 	for id, in := range c.replaced {
 		c.endTenure(id, in, fx)
@@ -183,6 +199,7 @@ func (c *core) watchTenures(fx *effects) {
 
 		c.followReports(id, in)
 		in.waited += SweepInterval
+
 		exited := in.exiting && stateOf(c.known, id, in.incarnation) == ""
 		goneForGood := exited && c.now.Sub(in.ended) >= continueTime
 		backlogOverdue := in.remainder == remainderBacklog && in.waited >= backlogTime
@@ -193,7 +210,8 @@ func (c *core) watchTenures(fx *effects) {
 	}
 }
 
-// followReports records what the other routers say about one that has no stream.
+// followReports records what the adopted view reports about a router without a stream. If the router is leaving or
+// stays ready, it has outlived the stream, and may have ordered further messages.
 func (c *core) followReports(id string, in *inbox) {
 	state := stateOf(c.adopted.members, id, in.incarnation)
 	leaves := state == cluster.StateLeaving
@@ -210,6 +228,7 @@ func (c *core) endTenure(id string, in *inbox, fx *effects) {
 	if in.ended.IsZero() || in.remainder == remainderNone || in.remainder == remainderSettled {
 		return
 	}
+
 	why := " kept running after its stream ended"
 	if in.remainder == remainderBacklog {
 		why = " ended while this edge was behind"

@@ -29,7 +29,7 @@ type Config struct {
 	ID          string // of the edge
 	Incarnation uint64 // of the edge
 	Version     string // of the edge's software
-	QueueBytes  int    // maximum size of the publishes that wait for one router, and of those that wait for an owner, in bytes
+	QueueBytes  int    // limits the publishes that wait for one router, and those that wait for an owner
 }
 
 // Validate returns all errors in c.
@@ -182,11 +182,14 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 		return err
 	}
 	defer unregister()
+
 	m := &manager{uplink: u, local: local, links: map[target]*link{}}
+	// The links outlast ctx, because they must still carry the last responses.
 	runCtx := context.WithoutCancel(ctx)
 	tick := time.NewTicker(SweepInterval)
 	defer tick.Stop()
 	var fx effects
+
 	for ctx.Err() == nil {
 		u.prober.reconcile(ctx)
 		m.reconcile(runCtx)
@@ -195,12 +198,15 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 		case <-u.core.changed:
 		case <-tick.C:
 			u.deps.Limits.ReachedInTotal(steps.UplinkQueue, uint64(max(u.counters.overloaded.Load(), 0)))
-			u.core.sweep(time.Now(), &fx) // the time of a tick hides a pause
+			// The time in the tick can be from before a pause of the process, and would hide that pause.
+			u.core.sweep(time.Now(), &fx)
 			u.apply(&fx, local)
 		}
 	}
+
 	u.core.close(&fx)
 	u.apply(&fx, local)
+
 	tick.Reset(stopPollInterval)
 	deadline := time.Now().Add(stopTimeout)
 	for !u.core.finished() && time.Now().Before(deadline) {
@@ -212,7 +218,7 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 
 const (
 	stopTimeout      = time.Second          // the maximum time that a stopping uplink waits for responses
-	stopPollInterval = 5 * time.Millisecond // between two looks at them
+	stopPollInterval = 5 * time.Millisecond // the time between two checks for these responses
 )
 
 // apply applies and clears fx. The core's lock must not be held.
@@ -233,6 +239,8 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		u.deps.Pauses.Blame("The edge may have missed messages, so clients of topics without a history had to rejoin.")
 		local.Fail(fx.lost)
 	}
+
+	// The slices are reused, and must not keep the callbacks alive.
 	clear(fx.answered)
 	clear(fx.flushed)
 	clear(fx.confirmed)

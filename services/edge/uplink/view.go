@@ -34,27 +34,32 @@ func decodeView(v *meshv1.View) *view {
 	return decoded
 }
 
-// handleHello stores the router of a stream. It returns false if a stream to a later
-// process of this router is attached, or if the stream is a bootstrap stream to a router that
-// already has a regular stream.
+// handleHello records which router process a stream leads to, and gives the stream the inbox of that process. It
+// returns false if the stream is redundant or outdated, and must end.
 func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	stream.id = hello.GetId()
 	stream.incarnation = hello.GetIncarnation()
 	stream.keepsInterests = hello.GetKeepsInterests()
+
 	previous := c.inboxes[stream.id]
 	stream.inbox = previous
 	if previous == nil || previous.incarnation != stream.incarnation {
 		stream.inbox = &inbox{incarnation: stream.incarnation}
 	}
 	stream.inbox.used = c.now
+	// A rejected stream counts too, because detach subtracts it in any case.
 	if !stream.bootstrap {
 		stream.inbox.openStreams++
 	}
+
 	if c.isRedundant(stream) || c.isOutdated(stream) {
 		return false
 	}
+
+	// If the router has restarted, the next sweep decides whether its earlier process has lost messages.
 	if previous != nil && previous != stream.inbox {
 		c.replaced[stream.id] = previous
 	}
@@ -62,6 +67,7 @@ func (c *core) handleHello(stream *routerStream, hello *meshv1.Hello) bool {
 	return true
 }
 
+// isRedundant reports whether stream is a bootstrap stream to a router that already has a regular one.
 func (c *core) isRedundant(stream *routerStream) bool {
 	return stream.bootstrap && c.streams[stream.id] != nil
 }
@@ -80,31 +86,35 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	first := stream.view == nil
 	if first && c.isOutdated(stream) {
 		return false
 	}
+
 	viewChanged := first || stream.view.hash != next.hash
 	if !first && stream.lag.late(c.now) {
 		c.noteLateOwners(stream.view.ring, next.ring)
 	}
 	stream.view = next
+
 	if first {
 		c.attached[stream] = struct{}{}
 		c.beginTenure(stream, fx)
 		if !stream.bootstrap {
 			if old := c.streams[stream.id]; old != nil {
-				old.waiting = nil // the stream repeats the announcement
+				old.waiting = nil // the announcement on the new stream takes over these joins
 			}
 			c.streams[stream.id] = stream
 		}
 	}
+
 	c.updateMembers()
 	adoptedNewView := c.elect(fx)
 	routerCaughtUp := viewChanged && next.hash == c.adopted.hash
 	switch {
 	case adoptedNewView: // elect has begun an announcement to all routers
-	case c.streams[stream.id] != stream:
+	case c.streams[stream.id] != stream: // a bootstrap stream or a replaced one gets no interests
 	case first:
 		c.announceTo(stream)
 	case routerCaughtUp && len(stream.waiting) > 0:
@@ -112,6 +122,8 @@ func (c *core) handleView(stream *routerStream, message *meshv1.View, fx *effect
 		// step returns an acknowledgement with the new view, which confirms joins.
 		stream.sendStep(&meshv1.Interest{View: c.adopted.hash})
 	}
+
+	// Publishes and barriers may have been waiting for a stream to this router.
 	if first {
 		c.sendAllBuffered(fx)
 	}
@@ -126,18 +138,22 @@ func (c *core) detach(stream *routerStream, fx *effects) {
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if stream.inbox != nil && !stream.bootstrap {
 		stream.inbox.openStreams--
 	}
 	if _, ok := c.attached[stream]; !ok {
 		return
 	}
+
 	delete(c.attached, stream)
 	stream.inbox.used = c.now
 	if c.streams[stream.id] == stream {
 		delete(c.streams, stream.id)
 	}
 	stream.waiting = nil
+
+	// The election comes first, so that retries go to the owners that the remaining routers report.
 	c.updateMembers()
 	c.elect(fx)
 	c.interruptTenure(stream, fx)
@@ -166,6 +182,8 @@ func (c *core) elect(fx *effects) bool {
 	if len(candidates) == 0 {
 		return false // keep the last view until a router reports one
 	}
+
+	// Ties are broken by size and hash, so that edges with the same reports adopt the same view.
 	best := slices.MaxFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(
 			cmp.Compare(a.votes, b.votes),
@@ -176,6 +194,7 @@ func (c *core) elect(fx *effects) bool {
 	if best.view.hash == c.adopted.hash {
 		return false
 	}
+
 	c.earlierViews = append(c.earlierViews, c.adopted.ring)
 	c.adopted = *best.view
 	c.announceAll()
@@ -206,11 +225,13 @@ func (c *core) setOutside(routers map[ring.Member]bool) {
 	}
 }
 
-// served returns the ready routers of the adopted view, or none unless the edge is ready and attached. own has the
-// addresses of all routers in that view, and others those in the other views.
+// served describes the edge's group for the prober. routers has the ready routers of the adopted view, and is empty
+// unless the edge is ready and attached. own has the addresses of all routers in the reported views that match the
+// adopted one, and others has the addresses in the remaining views.
 func (c *core) served() (routers []*meshv1.Member, own, others []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for stream := range c.attached {
 		addresses := &others
 		if stream.view.hash == c.adopted.hash {
@@ -222,6 +243,7 @@ func (c *core) served() (routers []*meshv1.Member, own, others []string) {
 			}
 		}
 	}
+
 	if c.reach.ready && len(own) > 0 {
 		for _, m := range c.adopted.ring.Members() {
 			routers = append(routers, &meshv1.Member{Id: m.ID, Incarnation: m.Incarnation})
@@ -230,13 +252,14 @@ func (c *core) served() (routers []*meshv1.Member, own, others []string) {
 	return routers, own, others
 }
 
-// updateMembers updates the known members from all reported views. Without an attached
-// stream, the last known members remain.
+// updateMembers merges the members of the voters' views, and wakes [Uplink.Run] to adjust the links. Without an
+// attached stream, the last known members remain, so that the edge can reconnect to them.
 func (c *core) updateMembers() {
 	wait.Wake(c.changed)
 	if len(c.attached) == 0 {
 		return
 	}
+
 	var known []member
 	for _, stream := range c.voters() {
 		known = append(known, stream.view.members...)
@@ -258,10 +281,13 @@ func (c *core) position(id string) *meshv1.Position {
 func (c *core) failMissed(stream *routerStream, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	id := stream.id
 	owner := including(c.adopted.ring, id).Owner
 	const why = " no longer has the deliveries that this edge missed"
 	fx.fail(id+why, func(topic string) bool { return owner(topic) == id })
+
+	// The router may have owned other topics when its previous stream ended.
 	c.failOwned(id, stream.inbox.ring, why, fx)
 }
 
@@ -272,9 +298,9 @@ func (c *core) members(role cluster.Role) []member {
 	return slices.DeleteFunc(slices.Clone(c.known), func(m member) bool { return m.Role != role || m.Address == "" })
 }
 
-// bootstrapNeeded reports whether a bootstrap stream is needed: while no regular stream is
-// attached, or if the stream leads to a router without a regular stream. the stream is nil if the stream
-// is not open.
+// bootstrapNeeded reports whether the edge needs the bootstrap link whose latest stream is given; stream may be nil.
+// An attached stream is needed until its router has a regular one. Otherwise the link is needed only while the edge
+// has no regular stream at all.
 func (c *core) bootstrapNeeded(stream *routerStream) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
