@@ -31,8 +31,9 @@ func (b *barrier) reached() bool {
 }
 
 // FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued before the call.
-// It does not wait for a router that has left, nor for longer than [OwnerTimeout] for each router. last is the
-// position of the last such delivery at one of the routers, and saves the round trip to that router. It may be nil.
+// It does not wait for a router that has left, nor for longer than [OwnerTimeout] for each router, unless the
+// option failure_timeout extends that. last is the position of the last such delivery at one of the routers, and saves
+// the round trip to that router. It may be nil.
 func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
 	for i, id := range routers {
 		flushRest := func() { u.FlushUntil(routers[i+1:], last, done) }

@@ -12,7 +12,7 @@ import (
 //   - Not blocking: the edge has its own namespaces, or has been ready before. Joins and publishes proceed.
 //   - Blocking without a rule: joins and publishes wait until the edge is ready, because the next router may report a
 //     rule.
-//   - Blocking with a rule: joins and publishes fail, and the edge stays unready.
+//   - Blocking with a rule: publishes fail at once, joins fail by the next sweep, and the edge stays unready.
 //
 // Once the edge has served clients, the guard never blocks again. The core's mu protects all fields.
 type guard struct {
