@@ -20,26 +20,26 @@ import (
 const attachTries = 6
 
 // act sends a row that closes channels or disconnects clients.
-func (p *routers) act(ctx context.Context, r *row) error {
-	within := telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
-	if parent, state := tracing.Headers(within); parent != "" {
+func (rs *routers) act(ctx context.Context, r *row) error {
+	traced := telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
+	if parent, state := tracing.Headers(traced); parent != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent, "tracestate", state)
 	}
 	var edges uint32
-	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {
+	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
 		edges, err = r.act(ctx, routerv1.NewRouterServiceClient(conn))
 		return err
 	})
-	absent := err == nil && edges == 0 || status.Code(err) == codes.NotFound
+	noEdge := err == nil && edges == 0 || status.Code(err) == codes.NotFound
 	switch {
-	case absent && r.tries < attachTries:
+	case noEdge && r.tries < attachTries:
 		r.fail(codes.NotFound, "the edge of the clients is not attached to the router")
-	case absent || err == nil:
+	case noEdge || err == nil:
 		r.outcome = published
-		p.published.Add(1)
-		p.refusal.Store(nil)
-	case p.down(ctx, err):
-		return p.explain(err)
+		rs.published.Add(1)
+		rs.refusal.Store(nil)
+	case rs.probeOutage(ctx, err):
+		return rs.noteOutage(err)
 	default:
 		r.fail(status.Code(err), status.Convert(err).Message())
 	}

@@ -44,13 +44,13 @@ type audit struct {
 }
 
 // update reads the function if that is due. It has its own transaction, so that a failure stops no row.
-func (a *audit) update(ctx context.Context, patience time.Duration) {
+func (a *audit) update(ctx context.Context, timeout time.Duration) {
 	if time.Now().Before(a.due) {
 		return
 	}
 	a.due = time.Now().Add(auditInterval)
 
-	function, err := a.read(ctx, patience)
+	function, err := a.read(ctx, timeout)
 	if err != nil && !a.failing && ctx.Err() == nil {
 		a.log.WarnContext(ctx, "cannot check the trigger function", "error", err)
 	}
@@ -68,12 +68,12 @@ func (a *audit) update(ctx context.Context, patience time.Duration) {
 	}
 }
 
-func (a *audit) read(ctx context.Context, patience time.Duration) (installedFunction, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (a *audit) read(ctx context.Context, timeout time.Duration) (installedFunction, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	var f installedFunction
-	err := a.db.inspect(ctx, patience, func(tx pgx.Tx) error {
+	err := a.db.inspect(ctx, timeout, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, functionSQL, a.function.hash).Scan(&f.name, &f.hash, &f.source, &f.used)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil

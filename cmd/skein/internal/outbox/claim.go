@@ -20,22 +20,22 @@ import (
 // renewalInterval is the longest pause between two renewals of a claim.
 const renewalInterval = time.Second
 
-// resetAfter is the number of lost marks in a row that no replaced session explains.
-const resetAfter = 3
+// lostStampsLimit is the number of lost stamps in a row that no replaced session explains.
+const lostStampsLimit = 3
 
 // permit is the result of a renewal.
 type permit struct {
-	until    time.Time     // the reader may send rows before this time
-	router   error         // why the fleet is unknown
-	database error         // why the marks are unknown
-	replaced chan struct{} // is closed after the next renewal
+	until       time.Time     // the reader may send rows before this time
+	routerErr   error         // why the fleet is unknown
+	databaseErr error         // why the stamps are unknown
+	replaced    chan struct{} // is closed after the next renewal
 }
 
 // valid uses the wall clock too, because the monotonic one stops while a laptop sleeps.
 func (p *permit) valid() bool { return time.Until(p.until) > 0 && time.Until(p.until.Round(0)) > 0 }
 
 // claim keeps the table for the readers of one fleet. Each renewal checks in at a router, reads the
-// marks of the table, and adds one if this fleet has precedence.
+// stamps of the table, and adds one if this fleet has precedence.
 type claim struct {
 	// Static after construction.
 	db       *database
@@ -45,53 +45,53 @@ type claim struct {
 	embedded bool          // the fleet ends with this process
 	wakeup   chan struct{} // has room for one
 
-	permit atomic.Pointer[permit]
-	heard  atomic.Pointer[mark] // of the latest withdrawal; nil before the first one
+	permit         atomic.Pointer[permit]
+	lastWithdrawal atomic.Pointer[stamp] // of the latest withdrawal; nil before the first one
 
 	// Owned by the goroutine of Run.
-	precedence precedence
-	patience   time.Duration // for the database
-	marked     bool          // the last renewal has added a mark
-	lost       int           // renewals in a row that have not found the mark of the previous one
-	blind      bool          // the database has refused to show the marks
-	public     []string      // roles with rights on the table
-	audit      audit
+	precedence      precedence
+	databaseTimeout time.Duration // for the database
+	stamped         bool          // the last renewal has added a stamp
+	lostStamps      int           // renewals in a row that have not found the stamp of the previous one
+	warnedOfRights  bool          // the database has refused to show the stamps
+	publicRoles     []string      // roles with rights on the table
+	audit           audit
 }
 
 func newClaim(r *Reader, tel *telemetry.Telemetry, embedded bool) *claim {
-	c := &claim{db: r.db, routers: r.routers, log: r.log, tel: tel, embedded: embedded, wakeup: make(chan struct{}, 1), patience: minPatience}
+	c := &claim{db: r.db, routers: r.routers, log: r.log, tel: tel, embedded: embedded, wakeup: make(chan struct{}, 1), databaseTimeout: minDatabaseTimeout}
 	c.audit = audit{db: r.db, log: r.log}
-	c.permit.Store(&permit{database: errUnread, replaced: make(chan struct{})})
+	c.permit.Store(&permit{databaseErr: errUnread, replaced: make(chan struct{})})
 	return c
 }
 
 // Run renews the claim until ctx ends.
 func (c *claim) Run(ctx context.Context) error {
-	retries := newBackoff()
+	backoff := newBackoff()
 	for ctx.Err() == nil {
-		waited, public := c.precedence.waiting(), c.public
+		wasWaiting, previousRoles := c.precedence.waiting(), c.publicRoles
 		next := c.renew(ctx)
 		close(c.permit.Swap(next).replaced)
 		pause := renewalInterval
 		switch {
-		case c.logChanges(ctx, waited, public):
+		case c.logChanges(ctx, wasWaiting, previousRoles):
 			continue // so that doctor agrees with the log
-		case next.router != nil || next.database != nil:
-			pause = min(pause, retries.Next())
-		case c.marked && c.precedence.kind == development:
+		case next.routerErr != nil || next.databaseErr != nil:
+			pause = min(pause, backoff.Next())
+		case c.stamped && c.precedence.kind == development:
 			pause /= 10 // production begins without waiting for this reader
 		default:
-			retries.Failures = 0
+			backoff.Failures = 0
 		}
 
 		paused := time.After(wait.Jitter(pause, 0.1, 0)) // jitter separates fleets that began together
-		if next.router == nil && next.database == nil {
-			c.audit.update(ctx, c.patience)
+		if next.routerErr == nil && next.databaseErr == nil {
+			c.audit.update(ctx, c.databaseTimeout)
 		}
 		select {
 		case <-paused:
 		case <-c.wakeup:
-			c.lost = 0 // the reader has closed its sessions itself
+			c.lostStamps = 0 // the reader has closed its sessions itself
 		case <-ctx.Done():
 		}
 	}
@@ -114,14 +114,14 @@ func (c *claim) spanProblem() string {
 // renew returns the next permit. After a failure, the last one lasts as long as other fleets wait.
 func (c *claim) renew(ctx context.Context) *permit {
 	next := &permit{until: c.permit.Load().until, replaced: make(chan struct{})}
-	continued := c.marked && c.permit.Load().valid()
-	c.marked = false
+	continued := c.stamped && c.permit.Load().valid()
+	c.stamped = false
 	resp, err := c.routers.checkIn(ctx, &routerv1.CheckInRequest{
-		Waiting: c.precedence.waiting(), PublicRoles: c.public, SpanProblem: c.spanProblem(),
+		Waiting: c.precedence.waiting(), PublicRoles: c.publicRoles, SpanProblem: c.spanProblem(),
 		AlteredFunction: c.audit.altered, FunctionUsed: c.audit.function.used,
 	})
 	if err != nil {
-		next.router = err // without new marks, a reader that has a router can take over
+		next.routerErr = err // without new stamps, a reader that has a router can take over
 		return next
 	}
 	if len(resp.GetFleet()) == 0 { // earlier releases share the table with every reader
@@ -132,53 +132,53 @@ func (c *claim) renew(ctx context.Context) *permit {
 	if resp.GetDevelopment() {
 		kind = development
 	}
-	c.precedence.identify(kind, resp.GetFleet(), time.Now())
-	call, cancel := context.WithTimeout(ctx, c.patience)
+	c.precedence.setFleet(kind, resp.GetFleet(), time.Now())
+	queryCtx, cancel := context.WithTimeout(ctx, c.databaseTimeout)
 	defer cancel()
-	err = c.db.inspect(call, c.patience, func(tx pgx.Tx) error {
-		public, err := publicRoles(call, tx)
+	err = c.db.inspect(queryCtx, c.databaseTimeout, func(tx pgx.Tx) error {
+		public, err := publicRoles(queryCtx, tx)
 		if err != nil {
 			return err
 		}
-		c.public = public
-		return c.mark(call, tx, continued, next)
+		c.publicRoles = public
+		return c.addStamp(queryCtx, tx, continued, next)
 	})
 	switch {
 	case err == nil:
-		c.patience = max(c.patience-time.Second, minPatience)
+		c.databaseTimeout = max(c.databaseTimeout-time.Second, minDatabaseTimeout)
 	case sqlState(err) == insufficientPrivilege && !wrongLogin(err) && !c.precedence.waiting():
-		if !c.blind {
+		if !c.warnedOfRights {
 			c.log.WarnContext(ctx, "cannot check whether another Skein reads the outbox; grant the missing right", "error", err)
 		}
-		c.blind, next.until = true, time.Now().Add(takeoverTime)
+		c.warnedOfRights, next.until = true, time.Now().Add(takeoverTime)
 	default:
 		if errors.Is(err, context.DeadlineExceeded) {
-			c.patience = min(2*c.patience, maxPatience) // the server may only be slow
+			c.databaseTimeout = min(2*c.databaseTimeout, maxDatabaseTimeout) // the server may only be slow
 		}
-		c.precedence.interrupt(time.Now())
-		next.database = explain(err)
+		c.precedence.noteFailedRead(time.Now())
+		next.databaseErr = explain(err)
 	}
 	return next
 }
 
-// mark adds a mark if the fleet has precedence, and sets the end of the permit. Two fleets can find
-// a table free at the same time, so a first mark counts only if no other has appeared beside it.
-func (c *claim) mark(ctx context.Context, tx pgx.Tx, continued bool, next *permit) error {
+// addStamp adds a stamp if the fleet has precedence, and sets the end of the permit. Two fleets can find
+// a table free at the same time, so a first stamp counts only if no other has appeared beside it.
+func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *permit) error {
 	now := time.Now()
 	b, err := readBoard(ctx, tx)
 	if err != nil {
 		return err
 	}
-	c.lost++
-	if !continued || slices.ContainsFunc(b.marks, func(m mark) bool { return m.fleet == c.precedence.fleet }) {
-		c.lost = 0
+	c.lostStamps++
+	if !continued || slices.ContainsFunc(b.stamps, func(s stamp) bool { return s.fleet == c.precedence.fleet }) {
+		c.lostStamps = 0
 	}
-	if end := c.heard.Load(); end != nil {
-		b.marks = append(b.marks, *end)
+	if withdrawal := c.lastWithdrawal.Load(); withdrawal != nil {
+		b.stamps = append(b.stamps, *withdrawal)
 	}
-	released := c.precedence.released
-	if !c.precedence.decide(b.marks, b.now, now) {
-		if c.precedence.released && !released {
+	wasReleased := c.precedence.released
+	if !c.precedence.update(b.stamps, b.now, now) {
+		if c.precedence.released && !wasReleased {
 			c.log.InfoContext(ctx, "the other Skein has released the outbox", "wait", handoverTime)
 		}
 		next.until = time.Time{}
@@ -188,40 +188,40 @@ func (c *claim) mark(ctx context.Context, tx pgx.Tx, continued bool, next *permi
 		return err
 	}
 	if !continued {
-		return c.mark(ctx, tx, true, next)
+		return c.addStamp(ctx, tx, true, next)
 	}
-	c.marked, next.until = true, now.Add(takeoverTime)
+	c.stamped, next.until = true, now.Add(takeoverTime)
 	return nil
 }
 
-// hear notes a withdrawal in the payload of a notification. Applications may send other payloads.
-func (c *claim) hear(payload string) {
-	end := mark{kind: stopped}
-	if _, err := fmt.Sscanf(payload, withdrawal, &end.fleet, &end.second); err == nil {
-		c.heard.Store(&end)
+// noteWithdrawal notes a withdrawal in the payload of a notification. Applications may send other payloads.
+func (c *claim) noteWithdrawal(payload string) {
+	withdrawal := stamp{kind: stopped}
+	if _, err := fmt.Sscanf(payload, withdrawalFormat, &withdrawal.fleet, &withdrawal.second); err == nil {
+		c.lastWithdrawal.Store(&withdrawal)
 		wait.Wake(c.wakeup)
 	}
 }
 
 // logChanges logs the problems that a renewal has found, and reports whether there is a new one.
-func (c *claim) logChanges(ctx context.Context, waited bool, public []string) bool {
-	waits := c.precedence.waiting() && !waited
-	if waits {
+func (c *claim) logChanges(ctx context.Context, wasWaiting bool, previousRoles []string) bool {
+	beganWaiting := c.precedence.waiting() && !wasWaiting
+	if beganWaiting {
 		fix := "give each its own database, or stop the other one; this one takes over within " + takeoverTime.String()
 		if c.precedence.outranked {
 			fix = "start skein dev again without SKEIN_DATABASE, or with a database of its own; it never takes over from production"
 		}
 		c.log.WarnContext(ctx, "the outbox waits, because another Skein reads its table", "fix", fix)
 	}
-	exposed := len(c.public) > 0 && !slices.Equal(c.public, public)
+	exposed := len(c.publicRoles) > 0 && !slices.Equal(c.publicRoles, previousRoles)
 	if exposed {
-		c.log.WarnContext(ctx, "public roles have rights on the outbox", "fix", revocation(c.public))
+		c.log.WarnContext(ctx, "public roles have rights on the outbox", "fix", revocation(c.publicRoles))
 	}
-	if c.lost == resetAfter && c.marked {
+	if c.lostStamps == lostStampsLimit && c.stamped {
 		c.log.WarnContext(ctx, "the pooler resets its sessions, so another Skein could take rows of the outbox",
 			"fix", "connect to the server itself, or turn off server_reset_query_always or pool_discard")
 	}
-	return waits || exposed
+	return beganWaiting || exposed
 }
 
 // withdraw shortens the wait of the next process.

@@ -115,8 +115,8 @@ func (d *database) close() {
 	}
 }
 
-// release ends a transaction that may be complete already.
-func release(ctx context.Context, tx pgx.Tx) {
+// rollBack ends a transaction that may be complete already.
+func rollBack(ctx context.Context, tx pgx.Tx) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 	defer cancel()
 	_ = tx.Rollback(ctx) // a failure closes the connection, which has the same effect

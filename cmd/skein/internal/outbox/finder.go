@@ -25,46 +25,46 @@ var errOtherTable = errors.New("the server or the table has changed")
 // the earlier rows. In format 1, each round sweeps a part of the table.
 type finder struct {
 	// Static after construction.
-	db       *database
-	schedule *schedule
-	log      *slog.Logger
-	found    func()        // wakes the worker
-	gap      chan struct{} // wakes the sweep; has room for one
+	db          *database
+	schedule    *schedule
+	log         *slog.Logger
+	wakeWorker  func()        // wakes the worker
+	sweepWakeup chan struct{} // wakes the sweep; has room for one
 
-	abort atomic.Pointer[context.CancelFunc] // ends the current sweep
+	abortSweep atomic.Pointer[context.CancelFunc] // ends the current sweep
 
 	// Owned by the worker for fresh rows.
-	last     *table // of the previous round; nil after a failure
-	next     int64  // the start of the next page in format 1
-	reported bool   // that the table has format 1
+	previous       *table // of the previous round; nil after a failure
+	nextPage       int64  // the start of the next page in format 1
+	warnedOfFormat bool   // that the table has format 1
 }
 
 // find runs in each round for fresh rows. It reports whether another round should follow at once.
 func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
-	last := f.last
-	f.last = t
+	previous := f.previous
+	f.previous = t
 	// After a crash, a server can give the number of a lost transaction to a new one.
-	if last == nil || last.identity != t.identity || last.horizon > t.horizon {
+	if previous == nil || previous.identity != t.identity || previous.horizon > t.horizon {
 		f.restart(ctx, t)
-		last = t
+		previous = t
 	}
 	if !t.indexed {
-		return f.page(ctx, t)
+		return f.findPage(ctx, t)
 	}
-	found, all, err := t.committed(ctx, last.snapshot)
+	found, all, err := t.committed(ctx, previous.snapshot)
 	if err != nil {
 		return false, err
 	}
 	f.schedule.advance(t.snapshot, found, all)
 	if f.schedule.needsSweep() {
-		wait.Wake(f.gap)
+		wait.Wake(f.sweepWakeup)
 	}
 	return false, nil
 }
 
 func (f *finder) restart(ctx context.Context, t *table) {
-	f.next = beginning
-	if abort := f.abort.Load(); abort != nil {
+	f.nextPage = beginning
+	if abort := f.abortSweep.Load(); abort != nil {
 		(*abort)() // its connection may be dead
 	}
 	if t.indexed {
@@ -72,37 +72,37 @@ func (f *finder) restart(ctx context.Context, t *table) {
 		return
 	}
 	f.schedule.restart(t.identity, "")
-	if !f.reported {
+	if !f.warnedOfFormat {
 		f.log.WarnContext(ctx, "the table has format 1, which slows commits down; run skein outbox migrate")
 	}
-	f.reported = true
+	f.warnedOfFormat = true
 }
 
 // forget makes the next round start anew, because it may reach another server.
-func (f *finder) forget() { f.last = nil }
+func (f *finder) forget() { f.previous = nil }
 
-func (f *finder) page(ctx context.Context, t *table) (more bool, err error) {
+func (f *finder) findPage(ctx context.Context, t *table) (more bool, err error) {
 	if f.schedule.crowded() {
 		return false, nil
 	}
-	found, next, err := t.topics(ctx, f.next)
+	found, next, err := t.topics(ctx, f.nextPage)
 	if err != nil {
 		return false, err
 	}
 	f.schedule.add(found)
-	f.next = next
+	f.nextPage = next
 	return next != beginning, nil
 }
 
 // Run sweeps a table of format 2 until ctx ends. Sweeps have their own connection, so that no new
 // row waits for one, and they pause in proportion to their cost.
 func (f *finder) Run(ctx context.Context) error {
-	retries := newBackoff()
+	backoff := newBackoff()
 	for idle := sweepInterval; ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
 		case <-time.After(idle):
-		case <-f.gap:
+		case <-f.sweepWakeup:
 			if !f.schedule.needsSweep() {
 				continue
 			}
@@ -110,16 +110,16 @@ func (f *finder) Run(ctx context.Context) error {
 		cost, err := f.sweep(ctx)
 		switch {
 		case err == nil:
-			retries.Failures, idle = 0, max(sweepInterval, 1000*cost)
+			backoff.Failures, idle = 0, max(sweepInterval, 1000*cost)
 			if f.schedule.needsSweep() {
 				wait.Sleep(ctx, min(4*cost, 2*time.Second))
 			}
 		case !errors.Is(err, context.Canceled):
 			f.log.WarnContext(ctx, "cannot search the outbox for earlier rows, trying again", "error", explain(err))
-			wait.Sleep(ctx, retries.Next())
+			wait.Sleep(ctx, backoff.Next())
 		}
 		if err != nil {
-			f.found() // its round wakes the next sweep, if the database works
+			f.wakeWorker() // its round wakes the next sweep, if the database works
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func (f *finder) Run(ctx context.Context) error {
 func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
-	f.abort.Store(&abort)
+	f.abortSweep.Store(&abort)
 	identity, gaps := f.schedule.beginSweep()
 	for start, more := beginning, identity != ""; more; more = start != beginning {
 		for f.schedule.crowded() {
@@ -154,7 +154,7 @@ func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (n
 	if err != nil {
 		return start, err
 	}
-	defer release(ctx, tx)
+	defer rollBack(ctx, tx)
 	t, _, err := describe(ctx, tx, 0)
 	if err != nil {
 		return start, err
@@ -165,7 +165,7 @@ func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (n
 	found, next, err := t.topics(ctx, start)
 	if err == nil && len(found) > 0 {
 		f.schedule.add(found)
-		f.found()
+		f.wakeWorker()
 	}
 	return next, err
 }

@@ -19,7 +19,7 @@ var errPooler = errors.New("the connection leads to a pooler")
 
 // listen wakes the worker for fresh rows at each notification, until ctx ends.
 func (r *Reader) listen(ctx context.Context) error {
-	retries := newBackoff()
+	backoff := newBackoff()
 	for {
 		began := time.Now()
 		err := r.listenOnce(ctx)
@@ -33,26 +33,26 @@ func (r *Reader) listen(ctx context.Context) error {
 		r.log.WarnContext(ctx, "cannot listen for notifications, polling meanwhile", "error", explain(err))
 		r.fresh.wake()
 		if time.Since(began) > pingAfter {
-			retries.Failures = 0
+			backoff.Failures = 0
 		}
-		wait.Sleep(ctx, 2*retries.Next())
+		wait.Sleep(ctx, 2*backoff.Next())
 	}
 }
 
 func (r *Reader) listenOnce(ctx context.Context) error {
-	to, err := parseURL(cmp.Or(r.options.NotifyDatabase, r.options.Database))
+	server, err := parseURL(cmp.Or(r.options.NotifyDatabase, r.options.Database))
 	if err != nil {
 		return err
 	}
-	conn, err := pgx.ConnectConfig(ctx, to.ConnConfig)
+	conn, err := pgx.ConnectConfig(ctx, server.ConnConfig)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(ctx) //nolint:errcheck // it closes the socket in any case
 	// LISTEN would stay on one server connection of a pooler, and send the notifications to its other clients.
-	call, cancel := context.WithTimeout(ctx, pingAfter)
+	callCtx, cancel := context.WithTimeout(ctx, pingAfter)
 	defer cancel()
-	pooled, err := behindPooler(call, conn)
+	pooled, err := behindPooler(callCtx, conn)
 	if err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 	}
 	for news := true; ; news = false { // rows may have arrived before the first LISTEN
 		// Repeating LISTEN has no effect, but finds a dead connection.
-		call, cancel := context.WithTimeout(ctx, pingAfter)
-		_, err := conn.Exec(call, "LISTEN skein_outbox")
+		callCtx, cancel := context.WithTimeout(ctx, pingAfter)
+		_, err := conn.Exec(callCtx, "LISTEN skein_outbox")
 		cancel()
 		if err != nil {
 			return err
@@ -71,12 +71,12 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 			if news {
 				r.fresh.wake()
 			}
-			call, cancel := context.WithTimeout(ctx, pingAfter)
+			callCtx, cancel := context.WithTimeout(ctx, pingAfter)
 			var notification *pgconn.Notification
-			notification, err = conn.WaitForNotification(call)
+			notification, err = conn.WaitForNotification(callCtx)
 			cancel()
 			if err == nil && notification.Payload != "" {
-				r.claim.hear(notification.Payload)
+				r.claim.noteWithdrawal(notification.Payload)
 			}
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {

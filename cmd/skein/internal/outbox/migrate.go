@@ -17,25 +17,25 @@ import (
 // a migration is short. But only an attempt that outlasts the transactions of the application can
 // succeed while they overlap, so each further one waits twice as long.
 const (
-	firstLockWait     = 100 * time.Millisecond
-	lastLockWait      = 5 * time.Second
-	lockAttempts      = 10
-	migrationPause    = time.Second
-	migrationPatience = 10 * time.Minute
+	firstLockWait    = 100 * time.Millisecond
+	lastLockWait     = 5 * time.Second
+	lockAttempts     = 10
+	migrationPause   = time.Second
+	migrationTimeout = 10 * time.Minute
 )
 
 // Migrate creates the table and the trigger function, or brings them up to date while the application and readers
 // use them. It can run again after any failure. It describes its progress on out.
 func Migrate(ctx context.Context, url string, out io.Writer) error {
-	to, err := parseURL(url)
+	server, err := parseURL(url)
 	if err != nil {
 		return &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
-	if to.unchecked() {
+	if server.skipsCertificateCheck() {
 		fmt.Fprintln(out, "warning: the certificate of the database is not checked; "+checkCertificate)
 	}
-	to.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { printNotice(out, notice) }
-	conn, err := pgx.ConnectConfig(ctx, to.ConnConfig)
+	server.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { printNotice(out, notice) }
+	conn, err := pgx.ConnectConfig(ctx, server.ConnConfig)
 	if err != nil {
 		return explain(err)
 	}
@@ -43,9 +43,9 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if err := liftDefaults(ctx, conn); err != nil {
 		return explain(err)
 	}
-	err = migrateInTurn(ctx, conn, to, out)
+	err = migrateWithRetries(ctx, conn, server, out)
 	if err == nil {
-		err = installFunction(ctx, conn, to)
+		err = installFunction(ctx, conn, server)
 	}
 	switch {
 	case sqlState(err) == lockNotAvailable:
@@ -57,7 +57,7 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	case err != nil:
 		return explain(err)
 	}
-	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(to.searchPath)}, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
 		roles, err := publicRoles(ctx, tx)
 		if len(roles) > 0 {
 			fmt.Fprintln(out, "warning: public roles have rights on the outbox; "+revocation(roles))
@@ -72,8 +72,8 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 }
 
 // installFunction runs [changedSQL], which reports its result in a notice or a warning.
-func installFunction(ctx context.Context, conn *pgx.Conn, to endpoint) error {
-	begin := beginSQL(to.searchPath) + "SET LOCAL client_min_messages = notice"
+func installFunction(ctx context.Context, conn *pgx.Conn, server endpoint) error {
+	begin := beginSQL(server.searchPath) + "SET LOCAL client_min_messages = notice"
 	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		_, err := tx.Exec(ctx, changedSQL, pgx.QueryExecModeSimpleProtocol)
 		return err
@@ -89,20 +89,20 @@ func printNotice(out io.Writer, notice *pgconn.Notice) {
 	}
 }
 
-// migrateInTurn repeats a migration while other transactions are in its way.
-func migrateInTurn(ctx context.Context, conn *pgx.Conn, to endpoint, out io.Writer) error {
-	end, timeouts := time.Now().Add(migrationPatience), 0
+// migrateWithRetries repeats a migration while other transactions are in its way.
+func migrateWithRetries(ctx context.Context, conn *pgx.Conn, server endpoint, out io.Writer) error {
+	deadline, timeouts := time.Now().Add(migrationTimeout), 0
 	lockWait := func() time.Duration { return min(firstLockWait<<timeouts, lastLockWait) }
 	for {
-		err := migrate(ctx, conn, to, lockWait(), out)
+		err := migrate(ctx, conn, server, lockWait(), out)
 		if sqlState(err) == lockNotAvailable {
 			timeouts++
 		}
-		if !contended(err) || timeouts == lockAttempts || time.Now().After(end) {
+		if !contended(err) || timeouts == lockAttempts || time.Now().After(deadline) {
 			return err
 		}
 		fmt.Fprintf(out, "waiting for transactions that use skein_outbox, such as a backup; after them, inserts pause for up to %s\n", lockWait())
-		if err := awaitHolders(ctx, conn, to, end); err != nil {
+		if err := awaitHolders(ctx, conn, server, deadline); err != nil {
 			return err
 		}
 	}
@@ -116,16 +116,16 @@ SELECT ARRAY(SELECT virtualtransaction FROM pg_locks
 
 // awaitHolders pauses, and then waits until end for the transactions that use the table now. It
 // requests no lock, so a backup costs the application only one attempt.
-func awaitHolders(ctx context.Context, conn *pgx.Conn, to endpoint, end time.Time) error {
+func awaitHolders(ctx context.Context, conn *pgx.Conn, server endpoint, deadline time.Time) error {
 	var holders []string
 	for pause := migrationPause; wait.Sleep(ctx, pause); pause = firstLockWait {
-		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(to.searchPath)}, func(tx pgx.Tx) error {
+		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, holdersSQL, holders).Scan(&holders)
 		})
 		if sqlState(err) == insufficientPrivilege { // this server hides its locks, so the pause must do
 			return nil
 		}
-		if err != nil || len(holders) == 0 || time.Now().After(end) {
+		if err != nil || len(holders) == 0 || time.Now().After(deadline) {
 			return err
 		}
 	}
@@ -164,20 +164,20 @@ SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid
 FROM to_regclass('skein_outbox') t`
 
 // migrate makes one attempt, and skips the steps that are complete.
-func migrate(ctx context.Context, conn *pgx.Conn, to endpoint, lockWait time.Duration, out io.Writer) error {
+func migrate(ctx context.Context, conn *pgx.Conn, server endpoint, lockWait time.Duration, out io.Writer) error {
 	var schema string
-	var altered, indexed, partitioned bool
-	begin := beginSQL(to.searchPath) + fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
+	var hasTriggers, indexed, partitioned bool
+	begin := beginSQL(server.searchPath) + fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
 	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		err := tx.QueryRow(ctx, progressSQL).Scan(&schema, &altered, &indexed, &partitioned)
+		err := tx.QueryRow(ctx, progressSQL).Scan(&schema, &hasTriggers, &indexed, &partitioned)
 		switch {
 		case err != nil:
 		case schema == "":
 			fmt.Fprintln(out, "creating skein_outbox")
-			err = create(ctx, tx, to.schema)
-		case partitioned && (!altered || !indexed): // PostgreSQL cannot build its index concurrently.
+			err = create(ctx, tx, server.schema)
+		case partitioned && (!hasTriggers || !indexed): // PostgreSQL cannot build its index concurrently.
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+outboxSQL, pgx.QueryExecModeSimpleProtocol)
-		case !altered:
+		case !hasTriggers:
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+additionsSQL, pgx.QueryExecModeSimpleProtocol)
 		}
 		return err

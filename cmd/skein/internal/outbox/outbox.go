@@ -60,9 +60,9 @@ type Reader struct {
 	claim        *claim
 	fresh, retry *worker
 
-	failures atomic.Int64
-	stuck    atomic.Pointer[stuckRow]
-	begins   time.Time // the end of the delay; static once Run has started the workers
+	failures  atomic.Int64
+	stuck     atomic.Pointer[stuckRow]
+	delayEnds time.Time // the end of the delay; static once Run has started the workers
 }
 
 // New returns a reader. It does not connect yet.
@@ -77,9 +77,9 @@ func New(o Options, d Deps) (*Reader, error) {
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
 	r.claim = newClaim(r, tel, d.Embedded)
-	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
+	r.fresh, r.retry = newWorker(r, freshDuty()), newWorker(r, retryDuty())
 	r.fresh.other, r.retry.other = r.retry, r.fresh
-	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, gap: make(chan struct{}, 1)}
+	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, wakeWorker: r.fresh.wake, sweepWakeup: make(chan struct{}, 1)}
 	return r, r.observe(ctx, tel.Meter)
 }
 
@@ -90,7 +90,7 @@ func (r *Reader) Claim(ctx context.Context) error {
 	return r.claim.Run(ctx)
 }
 
-// reconnect closes all connections. The marks of the claim end with them, so it is renewed at once.
+// reconnect closes all connections. The stamps of the claim end with them, so it is renewed at once.
 func (r *Reader) reconnect() {
 	r.db.pool.Reset()
 	wait.Wake(r.claim.wakeup)
@@ -99,12 +99,12 @@ func (r *Reader) reconnect() {
 // Run sends rows until ctx ends. It waits for a database or a router that is unreachable. It
 // returns an error if the URL or the table is wrong from the start; see also [Deps].
 func (r *Reader) Run(ctx context.Context) error {
-	if r.db.current.Load().unchecked() {
+	if r.db.current.Load().skipsCertificateCheck() {
 		r.log.WarnContext(ctx, "the certificate of the database is not checked", "fix", checkCertificate)
 	}
 	if r.delay > 0 {
 		r.log.InfoContext(ctx, "the outbox waits for clients to return", "wait", r.delay)
-		r.begins = time.Now().Add(r.delay)
+		r.delayEnds = time.Now().Add(r.delay)
 	}
 	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)
 }
@@ -115,8 +115,8 @@ func (r *Reader) Ready(ctx context.Context) error {
 	if problem := r.fresh.problem.Load(); problem != nil {
 		return *problem
 	}
-	if p := r.claim.permit.Load(); !p.valid() && p.database != nil {
-		return p.database
+	if p := r.claim.permit.Load(); !p.valid() && p.databaseErr != nil {
+		return p.databaseErr
 	}
 	return r.routers.ready(ctx)
 }

@@ -18,85 +18,85 @@ const (
 	maxOverlap = 10 * time.Minute
 )
 
-// precedence decides from the marks of a table whether a fleet may read it. It does no I/O.
+// precedence decides from the stamps of a table whether a fleet may read it. It does no I/O.
 type precedence struct {
-	kind  markKind
-	fleet uint32               // for new marks
-	ours  map[uint32]time.Time // the numbers of this fleet, with the time when a router last listed each
+	kind       stampKind
+	fleet      uint32               // for new stamps
+	ownNumbers map[uint32]time.Time // the numbers of this fleet, with the time when a router last listed each
 
-	rival     mark      // the latest live one of another fleet, or zero
-	last      mark      // the latest rival that was not zero
-	since     time.Time // of the first rival in the current wait
-	alive     time.Time // of the last sign that another fleet runs; zero if the reader waits for none
-	released  bool      // last has withdrawn, and this reader is its successor
-	outranked bool      // this is skein dev, and it has seen production
+	rival          stamp     // the latest live one of another fleet, or zero
+	lastRival      stamp     // the latest rival that was not zero
+	rivalSince     time.Time // of the first rival in the current wait
+	rivalSeenAlive time.Time // of the last sign that another fleet runs; zero if the reader waits for none
+	released       bool      // lastRival has withdrawn, and this reader is its successor
+	outranked      bool      // this is skein dev, and it has seen production
 }
 
-// identify records the response of a router. Earlier numbers stay for a while, because marks
+// setFleet records the response of a router. Earlier numbers stay for a while, because stamps
 // outlive their routers.
-func (p *precedence) identify(kind markKind, numbers []uint32, now time.Time) {
-	if p.ours == nil {
-		p.ours = map[uint32]time.Time{}
+func (p *precedence) setFleet(kind stampKind, numbers []uint32, now time.Time) {
+	if p.ownNumbers == nil {
+		p.ownNumbers = map[uint32]time.Time{}
 	}
-	maps.DeleteFunc(p.ours, func(_ uint32, listed time.Time) bool { return now.Sub(listed) > takeoverTime })
+	maps.DeleteFunc(p.ownNumbers, func(_ uint32, listed time.Time) bool { return now.Sub(listed) > takeoverTime })
 	for _, n := range numbers {
-		p.ours[n] = now
+		p.ownNumbers[n] = now
 	}
 	p.kind, p.fleet = kind, numbers[0]
 }
 
-// decide reports whether the fleet may read. second is the time of the database.
-func (p *precedence) decide(marks []mark, second uint32, now time.Time) bool {
-	var rival mark
-	var held, remains bool
-	for _, m := range marks {
-		_, ours := p.ours[m.fleet]
-		if p.kind == development && m.kind == production && m.live(second) && !ours {
+// update reports whether the fleet may read. second is the time of the database.
+func (p *precedence) update(stamps []stamp, second uint32, now time.Time) bool {
+	var rival stamp
+	var holdsTable, rivalRemains bool
+	for _, s := range stamps {
+		_, ours := p.ownNumbers[s.fleet]
+		if p.kind == development && s.kind == production && s.live(second) && !ours {
 			p.outranked = true // for good, because no outage of production may give its rows away
 		}
-		if m.kind != p.kind || withdrawn(m, marks) {
+		if s.kind != p.kind || withdrawn(s, stamps) {
 			continue
 		}
-		remains = remains || m == p.rival
+		rivalRemains = rivalRemains || s == p.rival
 		switch {
-		case !m.live(second):
+		case !s.live(second):
 		case ours:
-			held = true
-		case m.second >= rival.second:
-			rival = m
+			holdsTable = true
+		case s.second >= rival.second:
+			rival = s
 		}
 	}
-	// A mark that only grows old is the remnant of a crash, probably of the predecessor of this process.
-	if p.rival != (mark{}) && (!remains || rival.second > p.rival.second) {
-		p.alive = now
+	// A stamp that only grows old is the remnant of a crash, probably of the predecessor of this process.
+	if p.rival != (stamp{}) && (!rivalRemains || rival.second > p.rival.second) {
+		p.rivalSeenAlive = now
 	}
 	p.rival = rival
-	if rival != (mark{}) {
-		p.last, p.since = rival, cmp.Or(p.since, now)
+	if rival != (stamp{}) {
+		p.lastRival, p.rivalSince = rival, cmp.Or(p.rivalSince, now)
 	}
-	p.released = withdrawn(p.last, marks) && now.Sub(p.since) < maxOverlap
+	p.released = withdrawn(p.lastRival, stamps) && now.Sub(p.rivalSince) < maxOverlap
 	pause := takeoverTime
 	if p.released {
 		pause = handoverTime
 	}
-	if p.outranked || rival != (mark{}) || !held && now.Sub(p.alive) < pause {
+	if p.outranked || rival != (stamp{}) || !holdsTable && now.Sub(p.rivalSeenAlive) < pause {
 		return false
 	}
-	p.alive, p.since = time.Time{}, time.Time{}
+	p.rivalSeenAlive, p.rivalSince = time.Time{}, time.Time{}
 	return true
 }
 
-func withdrawn(m mark, marks []mark) bool {
-	return slices.ContainsFunc(marks, func(end mark) bool { return end.kind == stopped && end.fleet == m.fleet && end.second >= m.second })
+func withdrawn(s stamp, stamps []stamp) bool {
+	return slices.ContainsFunc(stamps, func(end stamp) bool { return end.kind == stopped && end.fleet == s.fleet && end.second >= s.second })
 }
 
-// interrupt records that the marks could not be read. The other fleet may have the same problem,
+// noteFailedRead records that the stamps could not be read. The other fleet may have the same problem,
 // so its time begins again.
-func (p *precedence) interrupt(now time.Time) {
+func (p *precedence) noteFailedRead(now time.Time) {
 	if p.waiting() {
-		p.alive = now
+		p.rivalSeenAlive = now
 	}
 }
 
 // waiting reports whether the reader leaves the table to a fleet that it has seen running.
-func (p *precedence) waiting() bool { return p.outranked || !p.alive.IsZero() }
+func (p *precedence) waiting() bool { return p.outranked || !p.rivalSeenAlive.IsZero() }

@@ -7,29 +7,29 @@ import (
 
 func TestSecondInWhichAReaderBegins(t *testing.T) {
 	const ours, sibling, other, start, never = 1, 2, 3, 100, 1000
-	// runs describes a fleet that renews its mark up to a second. A pooler keeps the last one.
-	runs := func(kind markKind, fleet, last uint32, pooled bool) func(uint32) []mark {
-		return func(now uint32) []mark {
+	// runs describes a fleet that renews its stamp up to a second. A pooler keeps the last one.
+	runs := func(kind stampKind, fleet, last uint32, pooled bool) func(uint32) []stamp {
+		return func(now uint32) []stamp {
 			if now > last && !pooled {
 				return nil
 			}
-			return []mark{{kind, fleet, min(now, last)}}
+			return []stamp{{kind, fleet, min(now, last)}}
 		}
 	}
-	ended := func(uint32) []mark { return []mark{{production, other, start}, {stopped, other, start}} }
+	ended := func(uint32) []stamp { return []stamp{{production, other, start}, {stopped, other, start}} }
 	// withdraws describes a server that stops in a second, and whose successor claims from another one on.
-	withdraws := func(last, back uint32) func(uint32) []mark {
-		return func(now uint32) []mark {
+	withdraws := func(last, back uint32) func(uint32) []stamp {
+		return func(now uint32) []stamp {
 			if now <= last {
-				return []mark{{production, other, now}}
+				return []stamp{{production, other, now}}
 			}
-			return append(runs(production, other+1, now*min(now/back, 1), false)(now), mark{stopped, other, last})
+			return append(runs(production, other+1, now*min(now/back, 1), false)(now), stamp{stopped, other, last})
 		}
 	}
 	for _, c := range []struct {
 		name   string
-		kind   markKind
-		marks  func(now uint32) []mark
+		kind   stampKind
+		stamps func(now uint32) []stamp
 		outage uint32 // the database is away from second 105 to this one
 		want   uint32
 	}{
@@ -46,7 +46,7 @@ func TestSecondInWhichAReaderBegins(t *testing.T) {
 		{"both lose the database", production, runs(production, other, 102, false), 150, 165},
 		{"its predecessor has crashed", production, runs(production, other, start, true), 0, 104},
 		{"its predecessor has stopped", production, ended, 0, start},
-		{"the clock has jumped back", production, func(uint32) []mark { return []mark{{production, other, 4000}} }, 0, start},
+		{"the clock has jumped back", production, func(uint32) []stamp { return []stamp{{production, other, 4000}} }, 0, start},
 		{"production meets dev", production, runs(development, other, never, false), 0, start},
 		{"dev has seen production", development, runs(production, other, start, false), 0, never},
 		{"dev starts while production restarts", development, ended, 0, never},
@@ -56,10 +56,10 @@ func TestSecondInWhichAReaderBegins(t *testing.T) {
 		second := uint32(start)
 		for ; second < never; second++ {
 			now := time.Unix(int64(second), 0)
-			p.identify(c.kind, []uint32{ours, sibling}, now)
+			p.setFleet(c.kind, []uint32{ours, sibling}, now)
 			if second >= 105 && second <= c.outage {
-				p.interrupt(now)
-			} else if p.decide(c.marks(second), second, now) {
+				p.noteFailedRead(now)
+			} else if p.update(c.stamps(second), second, now) {
 				break
 			}
 		}
@@ -71,9 +71,9 @@ func TestSecondInWhichAReaderBegins(t *testing.T) {
 
 func TestMarkOfAReplacedRouterIsNoRival(t *testing.T) {
 	var p precedence
-	p.identify(production, []uint32{1}, time.Unix(100, 0))
-	p.identify(production, []uint32{2}, time.Unix(101, 0))
-	if !p.decide([]mark{{production, 1, 100}}, 101, time.Unix(101, 0)) {
+	p.setFleet(production, []uint32{1}, time.Unix(100, 0))
+	p.setFleet(production, []uint32{2}, time.Unix(101, 0))
+	if !p.update([]stamp{{production, 1, 100}}, 101, time.Unix(101, 0)) {
 		t.Error("the reader waits for its own mark")
 	}
 }

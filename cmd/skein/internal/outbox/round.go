@@ -25,11 +25,11 @@ type report struct {
 	permit   *permit
 	excluded bool // the table may belong to another fleet, or [Deps.Delay] has not passed
 
-	table  *table
-	more   bool   // the search for topics is incomplete
-	topics int    // that had a turn
-	rows   []*row // that were chosen
-	outage error  // why no router accepts rows
+	table      *table
+	moreTopics bool   // the search for topics is incomplete
+	topics     int    // that had a turn
+	rows       []*row // that were chosen
+	outage     error  // why no router accepts rows
 
 	undeleted []*row // of earlier rounds, which are still locked
 }
@@ -39,29 +39,29 @@ type report struct {
 func (w *worker) round(ctx context.Context) (r report, err error) {
 	// The reads and the calls end before the lock can, even if this process is suspended.
 	callTime := w.routers.timeout + roundTime
-	whole, cancel := context.WithTimeout(ctx, w.patience+callTime)
+	roundCtx, cancel := context.WithTimeout(ctx, w.databaseTimeout+callTime)
 	defer cancel()
-	reads, cancel := context.WithTimeout(whole, w.patience)
+	readCtx, cancel := context.WithTimeout(roundCtx, w.databaseTimeout)
 	defer cancel()
-	tx, err := w.db.begin(reads, w.patience+callTime+probeTimeout)
+	tx, err := w.db.begin(readCtx, w.databaseTimeout+callTime+probeTimeout)
 	if err != nil {
 		return r, err
 	}
-	defer release(ctx, tx)
-	turns, err := w.read(reads, tx, &r)
+	defer rollBack(ctx, tx)
+	turns, err := w.read(readCtx, tx, &r)
 	if err == nil && r.outage == nil && len(r.rows) > 0 {
-		calls, cancel := context.WithTimeout(whole, callTime)
+		callCtx, cancel := context.WithTimeout(roundCtx, callTime)
 		defer cancel()
-		r.outage = w.send(calls, r.rows)
+		r.outage = w.send(callCtx, r.rows)
 	}
-	writes, cancel := context.WithTimeout(ctx, w.patience)
+	writeCtx, cancel := context.WithTimeout(ctx, w.databaseTimeout)
 	defer cancel()
 	var locked []*row
-	if err == nil && slices.ContainsFunc(r.rows, func(r *row) bool { return r.outcome == published || r.changed() }) {
-		locked, err = r.table.record(writes, r.rows)
+	if err == nil && slices.ContainsFunc(r.rows, func(r *row) bool { return r.outcome == published || r.hasNewError() }) {
+		locked, err = r.table.record(writeCtx, r.rows)
 	}
 	if err == nil {
-		err = tx.Commit(writes)
+		err = tx.Commit(writeCtx)
 	}
 	if err != nil {
 		// Routers may have forgotten the keys when the database returns.
@@ -78,8 +78,8 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn, err error) {
 	// Without a router, the round goes on to report the rows that it cannot send.
 	r.permit = w.claim.permit.Load()
-	valid, lock := r.permit.valid(), w.lock
-	if !valid && r.permit.router == nil || time.Now().Before(w.begins) {
+	permitted, lock := r.permit.valid(), w.lock
+	if !permitted && r.permit.routerErr == nil || time.Now().Before(w.delayEnds) {
 		r.excluded, lock = true, 0
 	}
 	t, locked, err := describe(ctx, tx, lock)
@@ -96,21 +96,21 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 	if w.finder != nil && r.excluded {
 		w.finder.forget()
 	} else if w.finder != nil {
-		if r.more, err = w.finder.find(ctx, t); err != nil {
+		if r.moreTopics, err = w.finder.find(ctx, t); err != nil {
 			return nil, err
 		}
 	}
 	if !locked {
 		return nil, nil
 	}
-	turns, seen := w.schedule.take(w.lane, t.identity, time.Now())
+	turns, snapshot := w.schedule.take(w.duty, t.identity, time.Now())
 	r.topics = len(turns)
 	if len(turns) == 0 {
 		return nil, nil
 	}
 	// One further row shows which worker continues the topic.
-	perTopic := min(w.perTopic, maxRows/len(turns))
-	if err := t.heads(ctx, turns, perTopic+1, seen); err != nil {
+	perTopic := min(w.rowsPerTopic, maxRows/len(turns))
+	if err := t.heads(ctx, turns, perTopic+1, snapshot); err != nil {
 		return turns, err
 	}
 	r.rows = w.choose(turns, perTopic)
@@ -118,10 +118,10 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 		return turns, err
 	}
 	for _, row := range r.rows {
-		row.check()
+		row.normalizePayload()
 	}
-	if !valid && len(r.rows) > 0 {
-		r.outage = w.routers.explain(r.permit.router)
+	if !permitted && len(r.rows) > 0 {
+		r.outage = w.routers.noteOutage(r.permit.routerErr)
 	}
 	return turns, nil
 }
@@ -135,7 +135,7 @@ func (w *worker) choose(turns []*turn, perTopic int) (rows []*row) {
 	for _, turn := range turns {
 		for _, r := range turn.rows {
 			r.locked = r.locked || sent[r.id]
-			if r.locked || r.marked != w.marked || r.rank > perTopic {
+			if r.locked || r.forRetryWorker != w.isRetryWorker || r.rank > perTopic {
 				break
 			}
 			if r.rank == 1 {
@@ -171,8 +171,8 @@ func (w *worker) send(ctx context.Context, rows []*row) error {
 			r.endSpan()
 		}
 	}()
-	if w.marked {
-		return w.routers.separately(ctx, rows)
+	if w.isRetryWorker {
+		return w.routers.sendSeparately(ctx, rows)
 	}
-	return w.routers.together(ctx, rows)
+	return w.routers.publishTogether(ctx, rows)
 }

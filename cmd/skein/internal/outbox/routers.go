@@ -40,31 +40,31 @@ type routers struct {
 	published atomic.Int64
 }
 
-// together publishes rows that are sorted by rank. After a row has failed, the later rows of its
+// publishTogether publishes rows that are sorted by rank. After a row has failed, the later rows of its
 // topic stay untried.
-func (p *routers) together(ctx context.Context, rows []*row) error {
+func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 	rows = slices.Clone(rows)
 	stopped, noHistory := map[int64]bool{}, map[string]bool{}
 	ordered := true // until a router of an earlier version responds
-	for end := time.Now().Add(roundTime); len(rows) > 0; {
+	for deadline := time.Now().Add(roundTime); len(rows) > 0; {
 		n := min(len(rows), limits.List)
 		var err error
 		if ordered {
-			err = p.inOrder(ctx, rows[:n])
+			err = rs.publishInOrder(ctx, rows[:n])
 			ordered = status.Code(err) != codes.Unimplemented
 		}
 		if !ordered {
 			n = distinctTopics(rows[:n]) // PublishBatch can reject the first row of a topic and accept the second
-			err = p.batch(ctx, rows[:n], noHistory)
+			err = rs.publishBatch(ctx, rows[:n], noHistory)
 		}
 		code := status.Code(err)
 		switch {
 		case err == nil:
 		case code == codes.PermissionDenied && slices.ContainsFunc(rows, func(r *row) bool { return r.topicHash != rows[0].topicHash }):
 			// One forbidden topic fails the whole call.
-			return p.separately(ctx, slices.DeleteFunc(rows, (*row).done))
-		case code == codes.Unavailable || p.down(ctx, err):
-			return p.explain(err)
+			return rs.sendSeparately(ctx, slices.DeleteFunc(rows, (*row).done))
+		case code == codes.Unavailable || rs.probeOutage(ctx, err):
+			return rs.noteOutage(err)
 		default:
 			failAll(rows[:n], status.Convert(err))
 		}
@@ -75,7 +75,7 @@ func (p *routers) together(ctx context.Context, rows []*row) error {
 				stopped[r.topicHash] = true
 			}
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			break
 		}
 		rows = slices.DeleteFunc(rows[n:], func(r *row) bool { return stopped[r.topicHash] })
@@ -108,8 +108,8 @@ func failAll(rows []*row, s *status.Status) {
 	}
 }
 
-// separately sends each topic with its own calls, so that no topic shares the fate of another.
-func (p *routers) separately(ctx context.Context, rows []*row) error {
+// sendSeparately sends each topic with its own calls, so that no topic shares the fate of another.
+func (rs *routers) sendSeparately(ctx context.Context, rows []*row) error {
 	topics := map[int64][]*row{}
 	for _, r := range rows {
 		topics[r.topicHash] = append(topics[r.topicHash], r)
@@ -119,39 +119,39 @@ func (p *routers) separately(ctx context.Context, rows []*row) error {
 	for _, rows := range topics {
 		calls.Go(func() error {
 			if rows[0].action == publishAction {
-				return p.together(ctx, rows)
+				return rs.publishTogether(ctx, rows)
 			}
-			return p.act(ctx, rows[0])
+			return rs.act(ctx, rows[0])
 		})
 	}
 	return calls.Wait()
 }
 
-// inOrder publishes rows with one call, and returns the error of the call.
-func (p *routers) inOrder(ctx context.Context, rows []*row) error {
+// publishInOrder publishes rows with one call, and returns the error of the call.
+func (rs *routers) publishInOrder(ctx context.Context, rows []*row) error {
 	req := &routerv1.PublishInOrderRequest{}
 	for _, r := range rows {
 		req.Messages = append(req.Messages, r.message(true))
 	}
-	results, err := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+	results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 		return routerv1.NewOutboxServiceClient(conn).PublishInOrder(ctx, req)
 	})
 	for i, result := range results {
-		p.conclude(ctx, rows[i], result)
+		rs.setOutcome(ctx, rows[i], result)
 	}
 	return err
 }
 
-// batch is inOrder for routers of earlier versions, and for rows of different topics. These routers
+// publishBatch is publishInOrder for routers of earlier versions, and for rows of different topics. These routers
 // reject a key if no history stores the message, so those rows are sent again without one.
 // noHistory collects topics that need no first attempt.
-func (p *routers) batch(ctx context.Context, rows []*row, noHistory map[string]bool) error {
-	for keys := true; len(rows) > 0; keys = false {
+func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[string]bool) error {
+	for withKeys := true; len(rows) > 0; withKeys = false {
 		messages := make([]*routerv1.PublishRequest, len(rows))
 		for i, r := range rows {
-			messages[i] = r.message(keys && !noHistory[r.topic])
+			messages[i] = r.message(withKeys && !noHistory[r.topic])
 		}
-		results, err := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+		results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
 		})
 		if err != nil {
@@ -164,7 +164,7 @@ func (p *routers) batch(ctx context.Context, rows []*row, noHistory map[string]b
 				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history") // or else only this event skips it
 				again = append(again, r)
 			} else {
-				p.conclude(ctx, r, result)
+				rs.setOutcome(ctx, r, result)
 			}
 		}
 		rows = again
@@ -176,16 +176,16 @@ func codeOf(result *routerv1.PublishResult) codes.Code {
 	return codes.Code(result.GetError().GetCode()) //nolint:gosec // a status code
 }
 
-// conclude sets the outcome of a row.
-func (p *routers) conclude(ctx context.Context, r *row, result *routerv1.PublishResult) {
+// setOutcome sets the outcome of a row.
+func (rs *routers) setOutcome(ctx context.Context, r *row, result *routerv1.PublishResult) {
 	if result.GetError() != nil {
 		r.fail(codeOf(result), result.GetError().GetMessage())
 		return
 	}
 	r.outcome = published
-	p.published.Add(1)
+	rs.published.Add(1)
 	if warning := result.GetWarning(); warning != "" {
-		p.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
+		rs.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
 	}
 }
 
@@ -194,9 +194,9 @@ type response interface {
 }
 
 // call sends n messages, and returns one result for each.
-func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) ([]*routerv1.PublishResult, error) {
+func (rs *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) ([]*routerv1.PublishResult, error) {
 	var resp response
-	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {
+	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
 		resp, err = send(conn)
 		return err
 	})
@@ -206,15 +206,15 @@ func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (
 	if len(resp.GetResults()) != n {
 		return nil, status.Errorf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), n)
 	}
-	p.refusal.Store(nil)
+	rs.refusal.Store(nil)
 	return resp.GetResults(), nil
 }
 
 // checkIn returns the identity of the fleet. That is nil if the router is of an earlier release, or
 // if a proxy passes only the calls of such a release.
-func (p *routers) checkIn(ctx context.Context, req *routerv1.CheckInRequest) (resp *routerv1.CheckInResponse, err error) {
-	err = p.try(ctx, func(conn *grpc.ClientConn) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, p.timeout)
+func (rs *routers) checkIn(ctx context.Context, req *routerv1.CheckInRequest) (resp *routerv1.CheckInResponse, err error) {
+	err = rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, rs.timeout)
 		defer cancel()
 		resp, err = routerv1.NewOutboxReaderServiceClient(conn).CheckIn(ctx, req)
 		return err
@@ -225,15 +225,15 @@ func (p *routers) checkIn(ctx context.Context, req *routerv1.CheckInRequest) (re
 	return resp, err
 }
 
-// try calls f with each router in turn, until one responds.
-func (p *routers) try(ctx context.Context, f func(*grpc.ClientConn) error) (err error) {
-	first := p.current.Load()
-	for i := range uint64(len(p.conns)) {
-		err = f(p.conns[(first+i)%uint64(len(p.conns))])
+// withFailover calls f with each router in turn, until one responds.
+func (rs *routers) withFailover(ctx context.Context, f func(*grpc.ClientConn) error) (err error) {
+	first := rs.current.Load()
+	for i := range uint64(len(rs.conns)) {
+		err = f(rs.conns[(first+i)%uint64(len(rs.conns))])
 		if !unresponsive(err) {
 			break
 		}
-		p.current.CompareAndSwap(first+i, first+i+1)
+		rs.current.CompareAndSwap(first+i, first+i+1)
 		if ctx.Err() != nil {
 			break
 		}
@@ -245,17 +245,17 @@ func unresponsive(err error) bool {
 	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
 }
 
-// down reports whether the error of a call would be the same for every row. A call without a
+// probeOutage reports whether the error of a call would be the same for every row. A call without a
 // response can also wait for the owner of one topic, or for one edge.
-func (p *routers) down(ctx context.Context, err error) bool {
+func (rs *routers) probeOutage(ctx context.Context, err error) bool {
 	if unresponsive(err) {
-		return p.ping(context.WithoutCancel(ctx)) != nil
+		return rs.ping(context.WithoutCancel(ctx)) != nil
 	}
 	return status.Code(err) == codes.Unauthenticated || status.Code(err) == codes.Unimplemented
 }
 
-// explain adds the remedy to an error for all rows, and keeps it if a health check would not show it.
-func (p *routers) explain(err error) error {
+// noteOutage adds the remedy to an error for all rows, and keeps it if a health check would not show it.
+func (rs *routers) noteOutage(err error) error {
 	s := status.Convert(err)
 	switch s.Code() {
 	case codes.Unauthenticated:
@@ -265,28 +265,28 @@ func (p *routers) explain(err error) error {
 	default:
 		return errors.New("router: " + s.Message())
 	}
-	p.current.Add(1) // the next address may be right
-	p.refusal.Store(&err)
+	rs.current.Add(1) // the next address may be right
+	rs.refusal.Store(&err)
 	return err
 }
 
 // ready returns the reason why no router would accept a row, or nil.
-func (p *routers) ready(ctx context.Context) error {
-	if refusal := p.refusal.Load(); refusal != nil {
+func (rs *routers) ready(ctx context.Context) error {
+	if refusal := rs.refusal.Load(); refusal != nil {
 		return *refusal
 	}
-	return p.ping(ctx)
+	return rs.ping(ctx)
 }
 
-func (p *routers) ping(ctx context.Context) error {
+func (rs *routers) ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	err := p.try(ctx, func(conn *grpc.ClientConn) error {
+	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) error {
 		_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
 		return err
 	})
 	if unresponsive(err) {
-		return p.explain(err)
+		return rs.noteOutage(err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type row struct {
 	// These fields can always be read.
 	id, topicHash, size int64
 	rank                int  // 1 for the first row of its topic in this round
-	marked              bool // it belongs to the worker for retries
+	forRetryWorker      bool // it belongs to the worker for retries
 	locked              bool // by another transaction
 	tries               int  // earlier failures that this process has seen
 
@@ -81,13 +81,13 @@ func (r *row) done() bool { return r.outcome == published || r.outcome == invali
 
 func (r *row) denied() bool { return r.code == codes.PermissionDenied }
 
-// changed reports whether the table lacks the error of r. A repeated failure writes nothing.
-func (r *row) changed() bool {
-	return r.outcome == invalid || r.outcome == failed && (!r.marked || !strings.HasSuffix(r.lastError, "("+r.code.String()+")"))
+// hasNewError reports whether the table lacks the error of r. A repeated failure writes nothing.
+func (r *row) hasNewError() bool {
+	return r.outcome == invalid || r.outcome == failed && (!r.forRetryWorker || !strings.HasSuffix(r.lastError, "("+r.code.String()+")"))
 }
 
-// check sets r aside if it cannot become a call. Routers check everything else.
-func (r *row) check() {
+// normalizePayload sets r aside if it cannot become a call. Routers check everything else.
+func (r *row) normalizePayload() {
 	var start string
 	if r.payload != nil {
 		start = strings.TrimLeft(*r.payload, " \t\r\n")

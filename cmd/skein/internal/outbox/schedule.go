@@ -11,10 +11,10 @@ import (
 // each goes back into the queue that fits the outcome of its first unfinished row, or is forgotten.
 
 const (
-	// beginning lies before every id and hash, and nothing after all of them. A topic that continues at nothing has
+	// beginning lies before every id and hash, and noRow after all of them. A topic that continues at noRow has
 	// no waiting row.
 	beginning int64 = math.MinInt64
-	nothing   int64 = math.MaxInt64
+	noRow     int64 = math.MaxInt64
 )
 
 // position names a topic by its hash, and an id before which it has no waiting row.
@@ -37,14 +37,14 @@ const (
 	fifthRetry
 	lastRetry
 
-	forbidden // the API key does not allow the row
-	queues    // the number of queues
+	forbidden  // the API key does not allow the row
+	queueCount // the number of queues
 )
 
 // delay returns how long a topic waits in a queue. It is far below the 30 s for which routers remember every key, so
 // a row that is published again is recognized.
 func (q queue) delay() time.Duration {
-	return [queues]time.Duration{
+	return [queueCount]time.Duration{
 		blocked:     time.Second,
 		secondRetry: 100 * time.Millisecond,
 		thirdRetry:  250 * time.Millisecond,
@@ -86,11 +86,11 @@ type turn struct {
 type schedule struct {
 	mu     sync.Mutex
 	topics map[int64]*topic
-	queues [queues][]*topic
+	queues [queueCount][]*topic
 
-	// identity identifies the table. seen is the snapshot up to which the finder has reported its transactions, and is
+	// identity identifies the table. snapshot is the one up to which the finder has reported its transactions, and is
 	// empty for a table of format 1.
-	identity, seen string
+	identity, snapshot string
 
 	// gaps counts the times when topics has missed rows, because the reader has started or its memory was full. A sweep
 	// reads the whole table, and so fills the gaps that arose before it began; filledGaps is their number. While a gap
@@ -101,18 +101,18 @@ type schedule struct {
 func newSchedule() *schedule { return &schedule{topics: map[int64]*topic{}} }
 
 // restart records that the rows up to a snapshot are unknown.
-func (s *schedule) restart(identity, seen string) {
+func (s *schedule) restart(identity, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.identity, s.seen = identity, seen
+	s.identity, s.snapshot = identity, snapshot
 	s.gaps++
 }
 
 // advance adds the topics of the transactions up to a snapshot.
-func (s *schedule) advance(seen string, found []position, all bool) {
+func (s *schedule) advance(snapshot string, found []position, all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seen = seen
+	s.snapshot = snapshot
 	if len(s.topics) >= maxKnown {
 		found, all = nil, all && len(found) == 0
 	}
@@ -148,7 +148,7 @@ func (s *schedule) insert(found []position) {
 func (s *schedule) beginSweep() (identity string, gaps int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.seen == "" {
+	if s.snapshot == "" {
 		return "", 0
 	}
 	return s.identity, s.gaps
@@ -182,11 +182,11 @@ func (s *schedule) count(first, last queue) (n int) {
 	return n
 }
 
-// until returns the time until a topic of a lane is due, which is at most limit.
-func (s *schedule) until(l lane, now time.Time, limit time.Duration) time.Duration {
+// untilDue returns the time until a topic of a duty is due, which is at most limit.
+func (s *schedule) untilDue(d duty, now time.Time, limit time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, topics := range s.queues[l.first : l.last+1] {
+	for _, topics := range s.queues[d.firstQueue : d.lastQueue+1] {
 		if len(topics) > 0 {
 			limit = min(limit, max(topics[0].due.Sub(now), 0))
 		}
@@ -194,22 +194,22 @@ func (s *schedule) until(l lane, now time.Time, limit time.Duration) time.Durati
 	return limit
 }
 
-// take begins the turns of the due topics of a lane, and returns the snapshot for which their
+// take begins the turns of the due topics of a duty, and returns the snapshot for which their
 // positions hold. The caller must pass each turn to settle or cancel.
-func (s *schedule) take(l lane, identity string, now time.Time) (turns []*turn, seen string) {
+func (s *schedule) take(d duty, identity string, now time.Time) (turns []*turn, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for q := l.first; q <= l.last && identity == s.identity; q++ {
-		for len(turns) < l.topics && len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now) {
+	for q := d.firstQueue; q <= d.lastQueue && identity == s.identity; q++ {
+		for len(turns) < d.topicsPerRound && len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now) {
 			t := s.pop(q)
 			if s.gaps > s.filledGaps {
 				t.from = beginning
 			}
 			turns = append(turns, &turn{position: t.position, queue: q, failures: t.failures})
-			t.from = nothing
+			t.from = noRow
 		}
 	}
-	return turns, s.seen
+	return turns, s.snapshot
 }
 
 func (s *schedule) pop(q queue) *topic {
@@ -223,7 +223,7 @@ func (s *schedule) cancel(turns []*turn, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, turn := range turns {
-		s.put(turn.position, turn.queue, turn.failures, now)
+		s.requeue(turn.position, turn.queue, turn.failures, now)
 	}
 }
 
@@ -234,8 +234,8 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 	for _, served := range []bool{false, true} { // a round can end before it has reached all topics
 		for _, turn := range turns {
 			if turn.served() == served {
-				from, q, failures := turn.rest()
-				s.put(position{turn.hash, from}, q, failures, now)
+				from, q, failures := turn.continuation()
+				s.requeue(position{turn.hash, from}, q, failures, now)
 			}
 		}
 	}
@@ -249,10 +249,10 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 	}
 }
 
-func (s *schedule) put(p position, q queue, failures int, now time.Time) {
+func (s *schedule) requeue(p position, q queue, failures int, now time.Time) {
 	t := s.topics[p.hash]
 	t.from, t.failures, t.due = min(t.from, p.from), failures, now.Add(q.delay())
-	if t.from == nothing {
+	if t.from == noRow {
 		delete(s.topics, p.hash)
 		return
 	}
@@ -261,8 +261,8 @@ func (s *schedule) put(p position, q queue, failures int, now time.Time) {
 
 func (t *turn) served() bool { return len(t.rows) > 0 && t.rows[0].done() }
 
-// rest returns where a topic continues, its next queue, and the failures of that row.
-func (t *turn) rest() (from int64, q queue, failures int) {
+// continuation returns where a topic continues, its next queue, and the failures of that row.
+func (t *turn) continuation() (from int64, q queue, failures int) {
 	if !t.served() {
 		failures = t.failures
 	}
@@ -275,9 +275,9 @@ func (t *turn) rest() (from int64, q queue, failures int) {
 			return r.id, min(firstRetry+queue(failures), lastRetry), failures + 1
 		case r.locked:
 			return r.id, blocked, failures
-		case r.marked && t.queue >= firstRetry:
+		case r.forRetryWorker && t.queue >= firstRetry:
 			return r.id, firstRetry, failures
-		case r.marked: // the pause lets the last messages reach clients before their channels close
+		case r.forRetryWorker: // the pause lets the last messages reach clients before their channels close
 			return r.id, secondRetry, 0
 		default:
 			return r.id, backlog, 0
@@ -286,5 +286,5 @@ func (t *turn) rest() (from int64, q queue, failures int) {
 	if t.more {
 		return t.rows[len(t.rows)-1].id + 1, backlog, 0
 	}
-	return nothing, arrivals, 0
+	return noRow, arrivals, 0
 }

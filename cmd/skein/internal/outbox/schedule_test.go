@@ -21,10 +21,10 @@ func crowd(n int) *schedule {
 	return s
 }
 
-// failDue fails the first row of all topics that are due in a lane, and returns their number.
-func failDue(s *schedule, l lane, code codes.Code, now time.Time) (n int) {
-	l.topics = maxKnown
-	turns, _ := s.take(l, "table", now)
+// failDue fails the first row of all topics that are due in a duty, and returns their number.
+func failDue(s *schedule, d duty, code codes.Code, now time.Time) (n int) {
+	d.topicsPerRound = maxKnown
+	turns, _ := s.take(d, "table", now)
 	for _, turn := range turns {
 		turn.rows = []*row{{id: 10, outcome: failed, code: code}}
 	}
@@ -35,25 +35,25 @@ func failDue(s *schedule, l lane, code codes.Code, now time.Time) (n int) {
 func TestNewTopicsAndFirstRetriesDoNotWaitBehindOldOnes(t *testing.T) {
 	s, now := crowd(20_000), time.Now()
 	s.advance("3:3:", []position{{-1, 10}}, true)
-	turns, _ := s.take(freshLane(), "table", now)
+	turns, _ := s.take(freshDuty(), "table", now)
 	if turns[0].hash != -1 {
 		t.Errorf("the round begins with %+v", turns[0])
 	}
 	s.cancel(turns[1:], now)
-	failDue(s, freshLane(), codes.PermissionDenied, now)
+	failDue(s, freshDuty(), codes.PermissionDenied, now)
 	now = now.Add(time.Minute)
 	turns[0].rows = []*row{{id: 10, outcome: failed, code: codes.Unavailable}}
 	s.settle(turns[:1], now)
-	if retries, _ := s.take(retryLane(), "table", now); retries[0].hash != -1 {
+	if retries, _ := s.take(retryDuty(), "table", now); retries[0].hash != -1 {
 		t.Errorf("the retries begin with %+v", retries[0])
 	}
 }
 
 func TestRetriesBackOff(t *testing.T) {
 	s, start, attempts := crowd(1), time.Now(), 0
-	failDue(s, freshLane(), codes.Unavailable, start)
+	failDue(s, freshDuty(), codes.Unavailable, start)
 	for at := time.Duration(0); at < 10*time.Second; at += 10 * time.Millisecond {
-		attempts += failDue(s, retryLane(), codes.Unavailable, start.Add(at))
+		attempts += failDue(s, retryDuty(), codes.Unavailable, start.Add(at))
 	}
 	if attempts != 9 { // after 0, 0.1, 0.35, 0.85 and 1.85 s, and then every 2 s
 		t.Errorf("%d attempts in 10 s", attempts)
@@ -62,20 +62,20 @@ func TestRetriesBackOff(t *testing.T) {
 
 func TestCommitDuringATurnIsKept(t *testing.T) {
 	s, now := crowd(1), time.Now()
-	turns, _ := s.take(freshLane(), "table", now)
+	turns, _ := s.take(freshDuty(), "table", now)
 	s.advance("3:3:", []position{{0, 5}}, true)
 	turns[0].rows = []*row{{id: 10, outcome: published}}
 	s.settle(turns, now)
-	if turns, seen := s.take(freshLane(), "table", now); len(turns) != 1 || turns[0].from != 5 || seen != "3:3:" {
+	if turns, seen := s.take(freshDuty(), "table", now); len(turns) != 1 || turns[0].from != 5 || seen != "3:3:" {
 		t.Errorf("%d turns for the snapshot %s", len(turns), seen)
 	}
 }
 
 func TestForgottenTopicStartsAtItsBeginning(t *testing.T) {
 	s, now := crowd(maxFailing+1), time.Now()
-	failDue(s, freshLane(), codes.PermissionDenied, now)
+	failDue(s, freshDuty(), codes.PermissionDenied, now)
 	s.advance("3:3:", []position{{0, 11}}, true)
-	turns, _ := s.take(freshLane(), "table", now)
+	turns, _ := s.take(freshDuty(), "table", now)
 	if len(turns) != 1 || turns[0].from != beginning || !s.needsSweep() {
 		t.Errorf("%d turns, and no sweep follows: %t", len(turns), !s.needsSweep())
 	}

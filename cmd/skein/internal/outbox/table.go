@@ -117,26 +117,26 @@ SELECT t.n, r.id, r.size, r.marked, r.locked FROM unnest($1::bigint[], $2::bigin
 // start of a topic. A restored row can name a transaction that this server has not had.
 const seenSQL = `AND (xact_id IS NULL OR pg_visible_in_snapshot(xact_id, $4::pg_snapshot) OR xact_id >= (SELECT pg_snapshot_xmax(pg_current_snapshot())))`
 
-// heads adds up to limit rows to each turn, without their content. seen is "" to show all rows.
-func (t *table) heads(ctx context.Context, turns []*turn, limit int, seen string) error {
+// heads adds up to limit rows to each turn, without their content. snapshot is "" to show all rows.
+func (t *table) heads(ctx context.Context, turns []*turn, limit int, snapshot string) error {
 	hashes, starts := make([]int64, len(turns)), make([]int64, len(turns))
 	for i, turn := range turns {
 		hashes[i], starts[i] = turn.hash, turn.from
 	}
-	args, marked, filter := []any{hashes, starts, limit}, "", ""
+	args, orAction, filter := []any{hashes, starts, limit}, "", ""
 	if t.extended {
-		marked = "OR action <> 'publish'"
+		orAction = "OR action <> 'publish'"
 	}
-	if seen != "" {
-		args, filter = append(args, seen), seenSQL
+	if snapshot != "" {
+		args, filter = append(args, snapshot), seenSQL
 	}
-	rows, err := t.tx.Query(ctx, fmt.Sprintf(headsSQL, marked, filter), args...)
+	rows, err := t.tx.Query(ctx, fmt.Sprintf(headsSQL, orAction, filter), args...)
 	if err != nil {
 		return err
 	}
 	var n int
 	var r row
-	_, err = pgx.ForEachRow(rows, []any{&n, &r.id, &r.size, &r.marked, &r.locked}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&n, &r.id, &r.size, &r.forRetryWorker, &r.locked}, func() error {
 		turn := turns[n-1]
 		r.topicHash, r.rank = turn.hash, len(turn.rows)+1
 		turn.rows = append(turn.rows, new(r))
@@ -231,27 +231,27 @@ WHERE o.id = f.id AND o.id = ANY($1::bigint[]) AND NOT ` + lockedSQL
 // rows, it fails if the user may not do that.
 func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err error) {
 	var (
-		deleted, kept, left []int64
-		uuids, problems     []string
-		aside               []bool
+		publishedIDs, failedIDs, lockedIDs []int64
+		uuids, problems                    []string
+		setAside                           []bool
 	)
 	for _, r := range rows {
 		if r.outcome == published {
-			deleted, uuids = append(deleted, r.id), append(uuids, r.uuid)
-		} else if r.changed() {
-			kept, problems, aside = append(kept, r.id), append(problems, ascii(r.problem)), append(aside, r.outcome == invalid)
+			publishedIDs, uuids = append(publishedIDs, r.id), append(uuids, r.uuid)
+		} else if r.hasNewError() {
+			failedIDs, problems, setAside = append(failedIDs, r.id), append(problems, ascii(r.problem)), append(setAside, r.outcome == invalid)
 		}
 	}
 	batch := &pgx.Batch{}
-	batch.Queue(deleteSQL, deleted, uuids).Query(func(found pgx.Rows) (err error) {
-		left, err = pgx.CollectRows(found, pgx.RowTo[int64])
+	batch.Queue(deleteSQL, publishedIDs, uuids).Query(func(found pgx.Rows) (err error) {
+		lockedIDs, err = pgx.CollectRows(found, pgx.RowTo[int64])
 		return err
 	})
-	if len(kept) > 0 || len(rows) == 0 {
-		batch.Queue(failSQL, kept, problems, aside)
+	if len(failedIDs) > 0 || len(rows) == 0 {
+		batch.Queue(failSQL, failedIDs, problems, setAside)
 	}
 	err = t.tx.SendBatch(ctx, batch).Close()
-	return slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !slices.Contains(left, r.id) }), err
+	return slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !slices.Contains(lockedIDs, r.id) }), err
 }
 
 // ascii replaces the characters that some encoding of a database lacks.

@@ -27,7 +27,7 @@ const (
 
 	// nonValidating is the class with which JDBC accepts every certificate.
 	nonValidating = "org.postgresql.ssl.NonValidatingFactory"
-	// checkCertificate is the remedy for [endpoint.unchecked].
+	// checkCertificate is the remedy for [endpoint.skipsCertificateCheck].
 	checkCertificate = "set sslmode=verify-full in the URL"
 )
 
@@ -44,9 +44,9 @@ var (
 	inlinePassword = regexp.MustCompile(`^\w+://[^/@:]*:[^/@]+@|[?&\s]password\s*=|^password\s*=`)
 )
 
-// foreign lists the parameters that only tune another client or its pool, in lower case and without
+// foreignParameters lists the parameters that only tune another client or its pool, in lower case and without
 // underscores. All other unknown ones go to the server, which rejects a misspelled sslmode.
-const foreign = `
+const foreignParameters = `
 	keepalives keepalivesidle keepalivesinterval keepalivescount tcpusertimeout fallbackapplicationname
 	gssencmode gsslib gssdelegation sslcompression loadbalancehosts
 	pgbouncer connectionlimit pooltimeout sockettimeout statementcachesize maxidleconnectionlifetime maxconnectionlifetime
@@ -169,10 +169,10 @@ func libpqForm(text string) (string, error) {
 // it checks what libpq checks. For other parameters, the strictest driver that knows them decides.
 func sslMode(values url.Values) string {
 	mode, ssl := values.Get("sslmode"), strings.ToLower(values.Get("ssl"))
-	on := ssl == "true" || ssl == "1" || ssl == "" && values.Has("ssl") // JDBC needs no value
-	waived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
-	authority := ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == ""
-	service := values.Has("service") || os.Getenv("PGSERVICE") != "" // its file may ask for verify-full
+	sslEnabled := ssl == "true" || ssl == "1" || ssl == "" && values.Has("ssl") // JDBC needs no value
+	checkWaived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
+	onlyRootCert := ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == ""
+	usesService := values.Has("service") || os.Getenv("PGSERVICE") != "" // its file may ask for verify-full
 	switch {
 	case mode == "no-verify":
 		return "require"
@@ -180,11 +180,11 @@ func sslMode(values url.Values) string {
 		return "verify-full"
 	case mode != "":
 		return mode
-	case ssl == "no-verify", on && waived:
+	case ssl == "no-verify", sslEnabled && checkWaived:
 		return "require"
-	case on, authority && service:
+	case sslEnabled, onlyRootCert && usesService:
 		return "verify-full"
-	case authority: // By default, pgx would ignore the file.
+	case onlyRootCert: // By default, pgx would ignore the file.
 		return "verify-ca"
 	case ssl == "false" || ssl == "0":
 		return "disable"
@@ -192,9 +192,9 @@ func sslMode(values url.Values) string {
 	return ssl // asyncpg names the mode there
 }
 
-// unchecked reports whether the URL demands TLS or has a client certificate, but accepts every
+// skipsCertificateCheck reports whether the URL demands TLS or has a client certificate, but accepts every
 // server. With the same URL, node-postgres checks the server.
-func (e *endpoint) unchecked() bool {
+func (e *endpoint) skipsCertificateCheck() bool {
 	conn := e.ConnConfig
 	optional := slices.ContainsFunc(conn.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil })
 	c := conn.TLSConfig
@@ -221,7 +221,7 @@ func (e *endpoint) takeParameters() error {
 		case plain == "gssencmode" && value == "require":
 			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
 		case plain == "sslfactory" && value == nonValidating: // Other classes can check more than sslmode does.
-		case !slices.Contains(strings.Fields(foreign), plain):
+		case !slices.Contains(strings.Fields(foreignParameters), plain):
 			continue
 		}
 		delete(conn.RuntimeParams, name)

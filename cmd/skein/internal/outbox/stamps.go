@@ -1,0 +1,113 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// stampKind is the meaning of a stamp. Readers of all releases share these texts.
+type stampKind string
+
+const (
+	production  stampKind = "production"  // the fleet reads the table
+	development stampKind = "development" // the same for skein dev
+	stopped     stampKind = "stopped"     // the fleet has ended, so its earlier stamps do not count
+)
+
+// withdrawalFormat is the payload of a notification with the fleet and the second of a stamp of the kind stopped.
+const withdrawalFormat = "stopped %d %d"
+
+// stampLifetime is the age above which a stamp does not count.
+const stampLifetime = 3 * time.Second
+
+// stamp is a statement of a fleet about a table.
+type stamp struct {
+	kind   stampKind
+	fleet  uint32
+	second uint32 // Unix time of the database
+}
+
+// live reports whether s counts in the second now. A clock can also jump back.
+func (s stamp) live(now uint32) bool {
+	return time.Duration(max(now, s.second)-min(now, s.second))*time.Second <= stampLifetime
+}
+
+// board has the stamps of a table. A reader may insert nothing, so a stamp consists of the keys of two
+// shared advisory locks, which block nobody and which every role sees in pg_locks. They belong to a
+// session. A pooler keeps that beyond the life of the reader, which is why stamps expire.
+type board struct {
+	tx     pgx.Tx
+	table  uint32 // its OID
+	now    uint32
+	stamps []stamp
+	own    []stamp // of the session of tx; only it can remove them
+}
+
+const (
+	boardSQL = `SELECT 'skein_outbox'::regclass::oid, floor(extract(epoch FROM clock_timestamp()))::bigint`
+	locksSQL = `
+SELECT classid, objid, coalesce(bool_or(pid = pg_backend_pid()), false) FROM pg_locks
+WHERE locktype = 'advisory' AND mode = 'ShareLock' AND objsubid = 2 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+GROUP BY 1, 2`
+	// stampSQL calls a function for both locks of a stamp: (kind, fleet) and (kind XOR fleet, second).
+	stampSQL = `SELECT %[1]s($1::oid::int, $2::oid::int), %[1]s($1::oid::int # $2::oid::int, $3::oid::int)`
+)
+
+// readBoard returns the stamps of all sessions.
+func readBoard(ctx context.Context, tx pgx.Tx) (*board, error) {
+	type lock struct {
+		value uint32
+		own   bool
+	}
+	b, locks := &board{tx: tx}, map[uint32][]lock{}
+	batch := &pgx.Batch{}
+	batch.Queue(boardSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&b.table, &b.now) })
+	batch.Queue(locksSQL).Query(func(rows pgx.Rows) error {
+		var key uint32
+		var l lock
+		_, err := pgx.ForEachRow(rows, []any{&key, &l.value, &l.own}, func() error {
+			locks[key] = append(locks[key], l)
+			return nil
+		})
+		return err
+	})
+	if err := tx.SendBatch(ctx, batch).Close(); err != nil {
+		return nil, err
+	}
+	for _, kind := range []stampKind{production, development, stopped} {
+		for _, fleet := range locks[b.key(kind)] {
+			for _, second := range locks[b.key(kind)^fleet.value] {
+				s := stamp{kind, fleet.value, second.value}
+				b.stamps = append(b.stamps, s)
+				if second.own {
+					b.own = append(b.own, s)
+				}
+			}
+		}
+	}
+	return b, nil
+}
+
+func (b *board) key(kind stampKind) uint32 {
+	return crc32.ChecksumIEEE(fmt.Appendf(nil, "skein_outbox %d %s", b.table, kind))
+}
+
+// put adds a stamp, and then removes those of the session that it replaces or that have expired.
+// PostgreSQL counts how often a session holds a lock, so stamps can share one.
+func (b *board) put(ctx context.Context, kind stampKind, fleet uint32) error {
+	batch := &pgx.Batch{}
+	batch.Queue(fmt.Sprintf(stampSQL, "pg_try_advisory_lock_shared"), b.key(kind), fleet, b.now)
+	for _, s := range b.own {
+		if s.kind == kind && s.fleet == fleet || !s.live(b.now) {
+			batch.Queue(fmt.Sprintf(stampSQL, "pg_advisory_unlock_shared"), b.key(s.kind), s.fleet, s.second)
+		}
+	}
+	if kind == stopped { // Without a pooler, the stamp ends before another reader sees it.
+		batch.Queue("SELECT pg_notify('skein_outbox', $1)", fmt.Sprintf(withdrawalFormat, fleet, b.now))
+	}
+	return b.tx.SendBatch(ctx, batch).Close()
+}
