@@ -30,7 +30,8 @@ func (rs *routers) act(ctx context.Context, r *row) error {
 		edges, err = r.act(ctx, routerv1.NewRouterServiceClient(conn))
 		return err
 	})
-	noEdge := err == nil && edges == 0 || status.Code(err) == codes.NotFound
+	noneResponded := err == nil && edges == 0
+	noEdge := noneResponded || status.Code(err) == codes.NotFound
 	switch {
 	case noEdge && r.tries < attachTries:
 		r.fail(codes.NotFound, "the edge of the clients is not attached to the router")
@@ -57,14 +58,19 @@ func (r *row) act(ctx context.Context, router routerv1.RouterServiceClient) (edg
 		resp, err := router.Disconnect(ctx, req)
 		return resp.GetEdges(), err
 	case closeAction:
-		req := &routerv1.CloseChannelsRequest{Topic: r.topic, Target: &routerv1.CloseChannelsRequest_User{User: r.user}, Reason: r.reason}
+		req := &routerv1.CloseChannelsRequest{
+			Topic:  r.topic,
+			Target: &routerv1.CloseChannelsRequest_User{User: r.user},
+			Reason: r.reason,
+		}
 		if r.connection != "" {
 			req.Target = &routerv1.CloseChannelsRequest_ConnectionId{ConnectionId: r.connection}
 		} else if r.allUsers {
 			req.Target = &routerv1.CloseChannelsRequest_AllUsers{AllUsers: true}
 		}
 		resp, err := router.CloseChannels(ctx, req)
-		if err == nil && strings.HasSuffix(r.topic, "*") && !resp.GetPrefix() {
+		prefixIgnored := err == nil && strings.HasSuffix(r.topic, "*") && !resp.GetPrefix()
+		if prefixIgnored {
 			return 0, status.Error(codes.FailedPrecondition, "the router is too old to close channels by prefix; update it")
 		}
 		return resp.GetEdges(), err

@@ -51,7 +51,8 @@ func (a *audit) update(ctx context.Context, timeout time.Duration) {
 	a.due = time.Now().Add(auditInterval)
 
 	function, err := a.read(ctx, timeout)
-	if err != nil && !a.failing && ctx.Err() == nil {
+	beginsToFail := err != nil && !a.failing
+	if beginsToFail && ctx.Err() == nil {
 		a.log.WarnContext(ctx, "cannot check the trigger function", "error", err)
 	}
 	a.failing = err != nil

@@ -59,7 +59,15 @@ type claim struct {
 }
 
 func newClaim(r *Reader, tel *telemetry.Telemetry, embedded bool) *claim {
-	c := &claim{db: r.db, routers: r.routers, log: r.log, tel: tel, embedded: embedded, wakeup: make(chan struct{}, 1), databaseTimeout: minDatabaseTimeout}
+	c := &claim{
+		db:              r.db,
+		routers:         r.routers,
+		log:             r.log,
+		tel:             tel,
+		embedded:        embedded,
+		wakeup:          make(chan struct{}, 1),
+		databaseTimeout: minDatabaseTimeout,
+	}
 	c.audit = audit{db: r.db, log: r.log}
 	c.permit.Store(&permit{databaseErr: errUnread, replaced: make(chan struct{})})
 	return c
@@ -69,14 +77,19 @@ func newClaim(r *Reader, tel *telemetry.Telemetry, embedded bool) *claim {
 func (c *claim) Run(ctx context.Context) error {
 	backoff := newBackoff()
 	for ctx.Err() == nil {
-		wasWaiting, previousRoles := c.precedence.waiting(), c.publicRoles
+		wasWaiting := c.precedence.waiting()
+		previousRoles := c.publicRoles
 		next := c.renew(ctx)
-		close(c.permit.Swap(next).replaced)
+		previous := c.permit.Swap(next)
+		close(previous.replaced)
+		hasNewProblem := c.logChanges(ctx, wasWaiting, previousRoles)
+		if hasNewProblem {
+			continue // so that doctor agrees with the log
+		}
+		succeeded := next.routerErr == nil && next.databaseErr == nil
 		pause := renewalInterval
 		switch {
-		case c.logChanges(ctx, wasWaiting, previousRoles):
-			continue // so that doctor agrees with the log
-		case next.routerErr != nil || next.databaseErr != nil:
+		case !succeeded:
 			pause = min(pause, backoff.Next())
 		case c.stamped && c.precedence.kind == development:
 			pause /= 10 // production begins without waiting for this reader
@@ -85,7 +98,7 @@ func (c *claim) Run(ctx context.Context) error {
 		}
 
 		paused := time.After(wait.Jitter(pause, 0.1, 0)) // jitter separates fleets that began together
-		if next.routerErr == nil && next.databaseErr == nil {
+		if succeeded {
 			c.audit.update(ctx, c.databaseTimeout)
 		}
 		select {
@@ -143,14 +156,16 @@ func (c *claim) renew(ctx context.Context) *permit {
 		c.publicRoles = public
 		return c.addStamp(queryCtx, tx, continued, next)
 	})
+	lacksRight := sqlState(err) == insufficientPrivilege && !wrongLogin(err)
 	switch {
 	case err == nil:
 		c.databaseTimeout = max(c.databaseTimeout-time.Second, minDatabaseTimeout)
-	case sqlState(err) == insufficientPrivilege && !wrongLogin(err) && !c.precedence.waiting():
+	case lacksRight && !c.precedence.waiting():
 		if !c.warnedOfRights {
 			c.log.WarnContext(ctx, "cannot check whether another Skein reads the outbox; grant the missing right", "error", err)
 		}
-		c.warnedOfRights, next.until = true, time.Now().Add(takeoverTime)
+		c.warnedOfRights = true
+		next.until = time.Now().Add(takeoverTime)
 	default:
 		if errors.Is(err, context.DeadlineExceeded) {
 			c.databaseTimeout = min(2*c.databaseTimeout, maxDatabaseTimeout) // the server may only be slow
@@ -169,15 +184,18 @@ func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *p
 	if err != nil {
 		return err
 	}
-	c.lostStamps++
-	if !continued || slices.ContainsFunc(b.stamps, func(s stamp) bool { return s.fleet == c.precedence.fleet }) {
+	isOurs := func(s stamp) bool { return s.fleet == c.precedence.fleet }
+	if continued && !slices.ContainsFunc(b.stamps, isOurs) {
+		c.lostStamps++
+	} else {
 		c.lostStamps = 0
 	}
 	if withdrawal := c.lastWithdrawal.Load(); withdrawal != nil {
 		b.stamps = append(b.stamps, *withdrawal)
 	}
 	wasReleased := c.precedence.released
-	if !c.precedence.update(b.stamps, b.now, now) {
+	mayRead := c.precedence.update(b.stamps, b.now, now)
+	if !mayRead {
 		if c.precedence.released && !wasReleased {
 			c.log.InfoContext(ctx, "the other Skein has released the outbox", "wait", handoverTime)
 		}
@@ -190,7 +208,8 @@ func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *p
 	if !continued {
 		return c.addStamp(ctx, tx, true, next)
 	}
-	c.stamped, next.until = true, now.Add(takeoverTime)
+	c.stamped = true
+	next.until = now.Add(takeoverTime)
 	return nil
 }
 

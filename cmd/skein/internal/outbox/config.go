@@ -25,8 +25,9 @@ func (o *Options) Validate() error {
 	var problems conf.Problems
 	problems.Check(o.Poll > 0, "poll: must be positive, such as 250ms, got %s", o.Poll)
 	for _, option := range [][2]string{{"database", o.Database}, {"notify-database", o.NotifyDatabase}} {
-		_, err := parseURL(option[1])
-		problems.Check(option[1] == "" || err == nil, "%s: %w", option[0], err)
+		name, url := option[0], option[1]
+		_, err := parseURL(url)
+		problems.Check(url == "" || err == nil, "%s: %w", name, err)
 	}
 	return problems.Err()
 }

@@ -124,10 +124,24 @@ func rollBack(ctx context.Context, tx pgx.Tx) {
 
 // Codes of PostgreSQL.
 const (
+	poolerError           = "08P01" // PgBouncer has this code for everything
+	uniqueViolation       = "23505"
+	unknownDatabase       = "3D000"
+	deadlockDetected      = "40P01"
 	insufficientPrivilege = "42501"
+	undefinedColumn       = "42703"
+	duplicateObject       = "42710"
+	undefinedTable        = "42P01"
+	duplicateSchema       = "42P06"
+	duplicateTable        = "42P07"
+	unchangeableParameter = "55P02"
 	lockNotAvailable      = "55P03"
 	queryCanceled         = "57014"
-	poolerError           = "08P01" // PgBouncer has this code for everything
+	dataCorrupted         = "XX001"
+
+	dataExceptionClass  = "22"
+	authorizationClass  = "28"
+	syntaxOrAccessClass = "42"
 )
 
 func sqlState(err error) string {
@@ -145,32 +159,48 @@ func mentions(err error, texts ...string) bool {
 // can also retire a user with NOLOGIN, or by revoking CONNECT.
 func wrongLogin(err error) bool {
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
-	code := sqlState(err)
-	return strings.HasPrefix(code, "28") || code == insufficientPrivilege && connecting ||
-		code == poolerError && mentions(err, "authentication failed", "no such user", "not permitted to log in")
+	switch code := sqlState(err); code {
+	case insufficientPrivilege:
+		return connecting
+	case poolerError:
+		return mentions(err, "authentication failed", "no such user", "not permitted to log in")
+	default:
+		return strings.HasPrefix(code, authorizationClass)
+	}
 }
 
 // advice returns the remedy for an error that does not end by itself, or else "".
 func advice(err error) string {
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
 	switch code := sqlState(err); {
-	case code == "42P01":
+	case code == undefinedTable:
 		return "if the table is outside the search_path, add its schema to the URL, as in ?schema=skein, and grant USAGE on it; " +
 			"otherwise create it with skein outbox migrate or the SQL of skein outbox schema"
-	case code == "42703":
+	case code == undefinedColumn:
 		return "the table skein_outbox has other columns than skein outbox schema prints; recreate it"
 	case code == insufficientPrivilege && !connecting:
 		return "run GRANT SELECT, UPDATE, DELETE ON skein_outbox TO this user, who must also be exempt from row security"
 	case !connecting:
 		return ""
-	case wrongLogin(err) || code == "3D000",
-		code == poolerError && mentions(err, "no such database", "login rejected", "not allowed", "SSL required"),
-		mentions(err, "Tenant or user not found"): // Supavisor
+	case wrongLogin(err) || wrongTarget(err):
 		return "check the user, the password, the name of the database and sslmode in the URL"
-	case strings.HasPrefix(code, "42") || strings.HasPrefix(code, "22") || code == "55P02", mentions(err, "unsupported startup parameter"):
+	case wrongParameter(err):
 		return "correct this parameter of the URL, or remove it"
 	}
 	return tlsAdvice(err)
+}
+
+func wrongTarget(err error) bool {
+	code := sqlState(err)
+	poolerRejects := code == poolerError &&
+		mentions(err, "no such database", "login rejected", "not allowed", "SSL required")
+	return code == unknownDatabase || poolerRejects || mentions(err, "Tenant or user not found") // Supavisor
+}
+
+func wrongParameter(err error) bool {
+	code := sqlState(err)
+	wrongNameOrValue := strings.HasPrefix(code, syntaxOrAccessClass) || strings.HasPrefix(code, dataExceptionClass)
+	return wrongNameOrValue || code == unchangeableParameter || mentions(err, "unsupported startup parameter")
 }
 
 // tlsAdvice is like [advice]. A connection tries each address, and possibly each with and without
@@ -182,7 +212,8 @@ func tlsAdvice(err error) (remedy string) {
 	case *tls.CertificateVerificationError:
 	case interface{ Unwrap() []error }:
 		for _, attempt := range e.Unwrap() {
-			if remedy = tlsAdvice(attempt); remedy == "" {
+			remedy = tlsAdvice(attempt)
+			if remedy == "" {
 				break
 			}
 		}

@@ -44,7 +44,8 @@ func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
 	previous := f.previous
 	f.previous = t
 	// After a crash, a server can give the number of a lost transaction to a new one.
-	if previous == nil || previous.identity != t.identity || previous.horizon > t.horizon {
+	continues := previous != nil && previous.identity == t.identity && previous.horizon <= t.horizon
+	if !continues {
 		f.restart(ctx, t)
 		previous = t
 	}
@@ -98,7 +99,8 @@ func (f *finder) findPage(ctx context.Context, t *table) (more bool, err error) 
 // row waits for one, and they pause in proportion to their cost.
 func (f *finder) Run(ctx context.Context) error {
 	backoff := newBackoff()
-	for idle := sweepInterval; ctx.Err() == nil; {
+	idle := sweepInterval
+	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-time.After(idle):
@@ -110,7 +112,8 @@ func (f *finder) Run(ctx context.Context) error {
 		cost, err := f.sweep(ctx)
 		switch {
 		case err == nil:
-			backoff.Failures, idle = 0, max(sweepInterval, 1000*cost)
+			backoff.Failures = 0
+			idle = max(sweepInterval, 1000*cost)
 			if f.schedule.needsSweep() {
 				wait.Sleep(ctx, min(4*cost, 2*time.Second))
 			}
@@ -131,17 +134,21 @@ func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 	defer abort()
 	f.abortSweep.Store(&abort)
 	identity, gaps := f.schedule.beginSweep()
-	for start, more := beginning, identity != ""; more; more = start != beginning {
+	start := beginning
+	more := identity != ""
+	for more {
 		for f.schedule.crowded() {
 			if !wait.Sleep(ctx, 100*time.Millisecond) {
 				return cost, ctx.Err()
 			}
 		}
 		began := time.Now()
-		if start, err = f.sweepPage(ctx, identity, start); err != nil {
+		start, err = f.sweepPage(ctx, identity, start)
+		if err != nil {
 			return cost, err
 		}
 		cost += time.Since(began)
+		more = start != beginning
 	}
 	f.schedule.endSweep(gaps)
 	return cost, nil
@@ -155,7 +162,7 @@ func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (n
 		return start, err
 	}
 	defer rollBack(ctx, tx)
-	t, _, err := describe(ctx, tx, 0)
+	t, _, err := describe(ctx, tx, noLock)
 	if err != nil {
 		return start, err
 	}

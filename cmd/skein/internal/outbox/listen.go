@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/skein-mesh/skein/internal/wait"
 )
@@ -59,7 +58,8 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 	if pooled && r.options.NotifyDatabase == "" {
 		return errPooler
 	}
-	for news := true; ; news = false { // rows may have arrived before the first LISTEN
+	first := true
+	for {
 		// Repeating LISTEN has no effect, but finds a dead connection.
 		callCtx, cancel := context.WithTimeout(ctx, pingAfter)
 		_, err := conn.Exec(callCtx, "LISTEN skein_outbox")
@@ -67,20 +67,28 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for ; err == nil; news = true {
-			if news {
-				r.fresh.wake()
-			}
-			callCtx, cancel := context.WithTimeout(ctx, pingAfter)
-			var notification *pgconn.Notification
-			notification, err = conn.WaitForNotification(callCtx)
-			cancel()
-			if err == nil && notification.Payload != "" {
-				r.claim.noteWithdrawal(notification.Payload)
-			}
+		if first { // Rows may have arrived before the first LISTEN.
+			r.fresh.wake()
+			first = false
 		}
+		err = r.receiveNotifications(ctx, conn)
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
+	}
+}
+
+func (r *Reader) receiveNotifications(ctx context.Context, conn *pgx.Conn) error {
+	for {
+		callCtx, cancel := context.WithTimeout(ctx, pingAfter)
+		notification, err := conn.WaitForNotification(callCtx)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if notification.Payload != "" {
+			r.claim.noteWithdrawal(notification.Payload)
+		}
+		r.fresh.wake()
 	}
 }

@@ -57,7 +57,13 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	case err != nil:
 		return explain(err)
 	}
-	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
+	warnOfPublicRoles(ctx, conn, server, out)
+	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
+	return err
+}
+
+func warnOfPublicRoles(ctx context.Context, conn *pgx.Conn, server endpoint, out io.Writer) {
+	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
 		roles, err := publicRoles(ctx, tx)
 		if len(roles) > 0 {
 			fmt.Fprintln(out, "warning: public roles have rights on the outbox; "+revocation(roles))
@@ -67,8 +73,6 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if err != nil {
 		fmt.Fprintln(out, "warning: cannot check the rights of public roles:", err)
 	}
-	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
-	return err
 }
 
 // installFunction runs [changedSQL], which reports its result in a notice or a warning.
@@ -91,7 +95,8 @@ func printNotice(out io.Writer, notice *pgconn.Notice) {
 
 // migrateWithRetries repeats a migration while other transactions are in its way.
 func migrateWithRetries(ctx context.Context, conn *pgx.Conn, server endpoint, out io.Writer) error {
-	deadline, timeouts := time.Now().Add(migrationTimeout), 0
+	deadline := time.Now().Add(migrationTimeout)
+	timeouts := 0
 	lockWait := func() time.Duration { return min(firstLockWait<<timeouts, lastLockWait) }
 	for {
 		err := migrate(ctx, conn, server, lockWait(), out)
@@ -118,8 +123,11 @@ SELECT ARRAY(SELECT virtualtransaction FROM pg_locks
 // requests no lock, so a backup costs the application only one attempt.
 func awaitHolders(ctx context.Context, conn *pgx.Conn, server endpoint, deadline time.Time) error {
 	var holders []string
-	for pause := migrationPause; wait.Sleep(ctx, pause); pause = firstLockWait {
-		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
+	pause := migrationPause
+	for wait.Sleep(ctx, pause) {
+		pause = firstLockWait
+		options := pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}
+		err := pgx.BeginTxFunc(ctx, conn, options, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, holdersSQL, holders).Scan(&holders)
 		})
 		if sqlState(err) == insufficientPrivilege { // this server hides its locks, so the pause must do
@@ -147,7 +155,7 @@ func liftDefaults(ctx context.Context, conn *pgx.Conn) error {
 // application may migrate at its start.
 func contended(err error) bool {
 	switch sqlState(err) {
-	case lockNotAvailable, "40P01", "23505", "42P06", "42P07", "42710": // a deadlock, and objects that have just been created
+	case lockNotAvailable, deadlockDetected, uniqueViolation, duplicateSchema, duplicateTable, duplicateObject:
 		return true
 	}
 	return false
@@ -170,19 +178,21 @@ func migrate(ctx context.Context, conn *pgx.Conn, server endpoint, lockWait time
 	begin := beginSQL(server.searchPath) + fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
 	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, progressSQL).Scan(&schema, &hasTriggers, &indexed, &partitioned)
+		upToDate := hasTriggers && indexed
 		switch {
 		case err != nil:
 		case schema == "":
 			fmt.Fprintln(out, "creating skein_outbox")
 			err = create(ctx, tx, server.schema)
-		case partitioned && (!hasTriggers || !indexed): // PostgreSQL cannot build its index concurrently.
+		case partitioned && !upToDate: // PostgreSQL cannot build its index concurrently.
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+outboxSQL, pgx.QueryExecModeSimpleProtocol)
 		case !hasTriggers:
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+additionsSQL, pgx.QueryExecModeSimpleProtocol)
 		}
 		return err
 	})
-	if err != nil || schema == "" || indexed || partitioned {
+	needsIndex := schema != "" && !indexed && !partitioned
+	if err != nil || !needsIndex {
 		return err
 	}
 	fmt.Fprintln(out, "building an index, which waits for older transactions; the application continues meanwhile")

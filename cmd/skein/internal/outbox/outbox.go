@@ -67,19 +67,35 @@ type Reader struct {
 
 // New returns a reader. It does not connect yet.
 func New(o Options, d Deps) (*Reader, error) {
-	tel, ctx := d.Telemetry, context.Background()
+	tel := d.Telemetry
+	ctx := context.Background()
 	db, err := openDatabase(ctx, o.Database)
 	if err != nil {
 		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
 	r := &Reader{
-		options: o, restartable: d.Restartable, persistent: d.Persistent, delay: d.Delay, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
-		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
+		options:     o,
+		restartable: d.Restartable,
+		persistent:  d.Persistent,
+		delay:       d.Delay,
+		log:         tel.Log,
+		tracer:      tel.Tracer,
+		db:          db,
+		schedule:    newSchedule(),
+		routers:     &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
 	r.claim = newClaim(r, tel, d.Embedded)
-	r.fresh, r.retry = newWorker(r, freshDuty()), newWorker(r, retryDuty())
-	r.fresh.other, r.retry.other = r.retry, r.fresh
-	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, wakeWorker: r.fresh.wake, sweepWakeup: make(chan struct{}, 1)}
+	r.fresh = newWorker(r, freshDuty())
+	r.retry = newWorker(r, retryDuty())
+	r.fresh.other = r.retry
+	r.retry.other = r.fresh
+	r.fresh.finder = &finder{
+		db:          db,
+		schedule:    r.schedule,
+		log:         tel.Log,
+		wakeWorker:  r.fresh.wake,
+		sweepWakeup: make(chan struct{}, 1),
+	}
 	return r, r.observe(ctx, tel.Meter)
 }
 

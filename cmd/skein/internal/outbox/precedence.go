@@ -42,52 +42,86 @@ func (p *precedence) setFleet(kind stampKind, numbers []uint32, now time.Time) {
 	for _, n := range numbers {
 		p.ownNumbers[n] = now
 	}
-	p.kind, p.fleet = kind, numbers[0]
+	p.kind = kind
+	p.fleet = numbers[0]
 }
 
 // update reports whether the fleet may read. second is the time of the database.
-func (p *precedence) update(stamps []stamp, second uint32, now time.Time) bool {
-	var rival stamp
-	var holdsTable, rivalRemains bool
+func (p *precedence) update(stamps []stamp, second uint32, now time.Time) (mayRead bool) {
+	if p.kind == development && p.seesProduction(stamps, second) {
+		p.outranked = true // for good, because no outage of production may give its rows away
+	}
+	rival, rivalRemains, holdsTable := p.survey(stamps, second)
+	p.trackRival(rival, rivalRemains, now)
+	p.released = withdrawn(p.lastRival, stamps) && now.Sub(p.rivalSince) < maxOverlap
+	if p.outranked || p.hasRival() {
+		return false
+	}
+	if !holdsTable && p.inGracePeriod(now) {
+		return false
+	}
+	p.rivalSeenAlive = time.Time{}
+	p.rivalSince = time.Time{}
+	return true
+}
+
+func (p *precedence) seesProduction(stamps []stamp, second uint32) bool {
+	return slices.ContainsFunc(stamps, func(s stamp) bool {
+		return s.kind == production && s.live(second) && !p.isOurs(s)
+	})
+}
+
+func (p *precedence) survey(stamps []stamp, second uint32) (rival stamp, rivalRemains, holdsTable bool) {
 	for _, s := range stamps {
-		_, ours := p.ownNumbers[s.fleet]
-		if p.kind == development && s.kind == production && s.live(second) && !ours {
-			p.outranked = true // for good, because no outage of production may give its rows away
-		}
 		if s.kind != p.kind || withdrawn(s, stamps) {
 			continue
 		}
-		rivalRemains = rivalRemains || s == p.rival
+		if s == p.rival {
+			rivalRemains = true
+		}
 		switch {
 		case !s.live(second):
-		case ours:
+		case p.isOurs(s):
 			holdsTable = true
 		case s.second >= rival.second:
 			rival = s
 		}
 	}
+	return rival, rivalRemains, holdsTable
+}
+
+func (p *precedence) trackRival(rival stamp, previousRemains bool, now time.Time) {
 	// A stamp that only grows old is the remnant of a crash, probably of the predecessor of this process.
-	if p.rival != (stamp{}) && (!rivalRemains || rival.second > p.rival.second) {
+	removedOrRenewed := !previousRemains || rival.second > p.rival.second
+	if p.hasRival() && removedOrRenewed {
 		p.rivalSeenAlive = now
 	}
 	p.rival = rival
-	if rival != (stamp{}) {
-		p.lastRival, p.rivalSince = rival, cmp.Or(p.rivalSince, now)
+	if p.hasRival() {
+		p.lastRival = rival
+		p.rivalSince = cmp.Or(p.rivalSince, now)
 	}
-	p.released = withdrawn(p.lastRival, stamps) && now.Sub(p.rivalSince) < maxOverlap
-	pause := takeoverTime
+}
+
+func (p *precedence) inGracePeriod(now time.Time) bool {
+	period := takeoverTime
 	if p.released {
-		pause = handoverTime
+		period = handoverTime
 	}
-	if p.outranked || rival != (stamp{}) || !holdsTable && now.Sub(p.rivalSeenAlive) < pause {
-		return false
-	}
-	p.rivalSeenAlive, p.rivalSince = time.Time{}, time.Time{}
-	return true
+	return now.Sub(p.rivalSeenAlive) < period
+}
+
+func (p *precedence) hasRival() bool { return p.rival != (stamp{}) }
+
+func (p *precedence) isOurs(s stamp) bool {
+	_, ok := p.ownNumbers[s.fleet]
+	return ok
 }
 
 func withdrawn(s stamp, stamps []stamp) bool {
-	return slices.ContainsFunc(stamps, func(end stamp) bool { return end.kind == stopped && end.fleet == s.fleet && end.second >= s.second })
+	return slices.ContainsFunc(stamps, func(end stamp) bool {
+		return end.kind == stopped && end.fleet == s.fleet && end.second >= s.second
+	})
 }
 
 // noteFailedRead records that the stamps could not be read. The other fleet may have the same problem,

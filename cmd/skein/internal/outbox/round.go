@@ -49,7 +49,8 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 	}
 	defer rollBack(ctx, tx)
 	turns, err := w.read(readCtx, tx, &r)
-	if err == nil && r.outage == nil && len(r.rows) > 0 {
+	canSend := err == nil && r.outage == nil
+	if canSend && len(r.rows) > 0 {
 		callCtx, cancel := context.WithTimeout(roundCtx, callTime)
 		defer cancel()
 		r.outage = w.send(callCtx, r.rows)
@@ -57,7 +58,8 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 	writeCtx, cancel := context.WithTimeout(ctx, w.databaseTimeout)
 	defer cancel()
 	var locked []*row
-	if err == nil && slices.ContainsFunc(r.rows, func(r *row) bool { return r.outcome == published || r.hasNewError() }) {
+	needsWrite := func(r *row) bool { return r.outcome == published || r.hasNewError() }
+	if err == nil && slices.ContainsFunc(r.rows, needsWrite) {
 		locked, err = r.table.record(writeCtx, r.rows)
 	}
 	if err == nil {
@@ -65,7 +67,8 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 	}
 	if err != nil {
 		// Routers may have forgotten the keys when the database returns.
-		w.undeleted = append(w.undeleted, slices.DeleteFunc(r.rows, func(r *row) bool { return r.outcome != published })...)
+		sent := slices.DeleteFunc(r.rows, func(r *row) bool { return r.outcome != published })
+		w.undeleted = append(w.undeleted, sent...)
 		w.schedule.cancel(turns, time.Now())
 		return report{}, err
 	}
@@ -78,29 +81,34 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn, err error) {
 	// Without a router, the round goes on to report the rows that it cannot send.
 	r.permit = w.claim.permit.Load()
-	permitted, lock := r.permit.valid(), w.lock
-	if !permitted && r.permit.routerErr == nil || time.Now().Before(w.delayEnds) {
-		r.excluded, lock = true, 0
+	permitted := r.permit.valid()
+	mayBeForeign := !permitted && r.permit.routerErr == nil
+	lock := w.lock
+	if mayBeForeign || time.Now().Before(w.delayEnds) {
+		r.excluded = true
+		lock = noLock
 	}
-	t, locked, err := describe(ctx, tx, lock)
+	t, hasLock, err := describe(ctx, tx, lock)
 	if err != nil {
 		return nil, err
 	}
 	r.table = t
 	// This also keeps a user who cannot delete rows from publishing them.
 	if len(w.undeleted) > 0 || w.problem.Load() != nil {
-		if r.undeleted, err = t.record(ctx, w.undeleted); err != nil {
+		r.undeleted, err = t.record(ctx, w.undeleted)
+		if err != nil {
 			return nil, err
 		}
 	}
 	if w.finder != nil && r.excluded {
 		w.finder.forget()
 	} else if w.finder != nil {
-		if r.moreTopics, err = w.finder.find(ctx, t); err != nil {
+		r.moreTopics, err = w.finder.find(ctx, t)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if !locked {
+	if !hasLock {
 		return nil, nil
 	}
 	turns, snapshot := w.schedule.take(w.duty, t.identity, time.Now())
@@ -114,7 +122,8 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 		return turns, err
 	}
 	r.rows = w.choose(turns, perTopic)
-	if err := t.load(ctx, slices.DeleteFunc(slices.Clone(r.rows), (*row).done)); err != nil {
+	toSend := slices.DeleteFunc(slices.Clone(r.rows), (*row).done)
+	if err := t.load(ctx, toSend); err != nil {
 		return turns, err
 	}
 	for _, row := range r.rows {
@@ -135,7 +144,8 @@ func (w *worker) choose(turns []*turn, perTopic int) (rows []*row) {
 	for _, turn := range turns {
 		for _, r := range turn.rows {
 			r.locked = r.locked || sent[r.id]
-			if r.locked || r.forRetryWorker != w.isRetryWorker || r.rank > perTopic {
+			forOtherWorker := r.forRetryWorker != w.isRetryWorker
+			if r.locked || forOtherWorker || r.rank > perTopic {
 				break
 			}
 			if r.rank == 1 {
@@ -145,6 +155,10 @@ func (w *worker) choose(turns []*turn, perTopic int) (rows []*row) {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b *row) int { return cmp.Compare(a.rank, b.rank) })
+	return limitBytes(rows)
+}
+
+func limitBytes(rows []*row) []*row {
 	var bytes int64
 	for i, r := range rows {
 		if r.size > maxRowBytes {

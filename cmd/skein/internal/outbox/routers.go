@@ -44,9 +44,11 @@ type routers struct {
 // topic stay untried.
 func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 	rows = slices.Clone(rows)
-	stopped, noHistory := map[int64]bool{}, map[string]bool{}
+	stopped := map[int64]bool{}
+	noHistory := map[string]bool{}
 	ordered := true // until a router of an earlier version responds
-	for deadline := time.Now().Add(roundTime); len(rows) > 0; {
+	deadline := time.Now().Add(roundTime)
+	for len(rows) > 0 {
 		n := min(len(rows), limits.List)
 		var err error
 		if ordered {
@@ -60,7 +62,7 @@ func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 		code := status.Code(err)
 		switch {
 		case err == nil:
-		case code == codes.PermissionDenied && slices.ContainsFunc(rows, func(r *row) bool { return r.topicHash != rows[0].topicHash }):
+		case code == codes.PermissionDenied && hasSeveralTopics(rows):
 			// One forbidden topic fails the whole call.
 			return rs.sendSeparately(ctx, slices.DeleteFunc(rows, (*row).done))
 		case code == codes.Unavailable || rs.probeOutage(ctx, err):
@@ -68,19 +70,30 @@ func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 		default:
 			failAll(rows[:n], status.Convert(err))
 		}
-		for _, r := range rows[:n] {
-			if r.outcome == failed && stopped[r.topicHash] {
-				r.outcome = untried
-			} else if r.outcome == failed {
-				stopped[r.topicHash] = true
-			}
-		}
+		stopFailedTopics(rows[:n], stopped)
 		if time.Now().After(deadline) {
 			break
 		}
 		rows = slices.DeleteFunc(rows[n:], func(r *row) bool { return stopped[r.topicHash] })
 	}
 	return nil
+}
+
+func stopFailedTopics(rows []*row, stopped map[int64]bool) {
+	for _, r := range rows {
+		if r.outcome != failed {
+			continue
+		}
+		if stopped[r.topicHash] {
+			r.outcome = untried
+		} else {
+			stopped[r.topicHash] = true
+		}
+	}
+}
+
+func hasSeveralTopics(rows []*row) bool {
+	return slices.ContainsFunc(rows, func(r *row) bool { return r.topicHash != rows[0].topicHash })
 }
 
 // distinctTopics returns the number of rows before the first repetition of a topic.
@@ -146,13 +159,15 @@ func (rs *routers) publishInOrder(ctx context.Context, rows []*row) error {
 // reject a key if no history stores the message, so those rows are sent again without one.
 // noHistory collects topics that need no first attempt.
 func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[string]bool) error {
-	for withKeys := true; len(rows) > 0; withKeys = false {
+	withKeys := true
+	for len(rows) > 0 {
 		messages := make([]*routerv1.PublishRequest, len(rows))
 		for i, r := range rows {
 			messages[i] = r.message(withKeys && !noHistory[r.topic])
 		}
 		results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
-			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
+			req := &routerv1.PublishBatchRequest{Messages: messages}
+			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, req)
 		})
 		if err != nil {
 			return err
@@ -160,7 +175,8 @@ func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[
 		var again []*row
 		for i, result := range results {
 			r := rows[i]
-			if codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != "" {
+			keyRejected := codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != ""
+			if keyRejected {
 				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history") // or else only this event skips it
 				again = append(again, r)
 			} else {
@@ -168,6 +184,7 @@ func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[
 			}
 		}
 		rows = again
+		withKeys = false
 	}
 	return nil
 }
@@ -194,7 +211,9 @@ type response interface {
 }
 
 // call sends n messages, and returns one result for each.
-func (rs *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) ([]*routerv1.PublishResult, error) {
+func (rs *routers) call(
+	ctx context.Context, n int, send func(*grpc.ClientConn) (response, error),
+) ([]*routerv1.PublishResult, error) {
 	var resp response
 	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
 		resp, err = send(conn)
@@ -212,7 +231,9 @@ func (rs *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) 
 
 // checkIn returns the identity of the fleet. That is nil if the router is of an earlier release, or
 // if a proxy passes only the calls of such a release.
-func (rs *routers) checkIn(ctx context.Context, req *routerv1.CheckInRequest) (resp *routerv1.CheckInResponse, err error) {
+func (rs *routers) checkIn(
+	ctx context.Context, req *routerv1.CheckInRequest,
+) (resp *routerv1.CheckInResponse, err error) {
 	err = rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, rs.timeout)
 		defer cancel()

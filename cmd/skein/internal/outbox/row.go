@@ -66,7 +66,10 @@ const (
 )
 
 // setAside marks r as invalid.
-func (r *row) setAside(problem string) { r.outcome, r.problem = invalid, problem }
+func (r *row) setAside(problem string) {
+	r.outcome = invalid
+	r.problem = problem
+}
 
 // fail records the error of a router.
 func (r *row) fail(code codes.Code, message string) {
@@ -74,7 +77,9 @@ func (r *row) fail(code codes.Code, message string) {
 		r.setAside(message)
 		return
 	}
-	r.outcome, r.code, r.problem = failed, code, fmt.Sprintf("%s (%s)", message, code)
+	r.outcome = failed
+	r.code = code
+	r.problem = fmt.Sprintf("%s (%s)", message, code)
 }
 
 func (r *row) done() bool { return r.outcome == published || r.outcome == invalid }
@@ -83,7 +88,15 @@ func (r *row) denied() bool { return r.code == codes.PermissionDenied }
 
 // hasNewError reports whether the table lacks the error of r. A repeated failure writes nothing.
 func (r *row) hasNewError() bool {
-	return r.outcome == invalid || r.outcome == failed && (!r.forRetryWorker || !strings.HasSuffix(r.lastError, "("+r.code.String()+")"))
+	switch r.outcome {
+	case invalid:
+		return true
+	case failed:
+		recorded := r.forRetryWorker && strings.HasSuffix(r.lastError, "("+r.code.String()+")")
+		return !recorded
+	default:
+		return false
+	}
 }
 
 // normalizePayload sets r aside if it cannot become a call. Routers check everything else.
@@ -112,7 +125,11 @@ func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
 	if r.span == nil {
 		return
 	}
-	r.span.SetAttributes(attribute.Int64("skein.outbox.row", r.id), attribute.Float64("skein.outbox.wait_seconds", r.waited), attribute.Int("skein.outbox.retries", r.tries))
+	r.span.SetAttributes(
+		attribute.Int64("skein.outbox.row", r.id),
+		attribute.Float64("skein.outbox.wait_seconds", r.waited),
+		attribute.Int("skein.outbox.retries", r.tries),
+	)
 	tracing.Text(r.span, tracing.Event, r.event)
 	if r.topic != "" {
 		tracing.Text(r.span, "messaging.operation.name", r.action)
@@ -147,7 +164,8 @@ func (r *row) message(withKey bool) *routerv1.PublishRequest {
 		Topic: r.topic, Event: r.event, ExcludeUser: r.excludeUser, ExcludeConnectionId: r.excludeConnection, SkipHistory: r.skipHistory,
 		LatestKey: r.latestKey, Traceparent: r.traceparent, Tracestate: r.tracestate,
 	}
-	if withKey && !r.skipHistory && r.latestKey == "" {
+	mayBeStored := !r.skipHistory && r.latestKey == ""
+	if withKey && mayBeStored {
 		m.IdempotencyKey = cmp.Or(r.key, r.uuid)
 	}
 	if r.payload != nil {

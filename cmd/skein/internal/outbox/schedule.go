@@ -104,7 +104,8 @@ func newSchedule() *schedule { return &schedule{topics: map[int64]*topic{}} }
 func (s *schedule) restart(identity, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.identity, s.snapshot = identity, snapshot
+	s.identity = identity
+	s.snapshot = snapshot
 	s.gaps++
 }
 
@@ -113,8 +114,9 @@ func (s *schedule) advance(snapshot string, found []position, all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.snapshot = snapshot
-	if len(s.topics) >= maxKnown {
-		found, all = nil, all && len(found) == 0
+	if len(s.topics) >= maxKnown && len(found) > 0 {
+		found = nil
+		all = false
 	}
 	if !all {
 		s.gaps++
@@ -140,7 +142,8 @@ func (s *schedule) insert(found []position) {
 			continue
 		}
 		t := &topic{position: p}
-		s.topics[p.hash], s.queues[q] = t, append(s.queues[q], t)
+		s.topics[p.hash] = t
+		s.queues[q] = append(s.queues[q], t)
 	}
 }
 
@@ -199,8 +202,11 @@ func (s *schedule) untilDue(d duty, now time.Time, limit time.Duration) time.Dur
 func (s *schedule) take(d duty, identity string, now time.Time) (turns []*turn, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for q := d.firstQueue; q <= d.lastQueue && identity == s.identity; q++ {
-		for len(turns) < d.topicsPerRound && len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now) {
+	if identity != s.identity {
+		return nil, s.snapshot
+	}
+	for q := d.firstQueue; q <= d.lastQueue; q++ {
+		for len(turns) < d.topicsPerRound && s.hasDueTopic(q, now) {
 			t := s.pop(q)
 			if s.gaps > s.filledGaps {
 				t.from = beginning
@@ -212,9 +218,14 @@ func (s *schedule) take(d duty, identity string, now time.Time) (turns []*turn, 
 	return turns, s.snapshot
 }
 
+func (s *schedule) hasDueTopic(q queue, now time.Time) bool {
+	return len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now)
+}
+
 func (s *schedule) pop(q queue) *topic {
 	t := s.queues[q][0]
-	s.queues[q][0], s.queues[q] = nil, s.queues[q][1:]
+	s.queues[q][0] = nil
+	s.queues[q] = s.queues[q][1:]
 	return t
 }
 
@@ -239,19 +250,27 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 			}
 		}
 	}
-	for q := forbidden; s.count(firstRetry, forbidden) > maxFailing; {
+	s.evictFailing()
+}
+
+func (s *schedule) evictFailing() {
+	q := forbidden
+	for s.count(firstRetry, forbidden) > maxFailing {
 		if len(s.queues[q]) == 0 {
 			q--
 			continue
 		}
-		delete(s.topics, s.pop(q).hash)
+		evicted := s.pop(q)
+		delete(s.topics, evicted.hash)
 		s.gaps++
 	}
 }
 
 func (s *schedule) requeue(p position, q queue, failures int, now time.Time) {
 	t := s.topics[p.hash]
-	t.from, t.failures, t.due = min(t.from, p.from), failures, now.Add(q.delay())
+	t.from = min(t.from, p.from)
+	t.failures = failures
+	t.due = now.Add(q.delay())
 	if t.from == noRow {
 		delete(s.topics, p.hash)
 		return

@@ -33,7 +33,8 @@ type stamp struct {
 
 // live reports whether s counts in the second now. A clock can also jump back.
 func (s stamp) live(now uint32) bool {
-	return time.Duration(max(now, s.second)-min(now, s.second))*time.Second <= stampLifetime
+	distance := max(now, s.second) - min(now, s.second)
+	return time.Duration(distance)*time.Second <= stampLifetime
 }
 
 // board has the stamps of a table. A reader may insert nothing, so a stamp consists of the keys of two
@@ -63,7 +64,8 @@ func readBoard(ctx context.Context, tx pgx.Tx) (*board, error) {
 		value uint32
 		own   bool
 	}
-	b, locks := &board{tx: tx}, map[uint32][]lock{}
+	b := &board{tx: tx}
+	locks := map[uint32][]lock{}
 	batch := &pgx.Batch{}
 	batch.Queue(boardSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&b.table, &b.now) })
 	batch.Queue(locksSQL).Query(func(rows pgx.Rows) error {
@@ -102,7 +104,8 @@ func (b *board) put(ctx context.Context, kind stampKind, fleet uint32) error {
 	batch := &pgx.Batch{}
 	batch.Queue(fmt.Sprintf(stampSQL, "pg_try_advisory_lock_shared"), b.key(kind), fleet, b.now)
 	for _, s := range b.own {
-		if s.kind == kind && s.fleet == fleet || !s.live(b.now) {
+		replaced := s.kind == kind && s.fleet == fleet
+		if replaced || !s.live(b.now) {
 			batch.Queue(fmt.Sprintf(stampSQL, "pg_advisory_unlock_shared"), b.key(s.kind), s.fleet, s.second)
 		}
 	}

@@ -28,6 +28,9 @@ SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || t::oid, s::text,
   current_setting('default_transaction_read_only')::boolean, $1::int <> 0 AND pg_try_advisory_xact_lock($1::int, t::oid::int)
 FROM CAST('skein_outbox' AS regclass) t, pg_current_snapshot() s`
 
+// noLock makes [describe] request no advisory lock.
+const noLock int32 = 0
+
 // describe returns the table of tx, and reports whether tx got the advisory lock with this number.
 // 0 requests no lock.
 func describe(ctx context.Context, tx pgx.Tx, lock int32) (t *table, locked bool, err error) {
@@ -64,7 +67,8 @@ func (t *table) committed(ctx context.Context, since string) (found []position, 
 	var p position
 	var n, total int
 	_, err = pgx.ForEachRow(rows, []any{&p.hash, &p.from, &n}, func() error {
-		found, total = append(found, p), total+n
+		found = append(found, p)
+		total += n
 		return nil
 	})
 	return found, total < maxCommitted, err
@@ -119,16 +123,20 @@ const seenSQL = `AND (xact_id IS NULL OR pg_visible_in_snapshot(xact_id, $4::pg_
 
 // heads adds up to limit rows to each turn, without their content. snapshot is "" to show all rows.
 func (t *table) heads(ctx context.Context, turns []*turn, limit int, snapshot string) error {
-	hashes, starts := make([]int64, len(turns)), make([]int64, len(turns))
+	hashes := make([]int64, len(turns))
+	starts := make([]int64, len(turns))
 	for i, turn := range turns {
-		hashes[i], starts[i] = turn.hash, turn.from
+		hashes[i] = turn.hash
+		starts[i] = turn.from
 	}
-	args, orAction, filter := []any{hashes, starts, limit}, "", ""
+	args := []any{hashes, starts, limit}
+	var orAction, filter string
 	if t.extended {
 		orAction = "OR action <> 'publish'"
 	}
 	if snapshot != "" {
-		args, filter = append(args, snapshot), seenSQL
+		args = append(args, snapshot)
+		filter = seenSQL
 	}
 	rows, err := t.tx.Query(ctx, fmt.Sprintf(headsSQL, orAction, filter), args...)
 	if err != nil {
@@ -138,7 +146,8 @@ func (t *table) heads(ctx context.Context, turns []*turn, limit int, snapshot st
 	var r row
 	_, err = pgx.ForEachRow(rows, []any{&n, &r.id, &r.size, &r.forRetryWorker, &r.locked}, func() error {
 		turn := turns[n-1]
-		r.topicHash, r.rank = turn.hash, len(turn.rows)+1
+		r.topicHash = turn.hash
+		r.rank = len(turn.rows) + 1
 		turn.rows = append(turn.rows, new(r))
 		turn.more = len(turn.rows) == limit
 		return nil
@@ -166,7 +175,9 @@ func (t *table) load(ctx context.Context, rows []*row) error {
 		return nil
 	}
 	err := t.loadAll(ctx, rows)
-	if code := sqlState(err); !strings.HasPrefix(code, "22") && code != "XX001" { // errors of data, and damaged data
+	code := sqlState(err)
+	unreadableRow := strings.HasPrefix(code, dataExceptionClass) || code == dataCorrupted
+	if !unreadableRow {
 		return err
 	}
 	if _, err := t.tx.Exec(ctx, "ROLLBACK TO content; RELEASE content", pgx.QueryExecModeSimpleProtocol); err != nil {
@@ -183,9 +194,11 @@ func (t *table) load(ctx context.Context, rows []*row) error {
 }
 
 func (t *table) loadAll(ctx context.Context, rows []*row) error {
-	ids, byID := make([]int64, len(rows)), make(map[int64]*row, len(rows))
+	ids := make([]int64, len(rows))
+	byID := make(map[int64]*row, len(rows))
 	for i, r := range rows {
-		ids[i], byID[r.id] = r.id, r
+		ids[i] = r.id
+		byID[r.id] = r
 	}
 	columns := defaultColumns
 	if t.extended {
@@ -200,7 +213,8 @@ func (t *table) loadAll(ctx context.Context, rows []*row) error {
 			&id, &c.uuid, &c.topic, &c.event, &c.key, &c.latestKey, &c.payload, &c.binary, &c.excludeUser, &c.excludeConnection, &c.skipHistory,
 			&c.lastError, &c.waited, &c.traceparent, &c.tracestate, &c.action, &c.user, &c.connection, &c.reason, &c.allUsers,
 		}, func() error {
-			byID[id].content, c = c, content{}
+			byID[id].content = c
+			c = content{}
 			return nil
 		})
 		return err
@@ -237,9 +251,12 @@ func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err 
 	)
 	for _, r := range rows {
 		if r.outcome == published {
-			publishedIDs, uuids = append(publishedIDs, r.id), append(uuids, r.uuid)
+			publishedIDs = append(publishedIDs, r.id)
+			uuids = append(uuids, r.uuid)
 		} else if r.hasNewError() {
-			failedIDs, problems, setAside = append(failedIDs, r.id), append(problems, ascii(r.problem)), append(setAside, r.outcome == invalid)
+			failedIDs = append(failedIDs, r.id)
+			problems = append(problems, ascii(r.problem))
+			setAside = append(setAside, r.outcome == invalid)
 		}
 	}
 	batch := &pgx.Batch{}

@@ -132,7 +132,8 @@ func libpqForm(text string) (string, error) {
 	rest := text[len(scheme):]
 	// The rest of such a password would become the host or the database, which errors name.
 	at := strings.LastIndex(rest, "@")
-	if at >= 0 && strings.ContainsAny(rest[:at], "@/?#") && !atInQuery.MatchString(rest) {
+	ambiguous := at >= 0 && strings.ContainsAny(rest[:at], "@/?#") && !atInQuery.MatchString(rest)
+	if ambiguous {
 		return "", errors.New("the URL is ambiguous; in names and passwords, write @ as %40, / as %2F, ? as %3F and # as %23")
 	}
 	rest, query, found := strings.Cut(rest, "?")
@@ -168,8 +169,10 @@ func libpqForm(text string) (string, error) {
 // sslMode returns the sslmode for the parameters of a URL, or "" for the default. With those of libpq,
 // it checks what libpq checks. For other parameters, the strictest driver that knows them decides.
 func sslMode(values url.Values) string {
-	mode, ssl := values.Get("sslmode"), strings.ToLower(values.Get("ssl"))
-	sslEnabled := ssl == "true" || ssl == "1" || ssl == "" && values.Has("ssl") // JDBC needs no value
+	mode := values.Get("sslmode")
+	ssl := strings.ToLower(values.Get("ssl"))
+	bareSSL := ssl == "" && values.Has("ssl") // JDBC needs no value
+	sslEnabled := ssl == "true" || ssl == "1" || bareSSL
 	checkWaived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
 	onlyRootCert := ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == ""
 	usesService := values.Has("service") || os.Getenv("PGSERVICE") != "" // its file may ask for verify-full
@@ -198,14 +201,19 @@ func (e *endpoint) skipsCertificateCheck() bool {
 	conn := e.ConnConfig
 	optional := slices.ContainsFunc(conn.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil })
 	c := conn.TLSConfig
-	return c != nil && c.InsecureSkipVerify && c.VerifyPeerCertificate == nil && (!optional || len(c.Certificates) > 0)
+	acceptsEveryServer := c != nil && c.InsecureSkipVerify && c.VerifyPeerCertificate == nil
+	if !acceptsEveryServer {
+		return false
+	}
+	return !optional || len(c.Certificates) > 0
 }
 
 // takeParameters removes the parameters that are not meant for the server.
 func (e *endpoint) takeParameters() error {
 	conn := e.ConnConfig
 	for name, value := range conn.RuntimeParams {
-		switch plain := strings.ReplaceAll(strings.ToLower(name), "_", ""); {
+		plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
+		switch {
 		case name == "application_name":
 			continue
 		case plain == "schema":
@@ -217,7 +225,8 @@ func (e *endpoint) takeParameters() error {
 			if err != nil {
 				return fmt.Errorf("password_file: %w", err)
 			}
-			conn.Password, e.fixedPassword = password, false
+			conn.Password = password
+			e.fixedPassword = false
 		case plain == "gssencmode" && value == "require":
 			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
 		case plain == "sslfactory" && value == nonValidating: // Other classes can check more than sslmode does.

@@ -26,11 +26,24 @@ const (
 )
 
 func freshDuty() duty {
-	return duty{lock: freshLock, firstQueue: arrivals, lastQueue: backlog, topicsPerRound: maxTopics, rowsPerTopic: 1000}
+	return duty{
+		lock:           freshLock,
+		firstQueue:     arrivals,
+		lastQueue:      backlog,
+		topicsPerRound: maxTopics,
+		rowsPerTopic:   1000,
+	}
 }
 
 func retryDuty() duty {
-	return duty{lock: retryLock, isRetryWorker: true, firstQueue: firstRetry, lastQueue: forbidden, topicsPerRound: maxCalls, rowsPerTopic: 1}
+	return duty{
+		lock:           retryLock,
+		isRetryWorker:  true,
+		firstQueue:     firstRetry,
+		lastQueue:      forbidden,
+		topicsPerRound: maxCalls,
+		rowsPerTopic:   1,
+	}
 }
 
 const (
@@ -82,7 +95,14 @@ type worker struct {
 }
 
 func newWorker(r *Reader, d duty) *worker {
-	w := &worker{Reader: r, duty: d, wakeup: make(chan struct{}, 1), backoff: newBackoff(), databaseTimeout: minDatabaseTimeout, lastReset: time.Now()}
+	w := &worker{
+		Reader:          r,
+		duty:            d,
+		wakeup:          make(chan struct{}, 1),
+		backoff:         newBackoff(),
+		databaseTimeout: minDatabaseTimeout,
+		lastReset:       time.Now(),
+	}
 	w.problem.Store(new(errUnread))
 	return w
 }
@@ -93,7 +113,8 @@ func (w *worker) wake() { wait.Wake(w.wakeup) }
 // Run works until ctx ends, and finishes its round, so that a stop repeats no row.
 func (w *worker) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if w.finder == nil && len(w.undeleted) == 0 && w.untilDue(time.Hour) > 0 {
+		nothingToDo := w.finder == nil && len(w.undeleted) == 0 && w.untilDue(time.Hour) > 0
+		if nothingToDo {
 			w.awaitWork(ctx, time.Hour)
 			continue
 		}
@@ -126,13 +147,8 @@ func (w *worker) handleFailure(ctx context.Context, err error) error {
 	}
 	if w.finder != nil { // only one worker ends the process
 		w.finder.forget()
-		replaced := !w.rejectedSince.IsZero() && time.Since(w.rejectedSince) > rejectionTime && w.db.current.Load().fixedPassword
-		switch {
-		case w.persistent:
-		case !w.hasSucceeded && advice(err) != "":
-			return explain(err)
-		case replaced && w.restartable:
-			return fmt.Errorf("database: %w; start again with the new password, or use password_file in the URL", err)
+		if fatal := w.fatalError(err); fatal != nil {
+			return fatal
 		}
 	}
 	w.problem.Store(new(explain(err)))
@@ -140,12 +156,30 @@ func (w *worker) handleFailure(ctx context.Context, err error) error {
 	return nil
 }
 
+// fatalError returns the error with which the reader exits after a round has failed with err, or nil if it goes on.
+func (w *worker) fatalError(err error) error {
+	keepsBeingRejected := !w.rejectedSince.IsZero() && time.Since(w.rejectedSince) > rejectionTime
+	passwordReplaced := keepsBeingRejected && w.db.current.Load().fixedPassword
+	switch {
+	case w.persistent:
+		return nil
+	case !w.hasSucceeded && advice(err) != "":
+		return explain(err)
+	case passwordReplaced && w.restartable:
+		return fmt.Errorf("database: %w; start again with the new password, or use password_file in the URL", err)
+	}
+	return nil
+}
+
 // handleSuccess logs and counts a round, and returns the number of rows that are done.
 func (w *worker) handleSuccess(ctx context.Context, r report) (done int) {
-	w.hasSucceeded, w.rejectedSince = true, time.Time{}
-	interrupted := w.problem.Swap(nil) != nil || w.excluded
+	w.hasSucceeded = true
+	w.rejectedSince = time.Time{}
+	previousProblem := w.problem.Swap(nil)
+	interrupted := previousProblem != nil || w.excluded
+	resumed := interrupted && !r.excluded
 	w.excluded = r.excluded
-	if interrupted && !r.excluded && w.finder != nil {
+	if resumed && w.finder != nil {
 		w.log.InfoContext(ctx, "reading the outbox")
 		w.lastActivity = time.Now()
 	}
@@ -190,14 +224,16 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 	} else if !r.table.indexed {
 		w.searchTime += took
 	}
-	switch due := w.untilDue(time.Hour) == 0; {
+	due := w.untilDue(time.Hour) == 0
+	retriesKeepFailing := w.isRetryWorker && done == 0 && r.topics == w.topicsPerRound
+	switch {
 	case r.excluded && time.Now().Before(w.delayEnds):
 		wait.Sleep(ctx, time.Until(w.delayEnds))
 	case r.excluded:
 		wait.For(ctx, r.permit.replaced)
 	case due && r.topics == 0: // another process has the lock, or the table has just changed
 		wait.Sleep(ctx, busyPoll)
-	case w.isRetryWorker && done == 0 && r.topics == w.topicsPerRound:
+	case retriesKeepFailing:
 		wait.Sleep(ctx, failingPause)
 	case due || r.moreTopics:
 	case done >= manyRows:
@@ -205,7 +241,8 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 	default:
 		// In format 1, a round without rows can be expensive.
 		poll := min(max(time.Since(w.lastActivity)/50, busyPoll), w.options.Poll)
-		w.awaitWork(ctx, max(poll, min(4*w.searchTime, 5*time.Second)))
+		searchPause := min(4*w.searchTime, 5*time.Second)
+		w.awaitWork(ctx, max(poll, searchPause))
 		w.searchTime = 0
 	}
 }
