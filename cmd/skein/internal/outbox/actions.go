@@ -19,23 +19,26 @@ import (
 // attached counts as gone. A router that has just started does not know its edges yet.
 const attachTries = 6
 
-// act sends a row that closes channels or disconnects clients.
+// act sends a row that closes channels or disconnects clients, and sets its outcome. It returns an error only if no
+// router accepts any row.
 func (rs *routers) act(ctx context.Context, r *row) error {
 	traced := telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
 	if parent, state := tracing.Headers(traced); parent != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent, "tracestate", state)
 	}
+
 	var edges uint32
 	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
 		edges, err = r.act(ctx, routerv1.NewRouterServiceClient(conn))
 		return err
 	})
+
 	noneResponded := err == nil && edges == 0
 	noEdge := noneResponded || status.Code(err) == codes.NotFound
 	switch {
 	case noEdge && r.tries < attachTries:
 		r.fail(codes.NotFound, "the edge of the clients is not attached to the router")
-	case noEdge || err == nil:
+	case noEdge || err == nil: // An edge that is gone has no clients left, so the action is complete too.
 		r.outcome = published
 		rs.published.Add(1)
 		rs.refusal.Store(nil)
@@ -57,6 +60,7 @@ func (r *row) act(ctx context.Context, router routerv1.RouterServiceClient) (edg
 		}
 		resp, err := router.Disconnect(ctx, req)
 		return resp.GetEdges(), err
+
 	case closeAction:
 		req := &routerv1.CloseChannelsRequest{
 			Topic:  r.topic,
@@ -68,12 +72,15 @@ func (r *row) act(ctx context.Context, router routerv1.RouterServiceClient) (edg
 		} else if r.allUsers {
 			req.Target = &routerv1.CloseChannelsRequest_AllUsers{AllUsers: true}
 		}
+
 		resp, err := router.CloseChannels(ctx, req)
 		prefixIgnored := err == nil && strings.HasSuffix(r.topic, "*") && !resp.GetPrefix()
 		if prefixIgnored {
-			return 0, status.Error(codes.FailedPrecondition, "the router is too old to close channels by prefix; update it")
+			return 0, status.Error(codes.FailedPrecondition,
+				"the router is too old to close channels by prefix; update it")
 		}
 		return resp.GetEdges(), err
 	}
+
 	return 0, status.Error(codes.InvalidArgument, "action must be publish, close_channels or disconnect")
 }

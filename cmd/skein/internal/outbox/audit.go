@@ -37,8 +37,8 @@ type audit struct {
 	db  *database
 	log *slog.Logger
 
-	due      time.Time
-	failing  bool
+	due      time.Time         // when the function is read next
+	failing  bool              // the last read has failed, so a further failure is not logged
 	function installedFunction // of the last successful read
 	altered  string            // the name of that function if it is altered, or else ""
 }
@@ -82,6 +82,7 @@ func (a *audit) read(ctx context.Context, timeout time.Duration) (installedFunct
 		return err
 	})
 
+	// The server has left out a source that the audit already has.
 	if f.hash == a.function.hash {
 		f.source = a.function.source
 	}

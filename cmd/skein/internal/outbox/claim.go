@@ -20,10 +20,12 @@ import (
 // renewalInterval is the longest pause between two renewals of a claim.
 const renewalInterval = time.Second
 
-// lostStampsLimit is the number of lost stamps in a row that no replaced session explains.
+// lostStampsLimit is the number of stamps that must vanish in a row before the reader warns of a pooler that resets
+// its sessions. A single stamp also vanishes when a connection is replaced.
 const lostStampsLimit = 3
 
-// permit is the result of a renewal.
+// permit is the result of a renewal, from which the workers learn whether they may send rows. Its fields do not
+// change once the workers can see it. A permit with an error can still be valid, as it keeps the previous deadline.
 type permit struct {
 	until       time.Time     // the reader may send rows before this time
 	routerErr   error         // why the fleet is unknown
@@ -34,8 +36,16 @@ type permit struct {
 // valid uses the wall clock too, because the monotonic one stops while a laptop sleeps.
 func (p *permit) valid() bool { return time.Until(p.until) > 0 && time.Until(p.until.Round(0)) > 0 }
 
-// claim keeps the table for the readers of one fleet. Each renewal checks in at a router, reads the
-// stamps of the table, and adds one if this fleet has precedence.
+// claim keeps the table for the readers of one fleet. A row is published only once, so two fleets on one table, such
+// as production and staging, would each miss some rows.
+//
+// A renewal checks in at a router to identify the fleet, and reads the table's stamps, which are short-lived signs
+// that a fleet reads it; see [board]. It has one of these results:
+//   - This fleet has [precedence]. The reader adds a stamp, and gets a permit for takeoverTime.
+//   - Another fleet has precedence. The permit ends at once.
+//   - The router or the database fails. The permit keeps its deadline.
+//   - No check is possible, because the router is too old or the role lacks a right. The reader gets a permit
+//     without a stamp. A missing right counts as a failure, though, if the reader already waits for another fleet.
 type claim struct {
 	// Static after construction.
 	db       *database
@@ -45,16 +55,18 @@ type claim struct {
 	embedded bool          // the fleet ends with this process
 	wakeup   chan struct{} // has room for one
 
-	permit         atomic.Pointer[permit]
-	lastWithdrawal atomic.Pointer[stamp] // of the latest withdrawal; nil before the first one
+	// permit is never nil. Only Run replaces it.
+	permit atomic.Pointer[permit]
+	// lastWithdrawal is the latest stamp that the listener has received in a notification, or nil.
+	lastWithdrawal atomic.Pointer[stamp]
 
 	// Owned by the goroutine of Run.
 	precedence      precedence
-	databaseTimeout time.Duration // for the database
+	databaseTimeout time.Duration // grows while renewals time out, and shrinks while they succeed
 	stamped         bool          // the last renewal has added a stamp
 	lostStamps      int           // renewals in a row that have not found the stamp of the previous one
 	warnedOfRights  bool          // the database has refused to show the stamps
-	publicRoles     []string      // roles with rights on the table
+	publicRoles     []string      // roles through which strangers can use the table
 	audit           audit
 }
 
@@ -82,17 +94,19 @@ func (c *claim) Run(ctx context.Context) error {
 		next := c.renew(ctx)
 		previous := c.permit.Swap(next)
 		close(previous.replaced)
+
 		hasNewProblem := c.logChanges(ctx, wasWaiting, previousRoles)
 		if hasNewProblem {
-			continue // so that doctor agrees with the log
+			continue // The next check-in reports it at once, so that doctor agrees with the log.
 		}
+
 		succeeded := next.routerErr == nil && next.databaseErr == nil
 		pause := renewalInterval
 		switch {
 		case !succeeded:
 			pause = min(pause, backoff.Next())
 		case c.stamped && c.precedence.kind == development:
-			pause /= 10 // production begins without waiting for this reader
+			pause /= 10 // Production does not wait for skein dev, which must therefore notice it quickly.
 		default:
 			backoff.Failures = 0
 		}
@@ -101,6 +115,7 @@ func (c *claim) Run(ctx context.Context) error {
 		if succeeded {
 			c.audit.update(ctx, c.databaseTimeout)
 		}
+
 		select {
 		case <-paused:
 		case <-c.wakeup:
@@ -108,6 +123,7 @@ func (c *claim) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+
 	if c.embedded && c.permit.Load().valid() {
 		c.withdraw(ctx)
 	}
@@ -124,11 +140,12 @@ func (c *claim) spanProblem() string {
 	return ""
 }
 
-// renew returns the next permit. After a failure, the last one lasts as long as other fleets wait.
+// renew returns the next permit. After a failure, it keeps the previous deadline, because other fleets wait that long.
 func (c *claim) renew(ctx context.Context) *permit {
 	next := &permit{until: c.permit.Load().until, replaced: make(chan struct{})}
 	continued := c.stamped && c.permit.Load().valid()
 	c.stamped = false
+
 	resp, err := c.routers.checkIn(ctx, &routerv1.CheckInRequest{
 		Waiting: c.precedence.waiting(), PublicRoles: c.publicRoles, SpanProblem: c.spanProblem(),
 		AlteredFunction: c.audit.altered, FunctionUsed: c.audit.function.used,
@@ -141,11 +158,13 @@ func (c *claim) renew(ctx context.Context) *permit {
 		next.until = time.Now().Add(takeoverTime)
 		return next
 	}
+
 	kind := production
 	if resp.GetDevelopment() {
 		kind = development
 	}
 	c.precedence.setFleet(kind, resp.GetFleet(), time.Now())
+
 	queryCtx, cancel := context.WithTimeout(ctx, c.databaseTimeout)
 	defer cancel()
 	err = c.db.inspect(queryCtx, c.databaseTimeout, func(tx pgx.Tx) error {
@@ -156,13 +175,15 @@ func (c *claim) renew(ctx context.Context) *permit {
 		c.publicRoles = public
 		return c.addStamp(queryCtx, tx, continued, next)
 	})
+
 	lacksRight := sqlState(err) == insufficientPrivilege && !wrongLogin(err)
 	switch {
 	case err == nil:
 		c.databaseTimeout = max(c.databaseTimeout-time.Second, minDatabaseTimeout)
 	case lacksRight && !c.precedence.waiting():
 		if !c.warnedOfRights {
-			c.log.WarnContext(ctx, "cannot check whether another Skein reads the outbox; grant the missing right", "error", err)
+			c.log.WarnContext(ctx, "cannot check whether another Skein reads the outbox; grant the missing right",
+				"error", err)
 		}
 		c.warnedOfRights = true
 		next.until = time.Now().Add(takeoverTime)
@@ -176,20 +197,22 @@ func (c *claim) renew(ctx context.Context) *permit {
 	return next
 }
 
-// addStamp adds a stamp if the fleet has precedence, and sets the end of the permit. Two fleets can find
-// a table free at the same time, so a first stamp counts only if no other has appeared beside it.
+// addStamp adds a stamp if the fleet has precedence, and sets the deadline of next. continued is true if the reader
+// has just added another stamp, in this renewal or the previous one.
 func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *permit) error {
 	now := time.Now()
 	b, err := readBoard(ctx, tx)
 	if err != nil {
 		return err
 	}
+
 	isOurs := func(s stamp) bool { return s.fleet == c.precedence.fleet }
 	if continued && !slices.ContainsFunc(b.stamps, isOurs) {
 		c.lostStamps++
 	} else {
 		c.lostStamps = 0
 	}
+
 	if withdrawal := c.lastWithdrawal.Load(); withdrawal != nil {
 		b.stamps = append(b.stamps, *withdrawal)
 	}
@@ -202,12 +225,16 @@ func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *p
 		next.until = time.Time{}
 		return nil
 	}
+
 	if err := b.put(ctx, c.precedence.kind, c.precedence.fleet); err != nil {
 		return err
 	}
 	if !continued {
+		// Two fleets can find the table free at the same time. So a first stamp counts only if a second read shows
+		// that no rival has appeared beside it.
 		return c.addStamp(ctx, tx, true, next)
 	}
+
 	c.stamped = true
 	next.until = now.Add(takeoverTime)
 	return nil
@@ -222,7 +249,7 @@ func (c *claim) noteWithdrawal(payload string) {
 	}
 }
 
-// logChanges logs the problems that a renewal has found, and reports whether there is a new one.
+// logChanges logs the problems that a renewal has found, and reports whether there is a new one for doctor.
 func (c *claim) logChanges(ctx context.Context, wasWaiting bool, previousRoles []string) bool {
 	beganWaiting := c.precedence.waiting() && !wasWaiting
 	if beganWaiting {
@@ -232,21 +259,25 @@ func (c *claim) logChanges(ctx context.Context, wasWaiting bool, previousRoles [
 		}
 		c.log.WarnContext(ctx, "the outbox waits, because another Skein reads its table", "fix", fix)
 	}
+
 	exposed := len(c.publicRoles) > 0 && !slices.Equal(c.publicRoles, previousRoles)
 	if exposed {
 		c.log.WarnContext(ctx, "public roles have rights on the outbox", "fix", revocation(c.publicRoles))
 	}
+
 	if c.lostStamps == lostStampsLimit && c.stamped {
 		c.log.WarnContext(ctx, "the pooler resets its sessions, so another Skein could take rows of the outbox",
 			"fix", "connect to the server itself, or turn off server_reset_query_always or pool_discard")
 	}
+
 	return beganWaiting || exposed
 }
 
-// withdraw shortens the wait of the next process.
+// withdraw announces that this fleet has stopped, so that its successor need not wait for the whole takeoverTime.
 func (c *claim) withdraw(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewalInterval)
 	defer cancel()
+
 	err := c.db.inspect(ctx, renewalInterval, func(tx pgx.Tx) error {
 		b, err := readBoard(ctx, tx)
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 // database opens transactions on the primary server. All methods may be called concurrently.
 type database struct {
 	pool    *pgxpool.Pool
-	current atomic.Pointer[endpoint] // of the latest connection
+	current atomic.Pointer[endpoint] // the settings of the latest connection attempt; never nil
 }
 
 // openDatabase does not connect yet. Each connection reads the files of the URL again, so it has
@@ -29,6 +29,7 @@ func openDatabase(ctx context.Context, url string) (*database, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	d := &database{}
 	d.current.Store(&first)
 	first.MaxConns = 8 // for two workers, the claim, the sweep and the metrics, while their dead connections close
@@ -41,6 +42,7 @@ func openDatabase(ctx context.Context, url string) (*database, error) {
 		d.current.Store(&next)
 		return nil
 	}
+
 	d.pool, err = pgxpool.NewWithConfig(ctx, first.Config)
 	return d, err
 }
@@ -70,7 +72,8 @@ func beginSQL(searchPath string) string {
 		return begin
 	}
 	// The quoting of a literal depends on settings of the server, and that of hexadecimal digits does not.
-	return begin + "SELECT set_config('search_path', convert_from(decode('" + hex.EncodeToString([]byte(searchPath)) + "', 'hex'), 'UTF8'), true);"
+	return begin + "SELECT set_config('search_path', convert_from(decode('" +
+		hex.EncodeToString([]byte(searchPath)) + "', 'hex'), 'UTF8'), true);"
 }
 
 // settingsSQL overrides what a role or a server may have set. All settings end with the
@@ -98,7 +101,7 @@ func (d *database) inspect(ctx context.Context, lease time.Duration, f func(pgx.
 	return pgx.BeginTxFunc(ctx, d.pool, pgx.TxOptions{BeginQuery: query}, f)
 }
 
-// closeTime is enough to say goodbye to a server, which does not respond to that.
+// closeTime is enough to close a connection in order, because the server sends no response to that.
 const closeTime = 100 * time.Millisecond
 
 // close closes all connections before the process ends. It leaves those of a silent server behind,
@@ -109,6 +112,7 @@ func (d *database) close() {
 		d.pool.Close()
 		close(closed)
 	}()
+
 	select {
 	case <-closed:
 	case <-time.After(closeTime):
@@ -122,7 +126,7 @@ func rollBack(ctx context.Context, tx pgx.Tx) {
 	_ = tx.Rollback(ctx) // a failure closes the connection, which has the same effect
 }
 
-// Codes of PostgreSQL.
+// The SQLSTATE codes of PostgreSQL's errors. A class is the first two characters of a code.
 const (
 	poolerError           = "08P01" // PgBouncer has this code for everything
 	uniqueViolation       = "23505"
@@ -190,6 +194,7 @@ func advice(err error) string {
 	return tlsAdvice(err)
 }
 
+// wrongTarget reports whether the database does not exist, or a pooler does not let this connection through to it.
 func wrongTarget(err error) bool {
 	code := sqlState(err)
 	poolerRejects := code == poolerError &&
@@ -197,6 +202,7 @@ func wrongTarget(err error) bool {
 	return code == unknownDatabase || poolerRejects || mentions(err, "Tenant or user not found") // Supavisor
 }
 
+// wrongParameter reports whether the error of a connection attempt concerns a setting in the URL.
 func wrongParameter(err error) bool {
 	code := sqlState(err)
 	wrongNameOrValue := strings.HasPrefix(code, syntaxOrAccessClass) || strings.HasPrefix(code, dataExceptionClass)
@@ -209,7 +215,7 @@ func tlsAdvice(err error) (remedy string) {
 	switch e := err.(type) { //nolint:errorlint // it walks the tree of errors
 	case nil:
 		return ""
-	case *tls.CertificateVerificationError:
+	case *tls.CertificateVerificationError: // Its own text decides, so it is not unwrapped.
 	case interface{ Unwrap() []error }:
 		for _, attempt := range e.Unwrap() {
 			remedy = tlsAdvice(attempt)
@@ -223,6 +229,7 @@ func tlsAdvice(err error) (remedy string) {
 			return tlsAdvice(e.Unwrap())
 		}
 	}
+
 	switch {
 	case mentions(err, "server refused TLS"):
 		return "the server has no TLS; enable it there, or set sslmode=disable in the URL"

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// sweepInterval is the least time between two sweeps without a reason. They find rows that were
-	// copied or corrected while the triggers were disabled.
+	// sweepInterval is the least time between two sweeps while the schedule has no gap. Such sweeps find rows that
+	// were copied or corrected while the triggers were disabled.
 	sweepInterval = time.Minute
 	// sweepTimeout is long, because a sweep passes all deleted rows that an old snapshot keeps.
 	sweepTimeout = 10 * time.Minute
@@ -20,9 +20,11 @@ const (
 
 var errOtherTable = errors.New("the server or the table has changed")
 
-// finder adds the topics with waiting rows to the schedule. In format 2, each round asks for the
-// rows of the transactions that have ended since the last one, and a sweep of the whole table finds
-// the earlier rows. In format 1, each round sweeps a part of the table.
+// finder adds the topics with waiting rows to the schedule. How it finds them depends on the table's format:
+//   - In format 2, each round of the fresh worker queries the rows of the transactions that have ended since the
+//     previous round. That misses rows, for example those from before the start, which the schedule records as a gap.
+//     The goroutine of Run then sweeps, which means that it lists all topics of the table, page by page.
+//   - In format 1, rows do not name their transaction, so each round lists the next page of topics.
 type finder struct {
 	// Static after construction.
 	db          *database
@@ -34,24 +36,28 @@ type finder struct {
 	abortSweep atomic.Pointer[context.CancelFunc] // ends the current sweep
 
 	// Owned by the worker for fresh rows.
-	previous       *table // of the previous round; nil after a failure
-	nextPage       int64  // the start of the next page in format 1
-	warnedOfFormat bool   // that the table has format 1
+	previous       *table // as the previous round saw it; nil if the next round must start anew
+	nextPage       int64  // the hash at which the next page starts in format 1
+	warnedOfFormat bool
 }
 
 // find runs in each round for fresh rows. It reports whether another round should follow at once.
 func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
 	previous := f.previous
 	f.previous = t
-	// After a crash, a server can give the number of a lost transaction to a new one.
+
+	// Snapshots can be compared only on the same server, and while transaction numbers rise. After a crash, a server
+	// can give the number of a lost transaction to a new one.
 	continues := previous != nil && previous.identity == t.identity && previous.horizon <= t.horizon
 	if !continues {
 		f.restart(ctx, t)
 		previous = t
 	}
+
 	if !t.indexed {
 		return f.findPage(ctx, t)
 	}
+
 	found, all, err := t.committed(ctx, previous.snapshot)
 	if err != nil {
 		return false, err
@@ -63,15 +69,18 @@ func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
 	return false, nil
 }
 
+// restart begins the search anew, because what the finder has seen so far may not hold for t.
 func (f *finder) restart(ctx context.Context, t *table) {
 	f.nextPage = beginning
 	if abort := f.abortSweep.Load(); abort != nil {
 		(*abort)() // its connection may be dead
 	}
+
 	if t.indexed {
 		f.schedule.restart(t.identity, t.snapshot)
 		return
 	}
+
 	f.schedule.restart(t.identity, "")
 	if !f.warnedOfFormat {
 		f.log.WarnContext(ctx, "the table has format 1, which slows commits down; run skein outbox migrate")
@@ -82,10 +91,12 @@ func (f *finder) restart(ctx context.Context, t *table) {
 // forget makes the next round start anew, because it may reach another server.
 func (f *finder) forget() { f.previous = nil }
 
+// findPage is the search of format 1. It adds one page of topics, and reports whether another page follows.
 func (f *finder) findPage(ctx context.Context, t *table) (more bool, err error) {
 	if f.schedule.crowded() {
 		return false, nil
 	}
+
 	found, next, err := t.topics(ctx, f.nextPage)
 	if err != nil {
 		return false, err
@@ -109,6 +120,7 @@ func (f *finder) Run(ctx context.Context) error {
 				continue
 			}
 		}
+
 		cost, err := f.sweep(ctx)
 		switch {
 		case err == nil:
@@ -121,6 +133,7 @@ func (f *finder) Run(ctx context.Context) error {
 			f.log.WarnContext(ctx, "cannot search the outbox for earlier rows, trying again", "error", explain(err))
 			wait.Sleep(ctx, backoff.Next())
 		}
+
 		if err != nil {
 			f.wakeWorker() // its round wakes the next sweep, if the database works
 		}
@@ -133,15 +146,17 @@ func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
 	f.abortSweep.Store(&abort)
+
 	identity, gaps := f.schedule.beginSweep()
 	start := beginning
-	more := identity != ""
+	more := identity != "" // It is empty before the first round, and in format 1.
 	for more {
 		for f.schedule.crowded() {
 			if !wait.Sleep(ctx, 100*time.Millisecond) {
 				return cost, ctx.Err()
 			}
 		}
+
 		began := time.Now()
 		start, err = f.sweepPage(ctx, identity, start)
 		if err != nil {
@@ -150,10 +165,12 @@ func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
 		cost += time.Since(began)
 		more = start != beginning
 	}
+
 	f.schedule.endSweep(gaps)
 	return cost, nil
 }
 
+// sweepPage adds the topics from the hash start on, and returns the start of the next page, or [beginning] at the end.
 func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (next int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
@@ -162,6 +179,7 @@ func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (n
 		return start, err
 	}
 	defer rollBack(ctx, tx)
+
 	t, _, err := describe(ctx, tx, noLock)
 	if err != nil {
 		return start, err
@@ -169,6 +187,7 @@ func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (n
 	if t.identity != identity {
 		return start, errOtherTable
 	}
+
 	found, next, err := t.topics(ctx, start)
 	if err == nil && len(found) > 0 {
 		f.schedule.add(found)

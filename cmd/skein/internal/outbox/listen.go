@@ -16,21 +16,26 @@ const pingAfter = 15 * time.Second
 
 var errPooler = errors.New("the connection leads to a pooler")
 
-// listen wakes the worker for fresh rows at each notification, until ctx ends.
+// listen wakes the fresh worker at each notification, until ctx ends. The worker also polls, so a failure here only
+// delays rows, and never ends the reader.
 func (r *Reader) listen(ctx context.Context) error {
 	backoff := newBackoff()
 	for {
 		began := time.Now()
 		err := r.listenOnce(ctx)
 		if errors.Is(err, errPooler) {
-			r.log.InfoContext(ctx, "the database is behind a pooler, so rows wait for the next poll; set notify-database to avoid that", "poll", r.options.Poll.String())
+			r.log.InfoContext(ctx,
+				"the database is behind a pooler, so rows wait for the next poll; set notify-database to avoid that",
+				"poll", r.options.Poll.String())
 			<-ctx.Done()
 		}
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the stop has caused it
 		}
+
 		r.log.WarnContext(ctx, "cannot listen for notifications, polling meanwhile", "error", explain(err))
 		r.fresh.wake()
+
 		if time.Since(began) > pingAfter {
 			backoff.Failures = 0
 		}
@@ -38,6 +43,7 @@ func (r *Reader) listen(ctx context.Context) error {
 	}
 }
 
+// listenOnce listens on one connection, and returns the error that ends it.
 func (r *Reader) listenOnce(ctx context.Context) error {
 	server, err := parseURL(cmp.Or(r.options.NotifyDatabase, r.options.Database))
 	if err != nil {
@@ -48,6 +54,7 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close(ctx) //nolint:errcheck // it closes the socket in any case
+
 	// LISTEN would stay on one server connection of a pooler, and send the notifications to its other clients.
 	callCtx, cancel := context.WithTimeout(ctx, pingAfter)
 	defer cancel()
@@ -58,6 +65,7 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 	if pooled && r.options.NotifyDatabase == "" {
 		return errPooler
 	}
+
 	first := true
 	for {
 		// Repeating LISTEN has no effect, but finds a dead connection.
@@ -67,10 +75,12 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if first { // Rows may have arrived before the first LISTEN.
 			r.fresh.wake()
 			first = false
 		}
+
 		err = r.receiveNotifications(ctx, conn)
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
@@ -78,6 +88,8 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 	}
 }
 
+// receiveNotifications runs until the connection fails, or has been silent for pingAfter. In the second case, its
+// error is [context.DeadlineExceeded].
 func (r *Reader) receiveNotifications(ctx context.Context, conn *pgx.Conn) error {
 	for {
 		callCtx, cancel := context.WithTimeout(ctx, pingAfter)
@@ -86,6 +98,7 @@ func (r *Reader) receiveNotifications(ctx context.Context, conn *pgx.Conn) error
 		if err != nil {
 			return err
 		}
+
 		if notification.Payload != "" {
 			r.claim.noteWithdrawal(notification.Payload)
 		}

@@ -34,6 +34,7 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if server.skipsCertificateCheck() {
 		fmt.Fprintln(out, "warning: the certificate of the database is not checked; "+checkCertificate)
 	}
+
 	server.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) { printNotice(out, notice) }
 	conn, err := pgx.ConnectConfig(ctx, server.ConnConfig)
 	if err != nil {
@@ -43,6 +44,7 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if err := liftDefaults(ctx, conn); err != nil {
 		return explain(err)
 	}
+
 	err = migrateWithRetries(ctx, conn, server, out)
 	if err == nil {
 		err = installFunction(ctx, conn, server)
@@ -53,15 +55,19 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	case sqlState(err) == insufficientPrivilege:
 		return fmt.Errorf("database: %w; run this command as the owner of the table, or for a new table as the owner of the database", err)
 	case sqlState(err) == queryCanceled && ctx.Err() == nil:
-		return fmt.Errorf("database: %w; use the URL of the server itself, because a pooler keeps statement_timeout", err)
+		return fmt.Errorf("database: %w; use the URL of the server itself, because a pooler keeps statement_timeout",
+			err)
 	case err != nil:
 		return explain(err)
 	}
+
 	warnOfPublicRoles(ctx, conn, server, out)
 	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
 	return err
 }
 
+// warnOfPublicRoles prints a warning if strangers can use the table. The migration is complete by then, so a failure
+// of this check is only a warning too.
 func warnOfPublicRoles(ctx context.Context, conn *pgx.Conn, server endpoint, out io.Writer) {
 	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}, func(tx pgx.Tx) error {
 		roles, err := publicRoles(ctx, tx)
@@ -98,6 +104,7 @@ func migrateWithRetries(ctx context.Context, conn *pgx.Conn, server endpoint, ou
 	deadline := time.Now().Add(migrationTimeout)
 	timeouts := 0
 	lockWait := func() time.Duration { return min(firstLockWait<<timeouts, lastLockWait) }
+
 	for {
 		err := migrate(ctx, conn, server, lockWait(), out)
 		if sqlState(err) == lockNotAvailable {
@@ -106,6 +113,7 @@ func migrateWithRetries(ctx context.Context, conn *pgx.Conn, server endpoint, ou
 		if !contended(err) || timeouts == lockAttempts || time.Now().After(deadline) {
 			return err
 		}
+
 		fmt.Fprintf(out, "waiting for transactions that use skein_outbox, such as a backup; after them, inserts pause for up to %s\n", lockWait())
 		if err := awaitHolders(ctx, conn, server, deadline); err != nil {
 			return err
@@ -119,13 +127,14 @@ SELECT ARRAY(SELECT virtualtransaction FROM pg_locks
   WHERE relation = to_regclass('skein_outbox') AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
     AND granted AND ($1::text[] IS NULL OR virtualtransaction = ANY($1::text[])))`
 
-// awaitHolders pauses, and then waits until end for the transactions that use the table now. It
-// requests no lock, so a backup costs the application only one attempt.
+// awaitHolders pauses, and then waits until deadline for the transactions that use the table now. It requests no
+// lock, so a long backup holds up the application's inserts for only one attempt.
 func awaitHolders(ctx context.Context, conn *pgx.Conn, server endpoint, deadline time.Time) error {
 	var holders []string
 	pause := migrationPause
 	for wait.Sleep(ctx, pause) {
 		pause = firstLockWait
+
 		options := pgx.TxOptions{BeginQuery: beginSQL(server.searchPath)}
 		err := pgx.BeginTxFunc(ctx, conn, options, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, holdersSQL, holders).Scan(&holders)
@@ -147,12 +156,14 @@ func liftDefaults(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil || pooled {
 		return err
 	}
-	_, err = conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET default_transaction_read_only = off", pgx.QueryExecModeSimpleProtocol)
+
+	_, err = conn.Exec(ctx, "SET statement_timeout = 0; SET lock_timeout = 0; SET default_transaction_read_only = off",
+		pgx.QueryExecModeSimpleProtocol)
 	return err
 }
 
-// contended reports whether a transaction or another migration has caused err. Each replica of an
-// application may migrate at its start.
+// contended reports whether a transaction or another migration has caused err. Each replica of an application may
+// migrate at its start, so another one may just have created the same object.
 func contended(err error) bool {
 	switch sqlState(err) {
 	case lockNotAvailable, deadlockDetected, uniqueViolation, duplicateSchema, duplicateTable, duplicateObject:
@@ -175,7 +186,8 @@ FROM to_regclass('skein_outbox') t`
 func migrate(ctx context.Context, conn *pgx.Conn, server endpoint, lockWait time.Duration, out io.Writer) error {
 	var schema string
 	var hasTriggers, indexed, partitioned bool
-	begin := beginSQL(server.searchPath) + fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
+	begin := beginSQL(server.searchPath) +
+		fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
 	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, progressSQL).Scan(&schema, &hasTriggers, &indexed, &partitioned)
 		upToDate := hasTriggers && indexed
@@ -185,16 +197,20 @@ func migrate(ctx context.Context, conn *pgx.Conn, server endpoint, lockWait time
 			fmt.Fprintln(out, "creating skein_outbox")
 			err = create(ctx, tx, server.schema)
 		case partitioned && !upToDate: // PostgreSQL cannot build its index concurrently.
-			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+outboxSQL, pgx.QueryExecModeSimpleProtocol)
+			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+outboxSQL,
+				pgx.QueryExecModeSimpleProtocol)
 		case !hasTriggers:
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+additionsSQL, pgx.QueryExecModeSimpleProtocol)
 		}
 		return err
 	})
+
+	// A new or partitioned table has got its index above. Other tables get it concurrently, outside a transaction.
 	needsIndex := schema != "" && !indexed && !partitioned
 	if err != nil || !needsIndex {
 		return err
 	}
+
 	fmt.Fprintln(out, "building an index, which waits for older transactions; the application continues meanwhile")
 	// An interrupted build leaves an invalid index behind.
 	_, err = conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS "+schema+".skein_outbox_commits")
@@ -213,6 +229,7 @@ func create(ctx context.Context, tx pgx.Tx, schema string) error {
 	if err != nil {
 		return err
 	}
+
 	sql := outboxSQL
 	if missing && schema != "" {
 		sql = "CREATE SCHEMA IF NOT EXISTS " + schema + ";" + sql

@@ -1,10 +1,14 @@
 // Package outbox sends the rows of the PostgreSQL table skein_outbox to routers, and deletes them.
 //
-// The finder tells the schedule which topics have new rows. Two workers take topics from there, in
-// rounds. One publishes fresh rows, many topics in each call. If a row fails, or closes channels,
-// its topic belongs to the other worker until this row is done. Each worker holds an advisory lock
-// during a round, and the schedule is only a cache of the table, so any number of processes can run.
-// The claim lets only those of one fleet take part.
+// The [finder] adds the topics that have waiting rows to the [schedule]. Two workers take topics from there in
+// rounds, each of which is one transaction. The fresh worker publishes new rows, many topics in each call. If a row
+// fails, or is an action such as closing channels, its topic belongs to the retry worker until this row is done.
+//
+// Each [worker] holds an advisory lock during a round, and the schedule is only a cache of the table, so any number
+// of processes can run. The [claim] lets only those of one fleet take part.
+//
+// The table has one of two formats. Format 2 stores each row's transaction, so new rows are cheap to find. A table
+// of the older format 1 has to be searched, until [Migrate] converts it.
 package outbox
 
 import (
@@ -45,7 +49,8 @@ type Deps struct {
 	Delay time.Duration
 }
 
-// Reader sends the rows of one table.
+// Reader sends the rows of one table. The caller runs [Reader.Claim] and [Reader.Run] side by side, once each. Any
+// goroutine may call the other exported methods.
 type Reader struct {
 	// Static after construction.
 	options      Options
@@ -60,9 +65,9 @@ type Reader struct {
 	claim        *claim
 	fresh, retry *worker
 
-	failures  atomic.Int64
-	stuck     atomic.Pointer[stuckRow]
-	delayEnds time.Time // the end of the delay; static once Run has started the workers
+	failures  atomic.Int64             // counts failed rows, and rounds in which no router accepted rows
+	stuck     atomic.Pointer[stuckRow] // nil until a row is stuck
+	delayEnds time.Time                // the end of [Deps.Delay]; static once Run has started the workers
 }
 
 // New returns a reader. It does not connect yet.
@@ -73,6 +78,7 @@ func New(o Options, d Deps) (*Reader, error) {
 	if err != nil {
 		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
+
 	r := &Reader{
 		options:     o,
 		restartable: d.Restartable,
@@ -85,6 +91,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		routers:     &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
 	r.claim = newClaim(r, tel, d.Embedded)
+
 	r.fresh = newWorker(r, freshDuty())
 	r.retry = newWorker(r, retryDuty())
 	r.fresh.other = r.retry
@@ -96,6 +103,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		wakeWorker:  r.fresh.wake,
 		sweepWakeup: make(chan struct{}, 1),
 	}
+
 	return r, r.observe(ctx, tel.Meter)
 }
 
@@ -118,10 +126,12 @@ func (r *Reader) Run(ctx context.Context) error {
 	if r.db.current.Load().skipsCertificateCheck() {
 		r.log.WarnContext(ctx, "the certificate of the database is not checked", "fix", checkCertificate)
 	}
+
 	if r.delay > 0 {
 		r.log.InfoContext(ctx, "the outbox waits for clients to return", "wait", r.delay)
 		r.delayEnds = time.Now().Add(r.delay)
 	}
+
 	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)
 }
 
@@ -137,7 +147,7 @@ func (r *Reader) Ready(ctx context.Context) error {
 	return r.routers.ready(ctx)
 }
 
-// Tried reports whether the reader has tried the table, and goes on.
+// Tried reports whether the first round has ended, either with success or with an error that the reader retries.
 func (r *Reader) Tried() bool {
 	problem := r.fresh.problem.Load()
 	return problem == nil || !errors.Is(*problem, errUnread)
@@ -159,11 +169,14 @@ func (r *Reader) observe(ctx context.Context, meter metric.Meter) error {
 		failures = set.Counter("skein.outbox.failures", "", "Failed publishes of rows that are tried again.")
 		up       = set.Gauge("skein.outbox.database.up", "", "Whether the table can be read.")
 		rows     = set.Gauge("skein.outbox.rows", "", "Rows in the table, by state: waiting or invalid.")
-		age      = set.Seconds("skein.outbox.oldest_row.age", "Time since the oldest waiting row was inserted; 0 without one.")
+		age      = set.Seconds("skein.outbox.oldest_row.age",
+			"Time since the oldest waiting row was inserted; 0 without one.")
 	)
+
 	return set.Observe(func(o metric.Observer) {
 		metrics.Int(o, sent, r.routers.published.Load())
 		metrics.Int(o, failures, r.failures.Load())
+
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 		defer cancel()
 		waiting, aside, oldest, err := r.measure(ctx)
@@ -172,6 +185,7 @@ func (r *Reader) observe(ctx context.Context, meter metric.Meter) error {
 			r.log.WarnContext(ctx, "cannot measure the outbox", "error", explain(err))
 			return
 		}
+
 		metrics.Int(o, rows, waiting, "state", "waiting")
 		metrics.Int(o, rows, aside, "state", "invalid")
 		o.ObserveFloat64(age, oldest)

@@ -18,18 +18,36 @@ const (
 	maxOverlap = 10 * time.Minute
 )
 
-// precedence decides from the stamps of a table whether a fleet may read it. It does no I/O.
+// precedence decides whether this reader's fleet may read the table. Each fleet that reads it leaves a [stamp] about
+// once a second. A rival is another fleet of the same kind with a live stamp, so production never waits for skein dev.
+//
+// After each update, the reader is in one of four states:
+//   - Reading: there is no rival to wait for. rival, rivalSince and rivalSeenAlive are zero.
+//   - Blocked: rival is set. If that stamp merely expires, and the rival was never seen alive, reading begins at once.
+//   - Grace period: a rival that was seen alive has no live stamp, but may be restarting. Reading begins takeoverTime
+//     or handoverTime after rivalSeenAlive, or as soon as this fleet has a live stamp.
+//   - Outranked: this is skein dev, and it has seen production. This state is final.
+//
+// A precedence does no I/O, and belongs to the goroutine of [claim.Run].
 type precedence struct {
-	kind       stampKind
-	fleet      uint32               // for new stamps
-	ownNumbers map[uint32]time.Time // the numbers of this fleet, with the time when a router last listed each
+	// kind and fleet go into this reader's stamps.
+	kind  stampKind
+	fleet uint32
+	// ownNumbers has the numbers that stand for this fleet, with the time when a router last listed each. They
+	// change as routers start and stop.
+	ownNumbers map[uint32]time.Time
 
-	rival          stamp     // the latest live one of another fleet, or zero
-	lastRival      stamp     // the latest rival that was not zero
-	rivalSince     time.Time // of the first rival in the current wait
-	rivalSeenAlive time.Time // of the last sign that another fleet runs; zero if the reader waits for none
-	released       bool      // lastRival has withdrawn, and this reader is its successor
-	outranked      bool      // this is skein dev, and it has seen production
+	// rival is the newest live stamp of a rival in the last update, or zero.
+	rival stamp
+	// lastRival is the last value of rival that was not zero. It is kept to recognize that fleet's withdrawal.
+	lastRival stamp
+	// rivalSince is when the first rival of the current wait appeared.
+	rivalSince time.Time
+	// rivalSeenAlive is when a rival's stamp was last renewed or removed. The grace period counts from there.
+	rivalSeenAlive time.Time
+
+	released  bool // lastRival has withdrawn, and this reader is its successor
+	outranked bool // this is skein dev, and it has seen production
 }
 
 // setFleet records the response of a router. Earlier numbers stay for a while, because stamps
@@ -38,28 +56,34 @@ func (p *precedence) setFleet(kind stampKind, numbers []uint32, now time.Time) {
 	if p.ownNumbers == nil {
 		p.ownNumbers = map[uint32]time.Time{}
 	}
+
 	maps.DeleteFunc(p.ownNumbers, func(_ uint32, listed time.Time) bool { return now.Sub(listed) > takeoverTime })
 	for _, n := range numbers {
 		p.ownNumbers[n] = now
 	}
+
 	p.kind = kind
 	p.fleet = numbers[0]
 }
 
-// update reports whether the fleet may read. second is the time of the database.
+// update moves to the state that fits the table's current stamps, and reports whether the fleet may read. second is
+// the database's clock, by which stamps expire, and now is the local clock, which measures the waits.
 func (p *precedence) update(stamps []stamp, second uint32, now time.Time) (mayRead bool) {
 	if p.kind == development && p.seesProduction(stamps, second) {
 		p.outranked = true // for good, because no outage of production may give its rows away
 	}
+
 	rival, rivalRemains, holdsTable := p.survey(stamps, second)
 	p.trackRival(rival, rivalRemains, now)
 	p.released = withdrawn(p.lastRival, stamps) && now.Sub(p.rivalSince) < maxOverlap
+
 	if p.outranked || p.hasRival() {
 		return false
 	}
 	if !holdsTable && p.inGracePeriod(now) {
 		return false
 	}
+
 	p.rivalSeenAlive = time.Time{}
 	p.rivalSince = time.Time{}
 	return true
@@ -71,11 +95,14 @@ func (p *precedence) seesProduction(stamps []stamp, second uint32) bool {
 	})
 }
 
+// survey returns the newest live stamp of a rival, or zero. It also reports whether the stamp in p.rival is still
+// there, even if it has expired, and whether this fleet has a live stamp. Withdrawn stamps do not count.
 func (p *precedence) survey(stamps []stamp, second uint32) (rival stamp, rivalRemains, holdsTable bool) {
 	for _, s := range stamps {
 		if s.kind != p.kind || withdrawn(s, stamps) {
 			continue
 		}
+
 		if s == p.rival {
 			rivalRemains = true
 		}
@@ -90,12 +117,14 @@ func (p *precedence) survey(stamps []stamp, second uint32) (rival stamp, rivalRe
 	return rival, rivalRemains, holdsTable
 }
 
+// trackRival replaces p.rival, and notes whether the change shows that the other fleet was running.
 func (p *precedence) trackRival(rival stamp, previousRemains bool, now time.Time) {
 	// A stamp that only grows old is the remnant of a crash, probably of the predecessor of this process.
 	removedOrRenewed := !previousRemains || rival.second > p.rival.second
 	if p.hasRival() && removedOrRenewed {
 		p.rivalSeenAlive = now
 	}
+
 	p.rival = rival
 	if p.hasRival() {
 		p.lastRival = rival
@@ -118,14 +147,15 @@ func (p *precedence) isOurs(s stamp) bool {
 	return ok
 }
 
+// withdrawn reports whether the fleet of s has announced its stop since it wrote s.
 func withdrawn(s stamp, stamps []stamp) bool {
 	return slices.ContainsFunc(stamps, func(end stamp) bool {
 		return end.kind == stopped && end.fleet == s.fleet && end.second >= s.second
 	})
 }
 
-// noteFailedRead records that the stamps could not be read. The other fleet may have the same problem,
-// so its time begins again.
+// noteFailedRead records that the stamps could not be read. The same outage may keep the rival from renewing its
+// stamp, so its grace period begins again.
 func (p *precedence) noteFailedRead(now time.Time) {
 	if p.waiting() {
 		p.rivalSeenAlive = now

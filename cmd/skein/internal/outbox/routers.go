@@ -28,26 +28,33 @@ const (
 	maxCalls = 256
 )
 
-// routers sends rows, and sets their outcomes. Its methods return an error only if no router accepts
-// any row, and leave the rows untried then. All methods may be called concurrently.
+// routers sends rows to the fleet, and sets their outcomes. It uses one router until that one stops responding or
+// rejects the reader, and then moves on to the next.
+//
+// There are two kinds of failure. One that concerns a row becomes the row's outcome. An outage, in which no router
+// accepts any row, leaves the remaining rows untried, so that they do not all move to the retry worker. It is the only
+// error that publishTogether, sendSeparately and act return.
+//
+// The workers, the claim and health checks call its methods concurrently, so all fields that change are atomic.
 type routers struct {
 	conns   []*grpc.ClientConn
 	timeout time.Duration
 	log     *slog.Logger
 
 	current   atomic.Uint64         // modulo len(conns), the index of the router in use
-	refusal   atomic.Pointer[error] // of the API key or the whole API; nil after a successful call
+	refusal   atomic.Pointer[error] // why a router rejected the API key or the whole API; nil after a successful send
 	published atomic.Int64
 }
 
-// publishTogether publishes rows that are sorted by rank. After a row has failed, the later rows of its
-// topic stay untried.
+// publishTogether publishes rows that are sorted by rank, with many topics in each call. After a row has failed, the
+// later rows of its topic stay untried, as do all rows that are left after roundTime.
 func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 	rows = slices.Clone(rows)
 	stopped := map[int64]bool{}
 	noHistory := map[string]bool{}
 	ordered := true // until a router of an earlier version responds
 	deadline := time.Now().Add(roundTime)
+
 	for len(rows) > 0 {
 		n := min(len(rows), limits.List)
 		var err error
@@ -59,6 +66,7 @@ func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 			n = distinctTopics(rows[:n]) // PublishBatch can reject the first row of a topic and accept the second
 			err = rs.publishBatch(ctx, rows[:n], noHistory)
 		}
+
 		code := status.Code(err)
 		switch {
 		case err == nil:
@@ -70,6 +78,7 @@ func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 		default:
 			failAll(rows[:n], status.Convert(err))
 		}
+
 		stopFailedTopics(rows[:n], stopped)
 		if time.Now().After(deadline) {
 			break
@@ -79,6 +88,8 @@ func (rs *routers) publishTogether(ctx context.Context, rows []*row) error {
 	return nil
 }
 
+// stopFailedTopics adds the topics of failed rows to stopped. Only a topic's first failure counts, because a router
+// fails the later rows just to keep their order.
 func stopFailedTopics(rows []*row, stopped map[int64]bool) {
 	for _, r := range rows {
 		if r.outcome != failed {
@@ -127,6 +138,7 @@ func (rs *routers) sendSeparately(ctx context.Context, rows []*row) error {
 	for _, r := range rows {
 		topics[r.topicHash] = append(topics[r.topicHash], r)
 	}
+
 	var calls errgroup.Group
 	calls.SetLimit(maxCalls)
 	for _, rows := range topics {
@@ -146,6 +158,7 @@ func (rs *routers) publishInOrder(ctx context.Context, rows []*row) error {
 	for _, r := range rows {
 		req.Messages = append(req.Messages, r.message(true))
 	}
+
 	results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 		return routerv1.NewOutboxServiceClient(conn).PublishInOrder(ctx, req)
 	})
@@ -155,9 +168,9 @@ func (rs *routers) publishInOrder(ctx context.Context, rows []*row) error {
 	return err
 }
 
-// publishBatch is publishInOrder for routers of earlier versions, and for rows of different topics. These routers
-// reject a key if no history stores the message, so those rows are sent again without one.
-// noHistory collects topics that need no first attempt.
+// publishBatch replaces publishInOrder for routers of earlier versions. All rows must have different topics. These
+// routers reject an idempotency key if no history stores the message, so those rows are sent again without one.
+// noHistory collects the topics whose later rows can leave out the key at once.
 func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[string]bool) error {
 	withKeys := true
 	for len(rows) > 0 {
@@ -165,6 +178,7 @@ func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[
 		for i, r := range rows {
 			messages[i] = r.message(withKeys && !noHistory[r.topic])
 		}
+
 		results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 			req := &routerv1.PublishBatchRequest{Messages: messages}
 			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, req)
@@ -172,17 +186,20 @@ func (rs *routers) publishBatch(ctx context.Context, rows []*row, noHistory map[
 		if err != nil {
 			return err
 		}
+
 		var again []*row
 		for i, result := range results {
 			r := rows[i]
 			keyRejected := codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != ""
 			if keyRejected {
-				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history") // or else only this event skips it
+				// Any other message means that only this event skips the history.
+				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history")
 				again = append(again, r)
 			} else {
 				rs.setOutcome(ctx, r, result)
 			}
 		}
+
 		rows = again
 		withKeys = false
 	}
@@ -199,6 +216,7 @@ func (rs *routers) setOutcome(ctx context.Context, r *row, result *routerv1.Publ
 		r.fail(codeOf(result), result.GetError().GetMessage())
 		return
 	}
+
 	r.outcome = published
 	rs.published.Add(1)
 	if warning := result.GetWarning(); warning != "" {
@@ -223,8 +241,10 @@ func (rs *routers) call(
 		return nil, err
 	}
 	if len(resp.GetResults()) != n {
-		return nil, status.Errorf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), n)
+		return nil, status.Errorf(codes.Internal, "the router returned %d results for %d messages",
+			len(resp.GetResults()), n)
 	}
+
 	rs.refusal.Store(nil)
 	return resp.GetResults(), nil
 }
@@ -254,6 +274,8 @@ func (rs *routers) withFailover(ctx context.Context, f func(*grpc.ClientConn) er
 		if !unresponsive(err) {
 			break
 		}
+
+		// Concurrent calls that fail at the same router must not skip the next one.
 		rs.current.CompareAndSwap(first+i, first+i+1)
 		if ctx.Err() != nil {
 			break
@@ -266,8 +288,8 @@ func unresponsive(err error) bool {
 	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
 }
 
-// probeOutage reports whether the error of a call would be the same for every row. A call without a
-// response can also wait for the owner of one topic, or for one edge.
+// probeOutage reports whether the error of a call would be the same for every row. A call without a response may only
+// be waiting for one topic's owner, or for one edge, so a health check decides that case.
 func (rs *routers) probeOutage(ctx context.Context, err error) bool {
 	if unresponsive(err) {
 		return rs.ping(context.WithoutCancel(ctx)) != nil
@@ -275,7 +297,8 @@ func (rs *routers) probeOutage(ctx context.Context, err error) bool {
 	return status.Code(err) == codes.Unauthenticated || status.Code(err) == codes.Unimplemented
 }
 
-// noteOutage adds the remedy to an error for all rows, and keeps it if a health check would not show it.
+// noteOutage returns the error of an outage with its remedy. A health check would not show that a router rejects the
+// reader, so such an error is also kept for [routers.ready].
 func (rs *routers) noteOutage(err error) error {
 	s := status.Convert(err)
 	switch s.Code() {
@@ -286,6 +309,7 @@ func (rs *routers) noteOutage(err error) error {
 	default:
 		return errors.New("router: " + s.Message())
 	}
+
 	rs.current.Add(1) // the next address may be right
 	rs.refusal.Store(&err)
 	return err
@@ -299,9 +323,11 @@ func (rs *routers) ready(ctx context.Context) error {
 	return rs.ping(ctx)
 }
 
+// ping returns an error if no router responds. Even a rejection counts as a response.
 func (rs *routers) ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	err := rs.withFailover(ctx, func(conn *grpc.ClientConn) error {
 		_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
 		return err

@@ -24,13 +24,17 @@ const (
 	disconnectAction = "disconnect"
 )
 
-// row is a row of the table, and the result of its call.
+// row is a row of the table during one round. It is filled in three steps: [table.heads] lists it, [table.load] adds
+// its content if the worker chooses it, and the call of a router sets its outcome. A row that is plainly invalid gets
+// that outcome without a call. The next attempt reads a new row.
+//
+// A row belongs to its worker, which lends it to at most one goroutine for a call.
 type row struct {
-	// These fields can always be read.
+	// These fields do not depend on the content, which can be too large or impossible to read.
 	id, topicHash, size int64
 	rank                int  // 1 for the first row of its topic in this round
-	forRetryWorker      bool // it belongs to the worker for retries
-	locked              bool // by another transaction
+	forRetryWorker      bool // it has failed before, or is an action
+	locked              bool // another transaction has locked it, or it only waits to be deleted
 	tries               int  // earlier failures that this process has seen
 
 	content
@@ -48,7 +52,7 @@ type content struct {
 	binary                             []byte
 	excludeUser, excludeConnection     string
 	skipHistory                        bool
-	lastError                          string
+	lastError                          string  // the end of the column error, which has the code
 	waited                             float64 // seconds in the table
 
 	traceparent, tracestate          string
@@ -56,6 +60,7 @@ type content struct {
 	allUsers                         bool
 }
 
+// outcome is what a round has achieved for a row. Published and invalid rows are done; the others hold up their topic.
 type outcome int
 
 const (
@@ -65,7 +70,7 @@ const (
 	invalid // no attempt can succeed
 )
 
-// setAside marks r as invalid.
+// setAside gives up on r. The row stays in the table with its error, and its topic continues without it.
 func (r *row) setAside(problem string) {
 	r.outcome = invalid
 	r.problem = problem
@@ -77,6 +82,7 @@ func (r *row) fail(code codes.Code, message string) {
 		r.setAside(message)
 		return
 	}
+
 	r.outcome = failed
 	r.code = code
 	r.problem = fmt.Sprintf("%s (%s)", message, code)
@@ -86,7 +92,8 @@ func (r *row) done() bool { return r.outcome == published || r.outcome == invali
 
 func (r *row) denied() bool { return r.code == codes.PermissionDenied }
 
-// hasNewError reports whether the table lacks the error of r. A repeated failure writes nothing.
+// hasNewError reports whether the table lacks the error of r. Another failure with the same code is not new, so that
+// retries cause no writes.
 func (r *row) hasNewError() bool {
 	switch r.outcome {
 	case invalid:
@@ -99,12 +106,14 @@ func (r *row) hasNewError() bool {
 	}
 }
 
-// normalizePayload sets r aside if it cannot become a call. Routers check everything else.
+// normalizePayload turns JSON's null into no payload, and sets r aside if its payload cannot become a message. Routers
+// check everything else.
 func (r *row) normalizePayload() {
 	var start string
 	if r.payload != nil {
 		start = strings.TrimLeft(*r.payload, " \t\r\n")
 	}
+
 	switch {
 	case strings.HasPrefix(start, "null"):
 		r.payload = nil
@@ -120,11 +129,13 @@ func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
 	if !tracer.Records() {
 		return
 	}
+
 	ctx = telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
 	ctx, r.span = tracer.Begin(ctx, r.topic, "outbox "+r.action, trace.SpanKindProducer)
 	if r.span == nil {
 		return
 	}
+
 	r.span.SetAttributes(
 		attribute.Int64("skein.outbox.row", r.id),
 		attribute.Float64("skein.outbox.wait_seconds", r.waited),
@@ -140,6 +151,7 @@ func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
 	tracing.Text(r.span, tracing.Key, cmp.Or(r.key, r.uuid))
 	tracing.Text(r.span, tracing.User, r.user)
 	tracing.Text(r.span, tracing.Connection, r.connection)
+
 	r.traceparent, r.tracestate = tracing.Headers(ctx)
 }
 
@@ -147,6 +159,7 @@ func (r *row) endSpan() {
 	if r.span == nil {
 		return
 	}
+
 	switch r.outcome {
 	case published:
 	case invalid:
@@ -159,15 +172,25 @@ func (r *row) endSpan() {
 	r.span.End()
 }
 
+// message returns the request that publishes r. Its idempotency key is the same in each attempt, so that routers can
+// drop duplicates. They keep keys with the history, so a message that bypasses the history gets none.
 func (r *row) message(withKey bool) *routerv1.PublishRequest {
 	m := &routerv1.PublishRequest{
-		Topic: r.topic, Event: r.event, ExcludeUser: r.excludeUser, ExcludeConnectionId: r.excludeConnection, SkipHistory: r.skipHistory,
-		LatestKey: r.latestKey, Traceparent: r.traceparent, Tracestate: r.tracestate,
+		Topic:               r.topic,
+		Event:               r.event,
+		ExcludeUser:         r.excludeUser,
+		ExcludeConnectionId: r.excludeConnection,
+		SkipHistory:         r.skipHistory,
+		LatestKey:           r.latestKey,
+		Traceparent:         r.traceparent,
+		Tracestate:          r.tracestate,
 	}
+
 	mayBeStored := !r.skipHistory && r.latestKey == ""
 	if withKey && mayBeStored {
 		m.IdempotencyKey = cmp.Or(r.key, r.uuid)
 	}
+
 	if r.payload != nil {
 		m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: *r.payload}}
 	} else if r.binary != nil {

@@ -81,8 +81,14 @@ type turn struct {
 	more     bool   // the table may have further rows
 }
 
-// schedule knows which topics have waiting rows, where these begin, and whose turn it is. It is
-// only a cache of the table, and does no I/O. All methods may be called concurrently.
+// schedule knows which topics have waiting rows, where these begin, and whose turn it is. It is only a cache of the
+// table, and does no I/O. It keeps two invariants:
+//   - Each entry of topics is in exactly one queue, or has a turn. So the two workers never serve the same topic.
+//   - Unless a gap is open, no waiting row of a transaction up to snapshot lies before its topic's position, or that
+//     of the topic's turn. So a turn can start at the position without overtaking a row.
+//
+// The workers and the sweep share the schedule, and mu guards all fields. The methods that do not lock mu are helpers
+// of those that do.
 type schedule struct {
 	mu     sync.Mutex
 	topics map[int64]*topic
@@ -104,15 +110,18 @@ func newSchedule() *schedule { return &schedule{topics: map[int64]*topic{}} }
 func (s *schedule) restart(identity, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.identity = identity
 	s.snapshot = snapshot
 	s.gaps++
 }
 
-// advance adds the topics of the transactions up to a snapshot.
+// advance adds the topics of the transactions up to a snapshot. It opens a gap if found does not have all of them, or
+// if there is no room for them.
 func (s *schedule) advance(snapshot string, found []position, all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.snapshot = snapshot
 	if len(s.topics) >= maxKnown && len(found) > 0 {
 		found = nil
@@ -136,6 +145,7 @@ func (s *schedule) insert(found []position) {
 	if len(found) <= fewTopics {
 		q = arrivals
 	}
+
 	for _, p := range found {
 		if t := s.topics[p.hash]; t != nil {
 			t.from = min(t.from, p.from)
@@ -151,6 +161,7 @@ func (s *schedule) insert(found []position) {
 func (s *schedule) beginSweep() (identity string, gaps int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.snapshot == "" {
 		return "", 0
 	}
@@ -189,6 +200,7 @@ func (s *schedule) count(first, last queue) (n int) {
 func (s *schedule) untilDue(d duty, now time.Time, limit time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, topics := range s.queues[d.firstQueue : d.lastQueue+1] {
 		if len(topics) > 0 {
 			limit = min(limit, max(topics[0].due.Sub(now), 0))
@@ -202,9 +214,12 @@ func (s *schedule) untilDue(d duty, now time.Time, limit time.Duration) time.Dur
 func (s *schedule) take(d duty, identity string, now time.Time) (turns []*turn, snapshot string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// The caller's transaction may have reached another server or table than the finder's did.
 	if identity != s.identity {
 		return nil, s.snapshot
 	}
+
 	for q := d.firstQueue; q <= d.lastQueue; q++ {
 		for len(turns) < d.topicsPerRound && s.hasDueTopic(q, now) {
 			t := s.pop(q)
@@ -212,7 +227,7 @@ func (s *schedule) take(d duty, identity string, now time.Time) (turns []*turn, 
 				t.from = beginning
 			}
 			turns = append(turns, &turn{position: t.position, queue: q, failures: t.failures})
-			t.from = noRow
+			t.from = noRow // From now on, it collects the rows that are found during the turn.
 		}
 	}
 	return turns, s.snapshot
@@ -233,6 +248,7 @@ func (s *schedule) pop(q queue) *topic {
 func (s *schedule) cancel(turns []*turn, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, turn := range turns {
 		s.requeue(turn.position, turn.queue, turn.failures, now)
 	}
@@ -242,7 +258,9 @@ func (s *schedule) cancel(turns []*turn, now time.Time) {
 func (s *schedule) settle(turns []*turn, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, served := range []bool{false, true} { // a round can end before it has reached all topics
+
+	// A round can end before it has reached all topics. Those that it has not served go first, or they could starve.
+	for _, served := range []bool{false, true} {
 		for _, turn := range turns {
 			if turn.served() == served {
 				from, q, failures := turn.continuation()
@@ -250,9 +268,12 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 			}
 		}
 	}
+
 	s.evictFailing()
 }
 
+// evictFailing bounds the memory for failing topics, and begins with the queue that has the longest delay. Their rows
+// stay in the table, where the sweep for the gap finds them again.
 func (s *schedule) evictFailing() {
 	q := forbidden
 	for s.count(firstRetry, forbidden) > maxFailing {
@@ -260,17 +281,20 @@ func (s *schedule) evictFailing() {
 			q--
 			continue
 		}
+
 		evicted := s.pop(q)
 		delete(s.topics, evicted.hash)
 		s.gaps++
 	}
 }
 
+// requeue ends a topic's turn. It forgets the topic only if the turn has left no row, and none was found meanwhile.
 func (s *schedule) requeue(p position, q queue, failures int, now time.Time) {
 	t := s.topics[p.hash]
 	t.from = min(t.from, p.from)
 	t.failures = failures
 	t.due = now.Add(q.delay())
+
 	if t.from == noRow {
 		delete(s.topics, p.hash)
 		return
@@ -280,11 +304,13 @@ func (s *schedule) requeue(p position, q queue, failures int, now time.Time) {
 
 func (t *turn) served() bool { return len(t.rows) > 0 && t.rows[0].done() }
 
-// continuation returns where a topic continues, its next queue, and the failures of that row.
+// continuation returns the id at which a topic continues, its next queue, and how often that row has failed. The
+// first unfinished row decides, because no later row may overtake it.
 func (t *turn) continuation() (from int64, q queue, failures int) {
 	if !t.served() {
 		failures = t.failures
 	}
+
 	for _, r := range t.rows {
 		switch {
 		case r.done():
@@ -302,6 +328,7 @@ func (t *turn) continuation() (from int64, q queue, failures int) {
 			return r.id, backlog, 0
 		}
 	}
+
 	if t.more {
 		return t.rows[len(t.rows)-1].id + 1, backlog, 0
 	}

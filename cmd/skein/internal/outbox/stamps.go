@@ -24,7 +24,8 @@ const withdrawalFormat = "stopped %d %d"
 // stampLifetime is the age above which a stamp does not count.
 const stampLifetime = 3 * time.Second
 
-// stamp is a statement of a fleet about a table.
+// stamp says that a fleet was reading the table in a certain second, or stopped then. From the stamps of all readers,
+// [precedence] decides which fleet gets the table.
 type stamp struct {
 	kind   stampKind
 	fleet  uint32
@@ -37,13 +38,20 @@ func (s stamp) live(now uint32) bool {
 	return time.Duration(distance)*time.Second <= stampLifetime
 }
 
-// board has the stamps of a table. A reader may insert nothing, so a stamp consists of the keys of two
-// shared advisory locks, which block nobody and which every role sees in pg_locks. They belong to a
-// session. A pooler keeps that beyond the life of the reader, which is why stamps expire.
+// board has the stamps of a table, as one transaction has read them. It is valid until that transaction ends.
+//
+// A reader has no right to insert rows, so a stamp is stored in the keys of two shared advisory locks, which block
+// nobody and which every role sees in pg_locks. A lock's key is a pair of numbers:
+//
+//	(key of the kind, fleet)
+//	(key of the kind XOR fleet, second)
+//
+// The first lock names a fleet, and so leads to the second one. Both belong to a database session. A pooler keeps
+// that session beyond the life of the reader, which is why stamps expire.
 type board struct {
 	tx     pgx.Tx
 	table  uint32 // its OID
-	now    uint32
+	now    uint32 // Unix time of the database
 	stamps []stamp
 	own    []stamp // of the session of tx; only it can remove them
 }
@@ -65,7 +73,8 @@ func readBoard(ctx context.Context, tx pgx.Tx) (*board, error) {
 		own   bool
 	}
 	b := &board{tx: tx}
-	locks := map[uint32][]lock{}
+	locks := map[uint32][]lock{} // by the first number of their key; value is the second one
+
 	batch := &pgx.Batch{}
 	batch.Queue(boardSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&b.table, &b.now) })
 	batch.Queue(locksSQL).Query(func(rows pgx.Rows) error {
@@ -80,6 +89,7 @@ func readBoard(ctx context.Context, tx pgx.Tx) (*board, error) {
 	if err := tx.SendBatch(ctx, batch).Close(); err != nil {
 		return nil, err
 	}
+
 	for _, kind := range []stampKind{production, development, stopped} {
 		for _, fleet := range locks[b.key(kind)] {
 			for _, second := range locks[b.key(kind)^fleet.value] {
@@ -94,6 +104,7 @@ func readBoard(ctx context.Context, tx pgx.Tx) (*board, error) {
 	return b, nil
 }
 
+// key is a hash, so that the locks of other tables and of the application are unlikely to pass for stamps.
 func (b *board) key(kind stampKind) uint32 {
 	return crc32.ChecksumIEEE(fmt.Appendf(nil, "skein_outbox %d %s", b.table, kind))
 }
@@ -103,14 +114,17 @@ func (b *board) key(kind stampKind) uint32 {
 func (b *board) put(ctx context.Context, kind stampKind, fleet uint32) error {
 	batch := &pgx.Batch{}
 	batch.Queue(fmt.Sprintf(stampSQL, "pg_try_advisory_lock_shared"), b.key(kind), fleet, b.now)
+
 	for _, s := range b.own {
 		replaced := s.kind == kind && s.fleet == fleet
 		if replaced || !s.live(b.now) {
 			batch.Queue(fmt.Sprintf(stampSQL, "pg_advisory_unlock_shared"), b.key(s.kind), s.fleet, s.second)
 		}
 	}
+
 	if kind == stopped { // Without a pooler, the stamp ends before another reader sees it.
 		batch.Queue("SELECT pg_notify('skein_outbox', $1)", fmt.Sprintf(withdrawalFormat, fleet, b.now))
 	}
+
 	return b.tx.SendBatch(ctx, batch).Close()
 }

@@ -19,15 +19,18 @@ type stuckRow struct {
 	at      time.Time
 }
 
+// noteFailure counts a failed attempt, and keeps its error for [Reader.Stuck] if the row is stuck. Age alone does not
+// show that, because all rows of a backlog are old.
 func (r *Reader) noteFailure(failed *row) {
 	r.failures.Add(1)
+
 	if failed.tries >= stuckTries && failed.waited >= stuckAge.Seconds() {
 		problem := fmt.Errorf("row %d of the topic %.200q: %s", failed.id, failed.topic, failed.problem)
 		r.stuck.Store(&stuckRow{problem, time.Now()})
 	}
 }
 
-// Stuck returns the error of a row that keeps failing, or nil. The reader stays ready, because other topics continue.
+// Stuck returns the error of a row that keeps failing, or nil. The reader stays ready, as other topics continue.
 func (r *Reader) Stuck() error {
 	if s := r.stuck.Load(); s != nil && time.Since(s.at) < stuckLifetime {
 		return s.problem

@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// table is the table as one transaction sees it.
+// table is the outbox as one transaction sees it. Its fields do not change after [describe]. Its methods run their
+// statements in that transaction, so only the transaction's goroutine may call them.
 type table struct {
 	tx pgx.Tx
 
@@ -31,11 +32,14 @@ FROM CAST('skein_outbox' AS regclass) t, pg_current_snapshot() s`
 // noLock makes [describe] request no advisory lock.
 const noLock int32 = 0
 
-// describe returns the table of tx, and reports whether tx got the advisory lock with this number.
-// 0 requests no lock.
+// describe returns the table of tx, and reports whether tx got the advisory lock with this number. It does not wait
+// for the lock.
 func describe(ctx context.Context, tx pgx.Tx, lock int32) (t *table, locked bool, err error) {
 	t = &table{tx: tx}
-	err = tx.QueryRow(ctx, describeSQL, lock).Scan(&t.identity, &t.snapshot, &t.horizon, &t.extended, &t.indexed, &t.readOnly, &locked)
+	err = tx.QueryRow(ctx, describeSQL, lock).
+		Scan(&t.identity, &t.snapshot, &t.horizon, &t.extended, &t.indexed, &t.readOnly, &locked)
+
+		// A migration changes how rows are found, so the finder must start anew, as for another table.
 	t.identity = fmt.Sprint(t.identity, " ", t.indexed)
 	return t, locked, err
 }
@@ -60,10 +64,12 @@ func (t *table) committed(ctx context.Context, since string) (found []position, 
 	if since == t.snapshot {
 		return nil, true, nil
 	}
+
 	rows, err := t.tx.Query(ctx, commitsSQL, since, t.snapshot, maxCommitted)
 	if err != nil {
 		return nil, false, err
 	}
+
 	var p position
 	var n, total int
 	_, err = pgx.ForEachRow(rows, []any{&p.hash, &p.from, &n}, func() error {
@@ -97,6 +103,7 @@ func (t *table) topics(ctx context.Context, start int64) (found []position, next
 		err = from.Scan(&p.hash, &p.from)
 		return p, err
 	})
+
 	if len(found) < maxTopics {
 		return found, beginning, err
 	}
@@ -108,8 +115,8 @@ func (t *table) topics(ctx context.Context, start int64) (found []position, next
 const lockedSQL = `CASE WHEN o.xmax = '0' OR o.xmax = o.xmin THEN false
   ELSE NOT EXISTS (SELECT FROM skein_outbox WHERE id = o.id FOR UPDATE SKIP LOCKED) END`
 
-// headsSQL lists the first rows of some topics. Comparing both columns at once keeps the planner
-// from searching the primary key for a topic.
+// headsSQL lists the first rows of some topics. Its column "marked" is [row.forRetryWorker]. Comparing hash and id at
+// once keeps the planner from searching the primary key for a topic.
 const headsSQL = `
 SELECT t.n, r.id, r.size, r.marked, r.locked FROM unnest($1::bigint[], $2::bigint[]) WITH ORDINALITY t(hash, start, n), LATERAL (
   SELECT id, size, retry_at IS NOT NULL %s AS marked, ` + lockedSQL + ` AS locked FROM skein_outbox o
@@ -117,8 +124,9 @@ SELECT t.n, r.id, r.size, r.marked, r.locked FROM unnest($1::bigint[], $2::bigin
   ORDER BY topic_hash, id LIMIT $3
 ) r`
 
-// seenSQL hides the transactions after the snapshot $4, because their first rows can precede the
-// start of a topic. A restored row can name a transaction that this server has not had.
+// seenSQL hides the transactions after the snapshot $4. The schedule does not know them yet, so their first rows can
+// lie before a topic's position, and their later rows would overtake these. A row stays visible if it names a
+// transaction that this server has not had, as a restored row can.
 const seenSQL = `AND (xact_id IS NULL OR pg_visible_in_snapshot(xact_id, $4::pg_snapshot) OR xact_id >= (SELECT pg_snapshot_xmax(pg_current_snapshot())))`
 
 // heads adds up to limit rows to each turn, without their content. snapshot is "" to show all rows.
@@ -129,6 +137,7 @@ func (t *table) heads(ctx context.Context, turns []*turn, limit int, snapshot st
 		hashes[i] = turn.hash
 		starts[i] = turn.from
 	}
+
 	args := []any{hashes, starts, limit}
 	var orAction, filter string
 	if t.extended {
@@ -138,10 +147,12 @@ func (t *table) heads(ctx context.Context, turns []*turn, limit int, snapshot st
 		args = append(args, snapshot)
 		filter = seenSQL
 	}
+
 	rows, err := t.tx.Query(ctx, fmt.Sprintf(headsSQL, orAction, filter), args...)
 	if err != nil {
 		return err
 	}
+
 	var n int
 	var r row
 	_, err = pgx.ForEachRow(rows, []any{&n, &r.id, &r.size, &r.forRetryWorker, &r.locked}, func() error {
@@ -174,12 +185,14 @@ func (t *table) load(ctx context.Context, rows []*row) error {
 	if len(rows) == 0 {
 		return nil
 	}
+
 	err := t.loadAll(ctx, rows)
 	code := sqlState(err)
 	unreadableRow := strings.HasPrefix(code, dataExceptionClass) || code == dataCorrupted
 	if !unreadableRow {
 		return err
 	}
+
 	if _, err := t.tx.Exec(ctx, "ROLLBACK TO content; RELEASE content", pgx.QueryExecModeSimpleProtocol); err != nil {
 		return err
 	}
@@ -187,12 +200,14 @@ func (t *table) load(ctx context.Context, rows []*row) error {
 		rows[0].setAside("the row cannot be read: " + err.Error())
 		return nil
 	}
+
 	if err := t.load(ctx, rows[:len(rows)/2]); err != nil {
 		return err
 	}
 	return t.load(ctx, rows[len(rows)/2:])
 }
 
+// loadAll reads the content of rows with one statement. Its savepoint lets the transaction go on after a failure.
 func (t *table) loadAll(ctx context.Context, rows []*row) error {
 	ids := make([]int64, len(rows))
 	byID := make(map[int64]*row, len(rows))
@@ -200,18 +215,21 @@ func (t *table) loadAll(ctx context.Context, rows []*row) error {
 		ids[i] = r.id
 		byID[r.id] = r
 	}
+
 	columns := defaultColumns
 	if t.extended {
 		columns = extendedColumns
 	}
+
 	batch := &pgx.Batch{}
 	batch.Queue("SAVEPOINT content")
 	batch.Queue(fmt.Sprintf(contentSQL, columns), ids).Query(func(found pgx.Rows) error {
 		var id int64
 		var c content
 		_, err := pgx.ForEachRow(found, []any{
-			&id, &c.uuid, &c.topic, &c.event, &c.key, &c.latestKey, &c.payload, &c.binary, &c.excludeUser, &c.excludeConnection, &c.skipHistory,
-			&c.lastError, &c.waited, &c.traceparent, &c.tracestate, &c.action, &c.user, &c.connection, &c.reason, &c.allUsers,
+			&id, &c.uuid, &c.topic, &c.event, &c.key, &c.latestKey, &c.payload, &c.binary,
+			&c.excludeUser, &c.excludeConnection, &c.skipHistory, &c.lastError, &c.waited,
+			&c.traceparent, &c.tracestate, &c.action, &c.user, &c.connection, &c.reason, &c.allUsers,
 		}, func() error {
 			byID[id].content = c
 			c = content{}
@@ -241,8 +259,8 @@ UPDATE skein_outbox o SET attempts = attempts + 1, error = f.problem,
 FROM unnest($1::bigint[], $2::text[], $3::boolean[]) AS f(id, problem, invalid)
 WHERE o.id = f.id AND o.id = ANY($1::bigint[]) AND NOT ` + lockedSQL
 
-// record writes the outcomes of rows, and returns the published ones that are locked. Even without
-// rows, it fails if the user may not do that.
+// record deletes the published rows, and writes the new errors of the others. It returns the published rows that it
+// had to leave, because they are locked. Without rows, it still runs both statements, to test the role's rights.
 func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err error) {
 	var (
 		publishedIDs, failedIDs, lockedIDs []int64
@@ -259,6 +277,7 @@ func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err 
 			setAside = append(setAside, r.outcome == invalid)
 		}
 	}
+
 	batch := &pgx.Batch{}
 	batch.Queue(deleteSQL, publishedIDs, uuids).Query(func(found pgx.Rows) (err error) {
 		lockedIDs, err = pgx.CollectRows(found, pgx.RowTo[int64])
@@ -268,6 +287,7 @@ func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err 
 		batch.Queue(failSQL, failedIDs, problems, setAside)
 	}
 	err = t.tx.SendBatch(ctx, batch).Close()
+
 	return slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !slices.Contains(lockedIDs, r.id) }), err
 }
 

@@ -72,11 +72,12 @@ func parseURL(text string) (endpoint, error) {
 	if err != nil {
 		return endpoint{}, err
 	}
+
 	config, err := pgxpool.ParseConfig(text)
 	if err != nil && mentions(err, `"sslcert" and "sslkey"`) { // Prisma names the authority with sslcert.
 		config, err = pgxpool.ParseConfig(strings.Replace(text, "sslcert=", "sslrootcert=", 1))
 	}
-	if file, ok := errors.AsType[*fs.PathError](err); ok { // people give a key instead of its file
+	if file, ok := errors.AsType[*fs.PathError](err); ok { // The path may be a pasted key, which no error may quote.
 		folder, _ := os.Getwd() // pgx has made the path absolute
 		given := strings.TrimPrefix(file.Path, folder+string(os.PathSeparator))
 		return endpoint{}, &fs.PathError{Op: file.Op, Path: keyfile.Name(given), Err: file.Err}
@@ -84,10 +85,12 @@ func parseURL(text string) (endpoint, error) {
 	if err != nil {
 		return endpoint{}, errors.New("the URL has an invalid port, parameter or % escape; write it like " + exampleURL)
 	}
+
 	e := endpoint{Config: config, fixedPassword: inlinePassword.MatchString(text) || os.Getenv("PGPASSWORD") != ""}
 	if err := e.takeParameters(); err != nil {
 		return endpoint{}, err
 	}
+
 	conn := config.ConnConfig
 	if err := keyfile.CheckSecret(conn.Password); err != nil { // It can also come from PGPASSWORD or a passfile.
 		return endpoint{}, fmt.Errorf("the password %w", err)
@@ -98,12 +101,13 @@ func parseURL(text string) (endpoint, error) {
 	if slices.ContainsFunc(quoted, strayPassword.MatchString) {
 		return endpoint{}, errors.New("the password is part of another value; begin the parameters of a URL with ?, and separate them with &, or write it like " + exampleURL)
 	}
+
 	conn.DialFunc = rawio.Dialer(conn.DialFunc)
 	conn.DefaultQueryExecMode = pgx.QueryExecModeExec // poolers lose prepared statements
 	conn.RuntimeParams["client_encoding"] = "UTF8"
 	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "skein outbox")
 	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, connectTimeout)
-	if len(hosts) > 1 { // A round has to pass a lost host within its patience.
+	if len(hosts) > 1 { // A round must get past an unreachable host before it times out.
 		conn.ConnectTimeout = min(conn.ConnectTimeout, connectTimeout)
 	}
 	conn.ValidateConnect = requirePrimary(strings.Contains(text, "target_session_attrs=read-write"))
@@ -129,13 +133,15 @@ func libpqForm(text string) (string, error) {
 	if scheme == "" {
 		return "", errors.New("must be a URL such as " + exampleURL)
 	}
+
 	rest := text[len(scheme):]
-	// The rest of such a password would become the host or the database, which errors name.
+	// If a password has an unescaped delimiter, its rest would become the host or the database, which errors quote.
 	at := strings.LastIndex(rest, "@")
 	ambiguous := at >= 0 && strings.ContainsAny(rest[:at], "@/?#") && !atInQuery.MatchString(rest)
 	if ambiguous {
 		return "", errors.New("the URL is ambiguous; in names and passwords, write @ as %40, / as %2F, ? as %3F and # as %23")
 	}
+
 	rest, query, found := strings.Cut(rest, "?")
 	if !found {
 		return "postgres://" + rest, nil
@@ -159,6 +165,7 @@ func libpqForm(text string) (string, error) {
 			parameters = append(parameters, parameter)
 		}
 	}
+
 	mode := sslMode(values)
 	if mode != "" {
 		parameters = append(parameters, "sslmode="+url.QueryEscape(mode))
@@ -176,6 +183,7 @@ func sslMode(values url.Values) string {
 	checkWaived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
 	onlyRootCert := ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == ""
 	usesService := values.Has("service") || os.Getenv("PGSERVICE") != "" // its file may ask for verify-full
+
 	switch {
 	case mode == "no-verify":
 		return "require"
@@ -208,7 +216,8 @@ func (e *endpoint) skipsCertificateCheck() bool {
 	return !optional || len(c.Certificates) > 0
 }
 
-// takeParameters removes the parameters that are not meant for the server.
+// takeParameters applies the parameters that are meant for the reader. It removes these and the foreign ones, because
+// the server would reject them. The cases that continue leave their parameter for the server.
 func (e *endpoint) takeParameters() error {
 	conn := e.ConnConfig
 	for name, value := range conn.RuntimeParams {
@@ -235,6 +244,7 @@ func (e *endpoint) takeParameters() error {
 		}
 		delete(conn.RuntimeParams, name)
 	}
+
 	e.searchPath = cmp.Or(e.schema, e.searchPath)
 	return nil
 }
