@@ -43,7 +43,8 @@ type precedence struct {
 	lastRival stamp
 	// rivalSince is when the first rival of the current wait appeared.
 	rivalSince time.Time
-	// rivalSeenAlive is when a rival's stamp was last renewed or removed. The grace period counts from there.
+	// rivalSeenAlive is when a rival's stamp was last renewed or removed, or when a read failed after that. The grace
+	// period counts from there.
 	rivalSeenAlive time.Time
 
 	released  bool // lastRival has withdrawn, and this reader is its successor

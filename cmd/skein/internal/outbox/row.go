@@ -26,7 +26,7 @@ const (
 
 // row is a row of the table during one round. It is filled in three steps: [table.heads] lists it, [table.load] adds
 // its content if the worker chooses it, and the call of a router sets its outcome. A row that is plainly invalid gets
-// that outcome without a call. The next attempt reads a new row.
+// that outcome without a call. The next attempt reads the row from the table again.
 //
 // A row belongs to its worker, which lends it to at most one goroutine for a call.
 type row struct {

@@ -85,7 +85,8 @@ type turn struct {
 // table, and does no I/O. It keeps two invariants:
 //   - Each entry of topics is in exactly one queue, or has a turn. So the two workers never serve the same topic.
 //   - Unless a gap is open, no waiting row of a transaction up to snapshot lies before its topic's position, or that
-//     of the topic's turn. So a turn can start at the position without overtaking a row.
+//     of the topic's turn. So a turn can start at the position without overtaking a row. The exception is a row that
+//     was written while the triggers were disabled, which may stay unknown until the next sweep.
 //
 // The workers and the sweep share the schedule, and mu guards all fields. The methods that do not lock mu are helpers
 // of those that do.

@@ -36,10 +36,10 @@ const noLock int32 = 0
 // for the lock.
 func describe(ctx context.Context, tx pgx.Tx, lock int32) (t *table, locked bool, err error) {
 	t = &table{tx: tx}
-	err = tx.QueryRow(ctx, describeSQL, lock).
-		Scan(&t.identity, &t.snapshot, &t.horizon, &t.extended, &t.indexed, &t.readOnly, &locked)
+	err = tx.QueryRow(ctx, describeSQL, lock).Scan(
+		&t.identity, &t.snapshot, &t.horizon, &t.extended, &t.indexed, &t.readOnly, &locked)
 
-		// A migration changes how rows are found, so the finder must start anew, as for another table.
+	// A migration changes how rows are found, so the finder must start anew, as for another table.
 	t.identity = fmt.Sprint(t.identity, " ", t.indexed)
 	return t, locked, err
 }
