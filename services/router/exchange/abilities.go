@@ -9,12 +9,13 @@ import (
 // abilities are the optional methods of [Options.Bridge] and [Options.Trace]. These interfaces cannot grow, because
 // other programs implement them. A field is nil if its methods are missing.
 type abilities struct {
-	// Of the bridge.
+	// The bridge may prove that a history has the messages of other sites, limit the rate of publishes, and learn which
+	// publishes of other sites were refused here.
 	sites    topiclog.Sites
 	capacity fanout.Limited
 	refusals publish.RefusalWatcher
 
-	// Of the trace.
+	// The trace may record calls of the history store, and publishes whose idempotency key was already known.
 	storeTrace  topiclog.Trace
 	repetitions publish.RepetitionWatcher
 }

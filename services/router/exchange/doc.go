@@ -13,6 +13,18 @@
 // sends through [EdgeStream], [Link], [Origin] and [Sink]. It calls their methods with a
 // lock held, so these methods must only push to bounded queues.
 //
+// # Terms
+//
+//   - An edge holds the connections of clients. A backend is an application that publishes or subscribes at a router.
+//   - A peer is another router of this site. A [Bridge] connects the site with others.
+//   - The view lists the members of the fleet, and so determines the owner of each topic. The owner orders the topic:
+//     it decides the sequence of its messages. A suspect is a router that owns nothing until it has reconnected.
+//   - An incarnation tells processes with the same id apart. A later process has a higher one.
+//   - An interest is a topic that an edge has registered here. The edge is synced once it has registered all of them.
+//     A flood is a delivery to an edge regardless of its interests.
+//   - A fence is a marker that a receiver sends back after it has processed all earlier messages.
+//   - A log is the history of one topic. A position in it is an epoch and an offset, and the head is the latest one.
+//
 // # Order
 //
 // The topics are divided into groups. The lock of a group covers ordering and every push for
@@ -34,6 +46,7 @@
 //
 // # Time
 //
-// The caller must call [Exchange.Tick] every [TickInterval] after [Exchange.NeedsTick]
-// has delivered, until Tick returns false.
+// The caller must call [Exchange.Tick] every [IdleInterval], even if nothing happens: the exchange takes a pause of
+// [HangTime] for a hang of the process, and gives up its topics. After [Exchange.NeedsTick] has delivered or Tick has
+// returned true, the interval is [TickInterval], until Tick returns false.
 package exchange

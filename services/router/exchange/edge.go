@@ -13,9 +13,8 @@ var (
 	// ErrEarlierIncarnation rejects a process if a later process with the same id is known.
 	// For an edge, that process must be connected.
 	ErrEarlierIncarnation = errors.New("another process has the same id and started later; give each process its own id")
-	// ErrAttached rejects a bootstrap stream of an edge that has a regular stream. The
-	// edge would close the newer stream and miss messages until the older one is
-	// restored.
+	// ErrAttached rejects a bootstrap stream, which an edge opens only to learn the view, if the edge has a regular
+	// one. The edge would close the newer stream and miss messages until the older one is restored.
 	ErrAttached = errors.New("this edge already has a regular stream; a bootstrap stream cannot replace it")
 )
 
@@ -46,7 +45,8 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 			// The first such attempt after the regular stream broke has started the wait of [BootstrapTime].
 			return nil, nil, ErrAttached
 		case sameProcess && x.audience.Edges.MissedAnOwner(old):
-			// The stream does not continue the old one, so that the edge notifies its clients of the possible loss.
+			// A router has owned topics and left again while the edge was disconnected. The stream does not continue
+			// the old one, so that the edge notifies its clients of the possible loss.
 		case sameProcess:
 			continued = replaced
 		case !old.Stopping:
@@ -94,6 +94,7 @@ func (x *Exchange) Interest(e *Edge, change *meshv1.Interest) (view uint64) {
 		x.commit()
 	}
 
+	// The edge starts to register its topics under a view, which can delete its earlier interests in all groups.
 	if fanout.Begins(change) {
 		x.begin()
 		edges.Begin(e.edge, change)

@@ -136,6 +136,8 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	if s := m.GetSubscriptions(); s != nil {
 		x.audience.Routers.Change(in.id, s)
 	}
+	// Missed means that the peer has dropped deliveries for the backends here. A cut is the point in its deliveries at
+	// which a backend's subscription moves from one router to another.
 	if m.GetMissed() {
 		x.audience.Backends.Interrupt()
 	}

@@ -39,6 +39,7 @@ func (x *Exchange) Forward(in *Inbound, m *meshv1.Publish) {
 // order is the second stage: it passes r to the logs, which call deliver or notDelivered. It rejects r if the receivers
 // are congested, unless another site or an earlier owner may have accepted it, or it is one of Skein's own events.
 func (x *Exchange) order(r publish.Request) {
+	// A chain is a series of publishes to one topic. Once one has failed, the rest must not overtake its retry.
 	if x.chains.Stops(r) {
 		x.acknowledge(r, publish.Stopped())
 		return
@@ -51,6 +52,7 @@ func (x *Exchange) order(r publish.Request) {
 		admitted = x.capacity.Admits(b)
 	}
 
+	// Sent means that r was forwarded to an earlier owner, with an unknown outcome.
 	maybeAccepted := fromOtherSite || r.Sent
 	if admitted || maybeAccepted || channel.ServerOwns(b.GetEvent(), false) {
 		x.logs.Append(r)
@@ -107,9 +109,10 @@ func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
 		x.lastActive.Store(x.opts.Now().UnixNano())
 	}
 
+	// After a failure that is worth a retry, order refuses the rest of r's chain.
 	x.chains.Record(r, o, x.opts.Now)
 
-	// A failure here does not prove that an earlier owner has not delivered the message.
+	// If r was sent to an earlier owner, that router may have delivered it despite the failure here.
 	maybeAccepted := o.Uncertain || r.Sent
 	o.Uncertain = o.Error != publish.Accepted && maybeAccepted
 	if origin, ok := r.Origin.(Origin); ok {
@@ -153,6 +156,7 @@ func (x *Exchange) ForwardDone(id string, link Link, ack *meshv1.PublishAck) {
 	x.routes.Acknowledged(forward, ack)
 }
 
+// traceForward calls [Trace.Forward] if b is traced. Otherwise it returns b and no function.
 func (o *Options) traceForward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, func(publish.Outcome)) {
 	if len(b.GetTrace()) == 0 || o.Trace == nil {
 		return b, nil

@@ -20,9 +20,9 @@ type Bridge interface {
 	Receives(group int) bool
 }
 
-// notDelivered acknowledges a publish that the log has refused, or already had. The refusal of
-// a publish of another site is a gap, even if a peer forwarded it and will try again: its key
-// now counts as a repetition.
+// notDelivered acknowledges a publish that the log has refused, or already had. The refusal of a publish of another
+// site leaves a gap in the history, of which the bridge must learn. A retry by a peer would not fill it, because the
+// key is now known, and the retry is dropped as a duplicate.
 func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
 	fromOtherSite := r.GetSite() != ""
 	if x.refusals != nil && fromOtherSite && o.Error != publish.Accepted {

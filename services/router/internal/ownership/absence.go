@@ -10,8 +10,9 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// An absence ends the epochs three times: after 30 s, 2 minutes and 8 minutes. Each time covers what an absent
-// router has acknowledged until then. The times end, so that a host that never returns causes no endless refetches.
+// While routers are absent (see [Absence]), the epochs end three times, from FirstDoubt to LastDoubt: after 30 s, 2
+// minutes and 8 minutes. Each time covers what an absent router has acknowledged until then. There is no fourth time,
+// so that a host that never returns causes no endless refetches.
 const (
 	FirstDoubt   = 30 * time.Second
 	LastDoubt    = endAgeFactor * endAgeFactor * FirstDoubt
@@ -151,7 +152,8 @@ func (a *Absence) returning(c viewChange, now time.Time) bool {
 }
 
 // restarting reports whether a survivor leaves as planned, or a new router takes the place of such a survivor, and
-// every router of the view carries on the absence. The ends to come then cover the histories wherever they move.
+// every router of the view awaits the same absent routers. The ends to come then cover the histories wherever they
+// move.
 //
 // A router beyond the number of survivors, or with the id of an absent one, shows that an absent router may have
 // exited. No later end is certain to follow its last messages.
@@ -244,7 +246,7 @@ func (a *Absence) report(now time.Time) *meshv1.PeerRequest {
 	}}
 }
 
-// reportChange keeps the peers informed, because they rely on this router to carry on what it has reported.
+// reportChange keeps the peers informed, because they rely on this router to end the epochs as it has reported.
 func (a *Absence) reportChange(now time.Time) {
 	awaited := a.awaited()
 	rescheduled := a.mayServe && !a.latestLoss.Equal(a.reportedSince)
@@ -264,8 +266,8 @@ func (a *Absence) LinkUp(id string, now time.Time) {
 	}
 }
 
-// Announced reports whether a joining router may become ready. If gossip overtook its report, the peers would not
-// know that it carries on the absence, and would end their epochs.
+// Announced reports whether a joining router may become ready. If gossip overtook its report, the peers would not know
+// that it awaits the absent routers too, and would end their epochs.
 func (a *Absence) Announced(now time.Time) bool {
 	return !a.mayServe || now.Sub(a.reportedAt) >= reportTime
 }

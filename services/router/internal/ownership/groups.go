@@ -26,7 +26,7 @@ const (
 // Standing is the relation between the group of this router and the edges that know it.
 type Standing int
 
-// Standings.
+// Standings. Their order matters: those from Unbridged on are faults if they last.
 const (
 	Whole     Standing = iota // no edge serves another group, except for connected sites
 	Neighbour                 // some do, but this group's edges do not list that group: there are two fleets
@@ -51,8 +51,9 @@ func (v *Verdict) Split() bool { return v.Standing >= Unbridged && v.Lasted >= S
 // consists of the routers that have met in gossip, so a network partition does not make two.
 //
 // Routers of different groups do not know of each other, but an edge can list both in its option routers. It serves one
-// group, and sends probes to the other addresses. Groups keeps what each edge has reported on its stream or in a probe,
-// and derives a [Verdict] from all reports. docs/decisions/0028-routers-that-are-alone.md has the reasons.
+// group, and sends the other addresses probes, which name the routers that it serves. Groups keeps what each edge has
+// reported on its stream or in a probe, and derives a [Verdict] from all reports.
+// docs/decisions/0028-routers-that-are-alone.md has the reasons.
 //
 // All methods may be called concurrently. The verdict is replaced under mu, and read without it.
 type Groups struct {
@@ -156,9 +157,9 @@ func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	return w.servesOther
 }
 
-// Deters records that an edge opens a bootstrap stream, and reports whether to reject it. An edge stays with the first
-// router that responds, so a router that is outside gives the fleet a head start of [GatherTime]. An edge that finds
-// nothing else gets in after that.
+// Deters records that an edge opens a bootstrap stream, with which it asks for a view, and reports whether to reject
+// it. An edge stays with the first router that responds, so a router whose standing is [Outside] gives the fleet a head
+// start of [GatherTime]. An edge that finds nothing else gets in after that.
 func (g *Groups) Deters(edge string, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

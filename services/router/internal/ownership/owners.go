@@ -40,7 +40,8 @@ type Owners struct {
 
 	// Isolated is set while this router is cut off. It keeps its topics, but orders nothing.
 	Isolated bool
-	// Tolerated is set with Isolated while the silence is too short for others to have taken over.
+	// Tolerated is set with Isolated while the silence is too short for others to have taken over. The router still
+	// orders nothing, but publishes may wait longer. See [Isolation.Tolerated].
 	Tolerated bool
 
 	peers        publish.Peers
@@ -161,7 +162,7 @@ func (o *Owners) mayBeSuspected() bool {
 // router, even if the other direction works.
 func (o *Owners) unheard(r ring.Member) bool { return r.ID != o.Self && o.peers[r.ID].Hello == nil }
 
-// Converged reports whether this router may order all topics that it owns.
+// Converged reports whether the wait for the previous owners is over.
 func (o *Owners) Converged() bool { return len(o.earlierViews) == 0 }
 
 // Release sends a fence. When it has returned, it releases the topics that this router owned

@@ -2,7 +2,7 @@ package ownership
 
 import "slices"
 
-// Rivals returns the ids of the absent routers that may still serve clients, until this router gives them up.
+// Rivals returns the ids of the absent routers that may still serve clients, until [LastDoubt] has passed.
 func (a *Absence) Rivals() (ids []string) {
 	if !a.mayServe || a.givenUp() {
 		return nil

@@ -31,7 +31,8 @@ type Reach struct {
 // as reaching nothing.
 //
 // The router changes between two states, and waits before each change, so that a short failure moves no topic:
-//   - It may own topics until it has been behind a peer for [StandbyTime]. If it is not ready, it does not wait.
+//   - It may own topics until it has been behind, reaching less of the store than a peer, for [StandbyTime].
+//     If it is not ready, it does not wait.
 //   - It stands by until it has kept up with its peers for the pause. If no topic needs the store, or the view has no
 //     other router, it does not wait.
 type Standby struct {

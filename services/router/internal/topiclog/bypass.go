@@ -42,6 +42,7 @@ func (b *bypass) differs(p publish.Peer) bool {
 // active reports whether a peer with other rules was connected lately.
 func (b *bypass) active() bool { return !b.until.IsZero() }
 
+// tick keeps the bypass active while a peer has other rules, and empties it bypassTime later.
 func (b *bypass) tick(now time.Time) {
 	for _, p := range b.config.Peers {
 		if b.differs(p) {

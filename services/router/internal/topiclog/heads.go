@@ -50,11 +50,13 @@ func (h *heads) scopeOf(topic string) scope {
 	return allTopics
 }
 
+// outdate schedules an announcement for all topics of a group.
 func (h *heads) outdate(group int) {
 	h.extend(group, allTopics)
 	h.config.Wake()
 }
 
+// outdateTopic schedules one for a topic, and with it for the others of its scope and group.
 func (h *heads) outdateTopic(topic string) {
 	h.extend(ring.Group(topic), h.scopeOf(topic))
 	h.config.Wake()
@@ -70,6 +72,7 @@ func (h *heads) outdateAll() {
 // router has ordered that topic too. That cannot happen in a planned change. And if a router has crashed, its messages
 // survive only in a store.
 func (h *heads) reassign() {
+	// Gone is set if the only change is that one router has left the view.
 	goneWithItsLogs := h.config.Owners.Gone != "" && h.config.Store == nil
 	onlyMoved := h.config.Members.Planned() || goneWithItsLogs
 

@@ -69,6 +69,7 @@ func (in *incoming) begin(now time.Time) {
 	}
 }
 
+// stalled reports whether no part of a log has arrived for so long that the missing logs count as lost.
 func (in *incoming) stalled(now time.Time) bool {
 	return now.Sub(in.progress) >= in.config.extendWait(WaitTime)
 }

@@ -196,6 +196,7 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 
 	k := m.open(r.Topic(), limits)
 	key := pushkey.Whole(r.Publish)
+	// A new publish of another site is refused if the log already has a later one of that site.
 	if r.GetSite() != "" && !k.Has(key) {
 		if inOrder := k.sites.advance(r.Publish); !inOrder {
 			m.config.Done(r, overtaken())
@@ -203,7 +204,8 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		}
 	}
 
-	// The sender of a chain, a sequence of ordered publishes, keeps its messages and retries them.
+	// The sender of a chain, a sequence of ordered publishes, keeps its messages and retries them. So only such a
+	// publish is refused to save memory.
 	canWait := r.GetChain() != 0 && r.GetSite() == ""
 	if canWait && m.congested(k) && !k.Has(key) {
 		m.config.Done(r, publish.Outcome{
@@ -224,7 +226,7 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 	m.config.Deliver(r, b)
 }
 
-// Head implements [Log]. The head of a new log does not count as returned, because open has announced it.
+// Head implements [Log]. It returns false for a new log, because open has already announced its head.
 func (m *memory) Head(topic string, limits namespace.History) (channel.Position, bool) {
 	existed := m.get(topic) != nil
 	k := m.open(topic, limits)

@@ -158,7 +158,7 @@ func (o *outgoing) send(l *movingLog, owner string) {
 		return
 	}
 
-	// The new owner would not know that the cursors of this log must end.
+	// If [Logs.Doubt] has made a new epoch due, it begins now, because the new owner would not know of that.
 	if o.config.limits(l.topic) != nil && o.memory.needsRenewal(l.keptLog) {
 		l.Log = o.memory.renew(l.topic, l.Log)
 		l.cursorEnds = o.memory.cursorEnds
@@ -201,6 +201,7 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 		o.queries[from] = q
 	}
 
+	// A note confirms a part of a large log, or requests one log ahead of the others, regardless of the window.
 	for _, note := range m.GetHistoryNotes() {
 		l := o.get(note.GetTopic())
 		switch {

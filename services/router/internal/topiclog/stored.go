@@ -132,13 +132,15 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 // Reassign implements [Log].
 func (s *stored) Reassign() {
 	view, self := s.config.Owners.Ring, s.config.Owners.Self
+	// After an unplanned change, other routers may have appended to the topics of this one.
 	if !s.config.Members.Planned() {
 		s.writers.Interrupt()
 	}
 	s.compareWriters(s.config.Now())
 	s.config.Store.Failover.Forget(func(topic string) bool { return view.Owner(topic) != self })
 
-	// The report for a topic that has moved cannot wait: this router may stop before the store works again.
+	// The subscribers of a topic that has moved must learn now of a failed append that may have added messages: this
+	// router may stop before the store works again.
 	s.each(func(work *topicWork) {
 		if view.Owner(work.topic) != self {
 			s.reportUncertainAppend(work)
@@ -182,6 +184,7 @@ func (s *stored) Tick(now time.Time) {
 	if s.heads.pending() {
 		return
 	}
+	// Reread is true while an unknown router registers as a writer in the store, and once more afterwards.
 	contested := s.writers.Reread(now)
 	if contested || s.othersAppend(now) {
 		s.reread = now

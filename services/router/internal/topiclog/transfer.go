@@ -47,7 +47,8 @@ type Transfer struct {
 	in     *incoming
 	out    *outgoing
 
-	// cursorEnds was the value of memory.cursorEnds when this router began to wait for logs.
+	// cursorEnds was the value of memory.cursorEnds when this router began to wait for logs. If they differ,
+	// [Logs.Doubt] was called since, and each log that arrives needs a new epoch.
 	cursorEnds uint32
 }
 
@@ -95,6 +96,7 @@ func (t *Transfer) confirmNoLog(topic string) bool {
 	return t.out.get(topic) == nil && t.in.confirmNoLog(topic)
 }
 
+// handle receives the logs in a peer's message and responds to them. Then both sides take their queries and responses.
 func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 	var responses []*meshv1.HistoryResponse
 	for _, part := range m.GetHistories() {
@@ -128,7 +130,8 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
 			t.out.lost++
-			// A router that was cut off may return with another log of this topic.
+			// A router that was cut off may return with another log of this topic. Reporting the topic as if it had a
+			// new message makes a router with other rules discard that log.
 			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic})
 		}
 		return accepted
