@@ -39,8 +39,9 @@ const (
 	maxResend   = 250 * time.Millisecond
 )
 
-// send makes the attempts of a call, so that a restart of the backend loses no push. The time without a
-// connection counts as a wait, and each attempt has the whole timeout.
+// send makes the attempts of a call. A push that finds no connection is sent again, so that a restart of the backend
+// does not lose it. That ends at ticket.Latest, the deadline of its wait in the queue. Each attempt has the whole
+// timeout.
 func (f *flight) send(ctx context.Context, attempt func(context.Context) error) error {
 	backoff := wait.Backoff{First: firstResend, Max: maxResend, Shorter: 0.5}
 	for {

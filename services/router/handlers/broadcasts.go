@@ -21,7 +21,7 @@ import (
 type origin struct {
 	caller    *handlerv1.Caller
 	sender    cluster.ConnectionID
-	scopedKey string // empty if the push has no key
+	scopedKey string // the push's idempotency key with its scope, from the edge; empty if it has none
 	content   string // distinguishes different pushes with that key
 
 	once *publishedOnce // nil if the push has no key
@@ -60,13 +60,13 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
 		earlier[m.GetTopic()]++
-		if !from.once.claim(m.GetTopic(), key) {
+		if !from.once.claim(m.GetTopic(), key) { // an earlier call for this push has published it
 			outcomes <- publishOutcome{}
 			continue
 		}
 
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
-		keys.Stored = from.once
+		keys.Stored = from.once // learns the position in the history, for the traces of retries
 		counted := p.countBroadcast(ctx, from.caller, m.GetTopic())
 		p.publish(ctx, m, keys, func(owner string, err error) {
 			counted(err)

@@ -37,7 +37,8 @@ type responseRules[Req, Resp any] struct {
 // method is a method of [client].
 type method[Req, Resp any] = func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error)
 
-// forward is [callBackend], unless the router stops.
+// forward runs [callBackend] inside the gate, so that a stopping router waits for the call. If the router is stopping
+// already, it returns ErrStopping.
 func forward[Req, Resp any](
 	ctx context.Context, c call, req *Req, invoke method[Req, Resp], rules responseRules[Req, Resp],
 ) (*Resp, error) {
@@ -78,6 +79,8 @@ func callBackend[Req, Resp any](
 		ticket = c.newTicket(ctx)
 	}
 
+	// decided is nil if the call may be sent at once. Otherwise the call is queued or refused, and await learns the
+	// result.
 	decided := b.queue.submit(ticket)
 	if decided != nil {
 		// Edges before 0.4.0 cancel a leave after the timeout of its namespace, but the backend still needs it.

@@ -2,7 +2,7 @@ package handlers
 
 import "github.com/skein-mesh/skein/pkg/tlsfiles"
 
-// Certificates describes the files with the authorities of backends.
+// Certificates reports when the certificates in the TLS files for backends expire.
 func (p *Proxy) Certificates() []tlsfiles.Expiry {
 	if p.certificates == nil {
 		return nil

@@ -14,6 +14,19 @@
 // A call begins in [Proxy.Serve], which selects its route (routes.go). It waits for the scheduler (call.go), is sent
 // (attempts.go), and has its response validated (check.go). The broadcasts of a push are then published (push.go).
 // A slow call may stay open after its timeout (overtime.go), and the retries of a push share its result (retry.go).
+//
+// Terms:
+//
+//   - A target is the configured address of a handler, and a backend is the application behind it.
+//   - A ticket describes a call to the scheduler. A slot is the scheduler's permission to have it in flight.
+//   - A late call has passed its timeout. Overtime is the extra time for which it may stay open.
+//   - An entry is a join or a connect.
+//   - A push with a key (an idempotency key) is retried by its client. A plain push has no key, and is not retried.
+//   - A copy is a call for a push with a key that begins while another call for that push is open.
+//   - A receipt tells the edge how publishing went, and names the owners: the routers that ordered the broadcasts.
+//   - The gate counts the running calls, and refuses new ones once the router stops (stop.go).
+//   - A move is a planned reconnect of a client to another edge, which repeats its connect and its joins.
+//   - A finding is a problem that the command skein doctor shows to operators.
 package handlers
 
 import (

@@ -55,7 +55,8 @@ type keyedPush struct {
 	calls schedule.Message
 	// last is the result that is kept for the next retry, if any. A failure never replaces a success.
 	last pushResult
-	// awaited is set once a result was kept because its call was late, or ran beside another one.
+	// awaited is set once a result was kept because its call stayed open, or ran beside another one. The client
+	// probably still lacks that result, so the push counts against keyedPushes.bytes, and not spareBytes.
 	awaited bool
 	// unanswered is set once a call has ended without a response. settled is set once the push has a final result, or
 	// was counted as lost. While it is unanswered and not settled, only a retry can bring its broadcasts, and
@@ -100,7 +101,7 @@ func (ps *keyedPushes) depart(p *keyedPush) (forgotten, needsRetry bool) {
 		return false, false
 	}
 
-	hadResult := p.last.caller != nil
+	hadResult := p.last.caller != nil // only the empty result has no caller
 	needsRetry = p.unanswered && !p.settled
 	ps.remember(p)
 	if ps.byKey[p.key] != p {

@@ -22,7 +22,7 @@ import (
 // between, the value belongs to the [flight].
 type overtime struct {
 	onTimeout func(error) // receives the error for the edge if the call stays open
-	entry     *entry      // nil for a push
+	entry     *entry      // counts a late join or connect against its client; nil for a push
 
 	// The call of a push has its own context, which outlives the edge's. A push with a key also has the ticket that
 	// the scheduler has permitted. isCopy is set if another call of the same push was open at that time.
@@ -86,39 +86,41 @@ var errNoResponse = status.Error(codes.DeadlineExceeded, "no response in time")
 
 // outlast runs at the timeout, and blocks for as long as the call may stay open. progress is nil for a gRPC backend.
 func (f *flight) outlast(ctx context.Context, progress *webhook.Progress) {
-	// An open join or connect holds back the retries of its client. If the whole backend hangs, no client is to blame,
-	// and each must get in as soon as it recovers.
+	// While a client has too many late joins or connects, its further ones are refused. So such a call stays open only
+	// if it was overtaken: the backend has answered a later call in time, and therefore works. If the whole backend
+	// hangs, no client is to blame, and each must get in as soon as it recovers.
 	if e := f.overtime.entry; e != nil {
 		if !f.backend.queue.overtaken(f.ticket) {
 			return
 		}
-		if !e.tryStayOpen() {
+		if !e.tryStayOpen() { // the client cannot be identified, or too many entries are late
 			return
 		}
 	}
 
 	// Each late call keeps a file descriptor, so there may be only as many late calls as spare descriptors.
 	closed := f.backend.queue.outlast(f.ticket, f.backends.deps.Limiter.Spare())
-	if closed == nil {
+	if closed == nil { // the scheduler allows no overtime
 		return
 	}
 
 	// The call gives up its slot, and the edge stops waiting, so that neither is blocked by the overtime.
 	err := errNoResponse
 	if progress != nil {
-		err = progress.Detach()
+		err = progress.Detach() // frees its share of the HTTP connection limit, and returns a timeout error
 	}
 	err = f.end(ctx, err)
 	f.stayedOpen = true
 	f.overtime.stayedOpen = true
 	f.overtime.onTimeout(err)
 
+	// A call in overtime does not count for [Proxy.Busy].
 	f.gate.late.Add(1)
 	defer f.gate.late.Add(-1)
 	select {
 	case <-ctx.Done():
 	case <-f.gate.stopping:
-	case <-closed:
+	case <-closed: // the scheduler has ended the overtime early
 	case <-time.After(f.ticket.Overtime):
 	}
 }

@@ -51,7 +51,8 @@ func (c call) push(
 		result = c.pushWithKey(ctx, req, from)
 	}
 
-	// The edge holds the reply until it has this delivery, so that the reply cannot overtake the broadcasts.
+	// Delivery is the position of the latest delivery that this router has queued for the sender's edge. The edge holds
+	// the reply until it has received that one, so that the reply cannot overtake the broadcasts.
 	if len(result.receipt.Owners) > 0 && c.delivery != nil {
 		result.receipt.Delivery = c.delivery(sender.Edge)
 	}

@@ -53,8 +53,9 @@ func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Dura
 	return retryAfter
 }
 
-// outlast requests that a call stays open after its timeout, as one of at most so many late calls. It returns nil if
-// the scheduler refuses, or else the verdict that closes the call. In that case, call ended as well as done.
+// outlast asks the scheduler to keep a call open after its timeout. most caps the number of late calls. It returns nil
+// if the scheduler refuses, or else a channel that receives when the call must be closed. The caller must call done in
+// both cases, and also ended if the call has stayed open.
 func (q *queue) outlast(c *schedule.Call, most int) (closed verdict) {
 	q.step(func(now time.Time) {
 		if q.scheduler.Outlast(now, c, most) {

@@ -43,6 +43,7 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 		o := &overtime{ticket: c.newTicket(ctx)}
 		result, callEnded := c.keyed.next(ctx, p, b.queue, req.GetCaller(), o)
 
+		// next creates o.ctx, the context for the call, only if the scheduler has permitted one.
 		permitted := o.ctx != nil
 		if permitted {
 			o.onTimeout = c.failEarly(ctx)
@@ -57,7 +58,7 @@ func (c call) pushWithKey(ctx context.Context, req *handlerv1.PushRequest, from 
 			continue
 		}
 
-		if callEnded == nil {
+		if callEnded == nil { // next has found the result of an earlier call
 			return result
 		}
 
@@ -130,6 +131,8 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 
+	// Tell the scheduler how the call has ended. A result is temporary if the client retries after it, as after a
+	// timeout. Any other result is final: a success, or a failure such as a rejection.
 	outcome := schedule.Answered
 	if result.temporary() && o.late {
 		outcome = schedule.TimedOut
@@ -139,8 +142,10 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	q.finished(&p.calls, o.ticket, outcome, callstream.RetryAfter(result.err))
 	p.unanswered = p.unanswered || o.unanswered
 
-	// The failure of a copy proves nothing. The first call may have caused it, for example at a unique index, or the
-	// copy may share that call's late crash.
+	// Decide whether this result settles the push, which means that it is the client's final answer. A success always
+	// does. A final failure does too, unless a success is kept already, or the call was a copy. The failure of a copy
+	// proves nothing: the first call may have caused it, for example at a unique index, or the copy may share that
+	// call's late crash.
 	succeeded := result.succeeded()
 	finalFailure := !result.temporary() && !succeeded
 	ignored := finalFailure && o.isCopy
@@ -148,8 +153,9 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 	settles := succeeded || failureCounts
 	p.settled = p.settled || settles
 
-	// A kept result saves the retry a second call. An edge also retries if it gives up just before a success arrives,
-	// which is likely if the call was nearly late, or if the request has spent some of its time waiting.
+	// Keep the result in p.last if another request may ask for it, which saves a second call. One is expected if the
+	// edge has already received a timeout, or another call is still open. An edge also retries if it gives up just
+	// before a success arrives, which is likely if the call was nearly late, or was a retry that may have had to wait.
 	retryExpected := o.stayedOpen || p.calls.Open > 0
 	mayMissEdge := o.nearlyLate || o.ticket.Retry()
 	switch {
@@ -160,6 +166,7 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 		p.last = result
 	}
 
+	// Cancel the copy's context if the copy itself has ended, or if a success has made it needless.
 	copyIsOver := o.isCopy || succeeded
 	if copyIsOver && p.abortCopy != nil {
 		p.abortCopy()
@@ -169,7 +176,9 @@ func (ps *keyedPushes) end(p *keyedPush, q *queue, o *overtime, result pushResul
 		p.callEnded = nil
 	}
 
-	// If the call has stayed open, the edge has had its answer at the timeout.
+	// The request is over after a success, or if the call has stayed open, because the edge then had its answer at the
+	// timeout. After a failure, it goes on if an open call, a kept result or a new call after an ignored failure may
+	// answer it instead.
 	if o.stayedOpen || succeeded {
 		return true
 	}

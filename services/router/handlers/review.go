@@ -55,7 +55,7 @@ func mistakeInBody(kind *callstream.Kind, body []byte) *mistake {
 	switch {
 	case !isBlank(broadcasts), !isBlank(pushes):
 		return ignoredMessages
-	case !kind.Durable:
+	case !kind.Durable: // only events are sent again after a failure, so a refusal matters only for them
 		return nil
 	case hasRefusal(body), hasRefusal(reply):
 		return refusedEvents

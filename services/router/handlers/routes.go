@@ -32,7 +32,7 @@ type Routes struct {
 	settings namespace.Settings
 	topics   *namespace.Set
 	patterns map[string]bool     // of the namespaces
-	uses     map[string][]string // by target
+	uses     map[string][]string // what each configured target serves; see [Config.uses]
 	requests webhook.Settings
 	limits   schedule.Limits
 	metadata map[string]string // the headers for gRPC

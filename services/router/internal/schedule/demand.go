@@ -41,7 +41,8 @@ func (d *demand) steady() float64 {
 // idle reports whether no call takes a place, waits at the router, or is expected back after a refusal.
 func (d *demand) idle() bool { return d.load+d.waiting+d.deferred == 0 }
 
-// backlog reports whether calls wait for longer than one call takes.
+// backlog reports whether more calls wait or are deferred than the backend has now. The last of them then waits for
+// longer than one call takes.
 func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 
 // arrive counts a new call.

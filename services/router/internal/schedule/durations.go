@@ -36,7 +36,7 @@ type kind struct {
 	baseline time.Duration // how long a sample takes without a queue; 0 if that is unknown
 	reached  time.Time     // when the latest of the answered calls was sent
 	previous time.Duration // the duration of the latest call that was not overtaken
-	answers  answers
+	answers  answers       // for starvation.go, which judges whether late calls block this kind
 
 	// These fields begin anew in each round.
 	samples mean[time.Duration]

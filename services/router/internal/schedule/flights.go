@@ -21,7 +21,8 @@ type flight struct {
 	hangs   *list.Element // its entry in flights.hanging, or nil
 }
 
-// batch has calls that were sent together, so that each of them can have met any of their loads.
+// batch has calls that were sent within batchTime. They can reach the backend in any order, so their mean load is the
+// best estimate of the load that each has met.
 type batch struct {
 	began time.Time
 	load  mean[float64]

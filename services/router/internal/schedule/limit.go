@@ -63,7 +63,7 @@ type limit struct {
 	now, entered, resumed time.Time
 }
 
-// overload has what is forgotten when the state returns to open.
+// overload is what the limit knows about the current overload. It is reset when the state returns to open.
 type overload struct {
 	neededAt       time.Time // when the limit last held calls back, or was open
 	settled        float64   // the limit after the latest measurement or stall; 0 before the first one
@@ -163,8 +163,8 @@ func (l *limit) periodBegan(elapsed time.Duration) bool {
 	return l.now.Truncate(l.period()).After(l.now.Add(-elapsed))
 }
 
-// checkHoldsCalls reports whether calls wait for a check. It must then reach its result, although they
-// are too few for a backlog.
+// checkHoldsCalls reports whether calls wait at the router during the state checking. That state must then last until
+// it has a result, even if these calls are too few for a backlog.
 func (l *limit) checkHoldsCalls() bool { return l.state == checking && l.waiting > 0 }
 
 // period returns the time between two measurements. They begin at its multiples on the wall clock, so

@@ -49,7 +49,7 @@ func (t *trend) rate() float64 {
 func (l *limit) maxRate(timeout time.Duration) float64 {
 	presentRate := l.calls / l.typical.value.Seconds()
 	switch {
-	case l.timedOut:
+	case l.timedOut: // the backend has stalled during this overload, so expect no more than the limit yields
 		return presentRate
 	case l.slowerThanUsualDemand():
 		return l.trend.rate()
@@ -62,23 +62,27 @@ func (l *limit) maxRate(timeout time.Duration) float64 {
 	}
 }
 
-// slowerThanUsualDemand reports whether the backend cannot even serve the usual rate of live calls. The trend shows
-// that only after calls have passed the limit for two round trips.
+// slowerThanUsualDemand reports whether the backend cannot even serve the usual rate of live calls. The limit hides
+// what the backend could do, so the trend counts only two round trips after overranAt, when live calls began to be sent
+// beyond the limit.
 func (l *limit) slowerThanUsualDemand() bool {
 	rateIsKnown := l.queueConfirmed && l.trend.rises() && l.now.Sub(l.overranAt) > 2*l.typical.value
 	return rateIsKnown && l.trend.rate() < l.liveFlow.usual
 }
 
-// flooded reports whether live calls have passed the limit for so long that any burst that fits would be over.
+// flooded reports whether live calls still surge, and queue in the backend, a whole timeout after they began to be sent
+// beyond the limit. A burst that the backend can serve in time would be over by then.
 func (l *limit) flooded(timeout time.Duration) bool {
 	return l.liveFlow.surge() && l.queueConfirmed && l.now.Sub(l.overranAt) > timeout
 }
 
-// noteOverrun records that a live call can wait no longer. It begins to shed live calls if the backend could not
-// serve the demand within a timeout, even without a limit.
+// noteOverrun records that a live call can wait no longer. Such a call is normally sent beyond the limit. But if the
+// backend could not serve the demand within a timeout even without a limit, shedding begins: such calls are refused.
 func (l *limit) noteOverrun(timeout time.Duration) {
 	l.overranAt = cmp.Or(l.overranAt, l.now)
 	if !l.sheds {
+		// The demand is the calls at the backend (load), those in the router's queue (waiting), the refused callers
+		// that will return (deferred), and the calls that still wait at an edge (behind).
 		unserved := l.load + l.waiting + l.deferred + l.behind
 		l.sheds = float64(unserved) > l.maxRate(timeout)*timeout.Seconds()
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// reportPoolFor is as long as doctor shows other past events.
+// reportPoolFor is how long skein doctor shows an estimate. It shows other past events for the same time.
 const reportPoolFor = 10 * time.Minute
 
 // pool estimates how many workers a backend has, so that doctor can suggest a limit. No decision depends on it.

@@ -11,7 +11,8 @@ import (
 // that is full or down.
 //
 // Refusals of changing callers form a series while they are at most maxSilence apart. A series counts as a sign of
-// overload until it proves selective, and from then on no place rests.
+// overload until it proves selective, which means that the backend refuses certain callers whatever its load. No place
+// rests for the remainder of such a series.
 type rests struct {
 	ends []time.Time // when each resting place becomes usable again, the earliest first
 

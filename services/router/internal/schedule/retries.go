@@ -169,6 +169,7 @@ func (s *Scheduler) claimRole(now time.Time, m *Message, c *Call) role {
 	if m.Open == 0 {
 		// Messages that are blocked for good could keep the room, so the others exceed it one by one after a long wait.
 		waitedLong := recovered && late.reserved == 0 && now.Sub(m.changed) > Overtime
+		// Both cases suggest a free worker: the backend has answered others during the latest call, or since then.
 		hasEvidence := m.slow || waitedLong
 		exceedsRoom := hasEvidence && late.mayExceedRoom(now, losesWork)
 		gotRoom := late.forTurn.take(now, m, late.room-late.count())

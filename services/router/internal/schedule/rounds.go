@@ -122,8 +122,8 @@ func (l *limit) workSlowed() bool {
 	return l.round.stretch() > 2 && l.round.workers() < l.last.workers()/2
 }
 
-// bypassed reports whether live calls have passed the limit of a measurement. Their queue must not
-// become the baseline.
+// bypassed reports whether so many live calls were sent beyond the reduced limit that the backend still had a queue.
+// The measurement must then be repeated, or the wait in that queue would become part of the baselines.
 func (l *limit) bypassed() bool {
 	return l.queueConfirmed && l.round.load.value > 2*l.reduced && l.round.stretch() > queuedStretch
 }

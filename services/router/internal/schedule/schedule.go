@@ -2,6 +2,30 @@
 // It has no clock, lock or I/O: the caller reports events with their time, and then carries out
 // the result of [Scheduler.Decide].
 //
+// Terms:
+//
+//   - A live call is a push without an idempotency key, also called a plain push. Nobody retries it after a refusal.
+//   - A message is a push with such a key. Its client retries it, so it can cause several calls.
+//   - A place is one of the concurrent calls that the backend is thought to cope with. The limit is the learned number
+//     of places, and the load is the number of calls that take one.
+//   - A scout is a call beyond the limit, which tests whether a silent backend still responds.
+//   - A baseline is how long a kind of call takes if it meets no queue inside the backend.
+//   - A round is the set of responses on which one decision about the limit is based.
+//   - A surge is an arrival of calls at more than twice their usual rate.
+//   - A deferred caller was refused and told when to retry, and that time has not passed.
+//   - A call is overtaken once the backend has answered, in time, a call that was sent after it.
+//   - A late call stays open after its timeout, for an extra time called overtime. The room is the number of late calls
+//     that the backend is thought to have spare workers for.
+//   - A turn is a retry of a message that reserves a part of that room. A trial is a retry that reserves none, because
+//     it may succeed quickly.
+//   - A move is a planned reconnect of a client to another edge, which repeats its connect and its joins.
+//
+// The limit is in one of five states: open (no queue is known in the backend), checking and measuring (fewer calls are
+// sent, to find a queue and then the baselines), limited (the queue is kept short), and stalled (only scouts are sent,
+// after a timeout).
+//
+// Files:
+//
 //	limit.go      the states, and how many calls each of them allows
 //	rounds.go     what each state decides after a round of responses
 //	demand.go     whether there are more calls than usual
@@ -49,9 +73,9 @@ type Call struct {
 	Bytes   int
 	Live    bool          // nobody repeats it after a refusal
 	Behind  int           // calls that still wait at its edge
-	Latest  time.Time     // when its wait ends
+	Latest  time.Time     // the deadline of its wait in the queue; it is then sent or refused
 	Timeout time.Duration // begins when it is sent
-	Owner   any           // for the caller
+	Owner   any           // the caller's own data, which the scheduler never reads
 
 	Overtime time.Duration // for which it may stay open after its timeout
 	Channel  Channel       // of a push
@@ -201,6 +225,8 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 	s.advance(now)
 
 	f := &c.flight
+	// A call has hung if it lost its place because much later calls were answered first. An abandoned call lingers: it
+	// keeps its place, because the backend probably still works on it.
 	hung := f.place == nil
 	lingers := outcome == Abandoned && s.flights.load() < s.limits.Calls
 	s.flights.end(c, lingers)
