@@ -23,8 +23,7 @@ import (
 // step always completes its last bucket.
 const stepTopics = 1000
 
-// buckets is the number of parts of the topics. An announcement continues with the next
-// bucket.
+// buckets is the number of parts of a [topicSet]. Each stream remembers which part it announces next.
 const buckets = 1024
 
 // topicSet is a set of topics, divided into buckets by hash. A topic never changes its bucket, so an announcement can

@@ -17,8 +17,8 @@ import (
 // A new stream puts all barriers of its router into the last state. Barriers are guarded by the core's mu.
 type barrier struct {
 	stream *routerStream // that it waits for; nil before the router has one
-	seq    uint64        // of the step; 0 without one
-	number uint64        // of the last delivery, if there is no step
+	seq    uint64        // of the empty interest step; 0 if none was sent
+	number uint64        // of the delivery that it waits for while seq is 0
 	since  time.Time
 	done   func()
 }

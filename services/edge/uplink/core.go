@@ -52,7 +52,7 @@ type core struct {
 	inboxes  map[string]*inbox          // by router id
 	replaced map[string]*inbox          // the inboxes of routers that have restarted, until the next sweep
 	streams  map[string]*routerStream   // the attached streams without bootstrap streams, by router id
-	outside  map[ring.Member]bool       // routers of another group, see [core.voters]
+	outside  map[ring.Member]bool       // true for routers of another group that have no vote; see [core.voters]
 
 	adopted      view        // decides which router owns a topic
 	earlierViews []ring.Ring // the views before it, until all announcements are complete
@@ -227,7 +227,8 @@ func (c *core) confirmJoins(stream *routerStream, fx *effects) {
 // arrived that are not read yet.
 const longestPause = 10 * SweepInterval
 
-// sweep handles all timeouts. It is called every [SweepInterval], and before the end of a stream is judged.
+// sweep handles all timeouts. It is called every [SweepInterval], and also when an attached stream ends, so that a
+// pause of this process is known before the edge decides whether messages are lost.
 func (c *core) sweep(now time.Time, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

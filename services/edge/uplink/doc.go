@@ -5,6 +5,21 @@
 // the owner of their topic. After a change of the view, it registers only the topics that
 // have a new owner. Messages from the routers go to the hub of the edge.
 //
+// # Terms
+//
+//   - An interest tells a router that this edge has subscribers of a topic. A step is one numbered message that adds
+//     or removes interests. An announcement is the series of steps after a new stream or view.
+//   - A delivery is a broadcast that a router sends to this edge. The router numbers its deliveries within a session,
+//     which can span several streams.
+//   - A seed is an address from the option routers. A bootstrap stream goes to a seed, only to learn a view. A regular
+//     stream goes to a router from a view, and carries the traffic. Either is attached from its first view to its end.
+//   - An incarnation identifies one process of a router. The edge remembers each process in an inbox. Its tenure is
+//     the time in which it may order messages for this edge, which can outlast its streams.
+//   - A group is a set of routers that know each other through gossip. The edge serves one group, but a wrong seed can
+//     lead to another. A finding reports such a problem to operators.
+//   - A sweep is the periodic check of all timeouts.
+//   - The guard holds back joins and publishes while a new edge may lack the access rules of its fleet.
+//
 // # Parts
 //
 // The type core makes all decisions: who owns a topic, which interests a router receives,
@@ -20,7 +35,7 @@
 // If a stream breaks, all publishes fail that the router may have received, unless a history
 // can recognize a retry by its key.
 //
-// A router acknowledges a publish behind its delivery. [Uplink.FlushUntil] gives the same order to
+// A router sends the delivery of a publish before its acknowledgement. [Uplink.FlushUntil] gives the same order to
 // broadcasts that a router has published for a handler.
 //
 // # Lost messages

@@ -16,7 +16,7 @@ import (
 //
 // Once the edge has served clients, the guard never blocks again. The core's mu protects all fields.
 type guard struct {
-	builtIn   bool // the edge has the built-in namespaces
+	builtIn   bool // the edge runs with the default namespaces instead of its own
 	hasServed bool // it has been ready
 	blocking  bool // joins and publishes wait
 
@@ -40,7 +40,7 @@ func (u *Uplink) SetBuiltIn(builtIn bool) {
 	g := &u.core.guard
 	g.builtIn = builtIn
 	if builtIn && !g.hasServed {
-		g.blocking = true // only watchGuard clears it, because that has effects
+		g.blocking = true // only watchGuard clears it, because it must also resume or fail what waits
 	}
 }
 
@@ -55,7 +55,8 @@ func (u *Uplink) Conflict() Conflict {
 	return Conflict{Router: g.router, Rule: g.rule, Held: g.keepsUnready()}
 }
 
-// handleRestriction stores what the stream's router has reported. It follows the hello, and precedes the view.
+// handleRestriction stores a rule of the stream's router that the built-in namespaces lack, or "" if it has none. The
+// router first reports this between its hello and its view.
 func (c *core) handleRestriction(stream *routerStream, rule string, fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -145,7 +145,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	stream.calls.wait()
 
 	if l.id == "" && status.Code(err) == codes.Aborted {
-		return pump.ErrReplaced // by the stream of the link with the id of this router
+		return pump.ErrReplaced // a regular stream to the same router has taken over
 	}
 	return err
 }
@@ -197,7 +197,8 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		c.handleDelivered(r.stream, r.next, &r.fx)
 	}
 
-	// Acknowledgements and the fence come after the deliveries, because they imply that the hub has those.
+	// Acknowledgements and the fence come after the deliveries, because they imply that the hub has those. A fence is a
+	// number that the edge returns to show that it has processed all earlier messages of the router.
 	if acks := m.GetAcks(); len(acks) > 0 {
 		c.handleAcks(r.stream, acks, &r.fx)
 	}

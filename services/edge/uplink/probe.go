@@ -22,13 +22,14 @@ import (
 )
 
 // An edge attaches only to the routers in its views, so it would never notice a router at one of its seeds that is
-// not in their gossip. It probes such seeds instead. The routers draw the conclusions (docs/decisions/0028).
+// not in their gossip. It probes such seeds instead. A probe names the routers that the edge serves, so that its
+// receiver can tell whether it is outside the fleet (docs/decisions/0028).
 
 const (
-	// probeInterval applies to vacant addresses and to other groups. A router that starts alone must get a probe
-	// within the 1.5 s before it serves.
+	// probeInterval is the time between probes of an address with no server, or with a router of another group. A
+	// router that starts alone must get a probe within the 1.5 s before it serves.
 	probeInterval = 750 * time.Millisecond
-	// aliasInterval applies to an address that has led to the edge's own routers, or to a connected site.
+	// aliasInterval is that time for an address that has led to the edge's own routers, or to a connected site.
 	aliasInterval = 3 * time.Second
 	// leadTime is how long the edge probes a router to which an address has led. A load balancer rarely picks
 	// the same router again, and never after it was corrected.
@@ -110,7 +111,7 @@ func (p *prober) reconcile(ctx context.Context) {
 	request.Stranded = stranded != nil
 	p.report(ctx, found, stranded)
 
-	// The edge's own routers need to know that it lists both groups.
+	// After finding another group, the edge probes its own routers too, so that they learn of that group.
 	if len(request.GetReaches()) > 0 {
 		wanted = append(wanted, own...)
 	}

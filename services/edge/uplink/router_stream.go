@@ -47,7 +47,7 @@ type routerStream struct {
 
 	lastStep       uint64 // seq of the last interest step
 	nextBucket     int    // index of the next bucket of topics to announce
-	keepsInterests bool   // the router can keep the entries of this edge when the view changes
+	keepsInterests bool   // the router can keep the interests of this edge when the view changes
 	incremental    bool   // the announcement has only the topics whose owner has changed
 	announcedStep  uint64 // last step of the latest announcement; 0 while it is incomplete
 	ackedStep      uint64 // last step that the router acknowledged
@@ -75,7 +75,7 @@ type item struct {
 	interest *meshv1.Interest
 	publish  *publish
 	response *meshv1.EdgeResponse
-	fenced   uint64 // a fence that the edge returns to the router
+	fenced   uint64 // a number from the router, returned to show that its earlier messages are processed
 	size     int    // approximate encoded size
 }
 

@@ -55,7 +55,7 @@ type tenure struct {
 	// These fields describe the time since the last stream ended.
 	ended     time.Time
 	waited    time.Duration // since then, without the pauses of this process
-	ring      ring.Ring     // of its last view on that stream
+	ring      ring.Ring     // the owners in the router's last view on that stream
 	remainder remainder
 	exiting   bool // other routers have listed it as leaving, or its port is closed
 }
@@ -153,7 +153,7 @@ func (c *core) interruptTenure(stream *routerStream, fx *effects) {
 
 // remainderOf estimates what the router still had for this edge when the stream ended.
 func (c *core) remainderOf(stream *routerStream) remainder {
-	// A router that has lost others orders their topics, too.
+	// If the router's view lacks some of the edge's owners, it has taken over their topics and may still be running.
 	separated := slices.ContainsFunc(c.adopted.ring.Members(), func(m ring.Member) bool {
 		return m.ID != stream.id && !stream.view.ring.Has(m.ID)
 	})

@@ -58,7 +58,7 @@ type traits uint8
 const (
 	anonymous traits = 1 << iota // the join_ref was null
 	private                      // see [Options]
-	rejoined                     // see rejoin.go
+	rejoined                     // the client has recently left the topic; see rejoin.go
 )
 
 // extra is the state that plain channels do not need. It is separate to keep them small. A channel always has it if
@@ -145,7 +145,7 @@ func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
 	}
 }
 
-// caller describes a channel with extra for its handler.
+// caller describes the channel for its handler. c.extra must not be nil.
 func (c *Channel) caller(s *step) Caller {
 	who := s.who()
 	token := c.trustedToken(s)

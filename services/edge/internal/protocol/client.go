@@ -21,10 +21,10 @@ type Settings struct {
 	Limits     Limits
 	Connect    Connect
 	Volatile   *rights.Volatile
-	Claims     *steps.Claims // only read; may be nil
+	Claims     *steps.Claims // which needed claims clients have had so far; only read, and may be nil
 	Start      time.Time     // not after the time of any step
 
-	Strict           bool // see [rights.Rules.Loose]
+	Strict           bool // a login that names no topics cannot replace a token; see [rights.Rules.Loose]
 	Tokens           bool // the edge can verify tokens
 	Presence         bool // the edge has presence lists
 	Traced           bool // the edge records spans
@@ -94,7 +94,7 @@ type identity struct {
 	login   *rights.Login // applies to every token of the socket and its channels
 
 	connectToken *rights.Token // The right to be connected rests on this token; see [Connect].
-	unchecked    string        // see [Hello]
+	unchecked    string        // the token that the client connected with, while the edge has no keys for it
 
 	expected *rights.Expectation
 
@@ -118,7 +118,7 @@ type Hello struct {
 
 	Login *rights.Login // from the handler's Connect; if it has an end, the client needs a first [Tick]
 
-	Expected *rights.Expectation // of the client; if it has one, it needs a first [Greet]
+	Expected *rights.Expectation // which user the client expects to be; if set, the first event must be [Greet]
 }
 
 // NewClient returns the state of a new connection.

@@ -55,7 +55,8 @@ func (s *step) watchSocket() {
 	}
 
 	if !s.gone() && s.reachedOrWake(s.who().login.Ends()) {
-		// A cookie arrives only with a handshake. The client usually has a newer one, so it stays online as in a move.
+		// The login has ended, and only a new handshake can bring a newer cookie. The client usually has one, so this
+		// counts as a move, which keeps its user online.
 		Move{}.apply(s)
 		s.do(Close{wsframe.CodeRestart, rights.ErrDecisionExpired.Error()})
 	}

@@ -41,7 +41,7 @@ type (
 		Code   wsframe.Code
 		Reason string
 	}
-	// Finished is the last effect of a closed connection that matters.
+	// Finished reports, once, that the connection has closed and none of its messages is pending.
 	Finished struct{}
 )
 
@@ -67,11 +67,11 @@ type (
 		Start  channel.Position
 		Result Opened // belongs to the executor
 	}
-	// CatchUp passes a page, which may be nil, to the gate.
+	// CatchUp lets the gate send what the client has missed, from its buffer and from Page, which may be nil.
 	CatchUp struct {
 		Channel *Channel
 		Page    *hub.Page
-		Marked  []wsframe.Frame // in place of the first frames of the page
+		Marked  []wsframe.Frame // replace the first frames of the page, to say that they are replayed
 		Shed    bool            // the gate must not keep what the client does not take now
 	}
 	// Announce lets the gate send the client's cursor.

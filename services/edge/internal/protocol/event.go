@@ -15,7 +15,7 @@ type (
 	// Frame is a message. Its payload is valid only during the step.
 	Frame struct {
 		phx.Message
-		Known string // a copy of the topic that other channels share; may be empty
+		Known string // the topic as other channels store it, which saves a new channel its own copy; may be empty
 	}
 	// Control is a frame without a message, such as a ping.
 	Control struct{}
@@ -27,7 +27,7 @@ type (
 	Request struct{ Messages []phx.Message }
 )
 
-// Results of effects. Each effect that names one gets it exactly once.
+// Results of effects. The executor reports each result exactly once, with the exceptions noted below.
 type (
 	// Verified is the result of [Verify].
 	Verified struct {
@@ -72,22 +72,24 @@ type (
 	Progressed struct {
 		Channel  *Channel
 		Progress gate.Progress
-		Bytes    int // that the gate keeps
+		Bytes    int // size of the broadcasts that the gate still buffers
 	}
 )
 
 // Events of the edge.
 type (
-	// Gap reports that the gate of a channel needs [CatchUp].
+	// Gap reports that a channel is behind its topic or has lost broadcasts, so its gate waits for a [CatchUp].
 	Gap struct{ Channel *Channel }
-	// Unannounced reports that the gate of a channel needs [Announce].
+	// Unannounced reports that the cursor of a channel has advanced, and that the client needs an [Announce] to learn
+	// it.
 	Unannounced struct{ Channel *Channel }
 	// TopicLost reports that the hub has removed a channel from its topic.
 	TopicLost struct{ Channel *Channel }
 	// Kick ends the socket, or the channels in Topic if that is set. An empty User matches every
 	// client, and a Topic that ends with * is a prefix.
 	Kick struct{ User, Topic, Reason string }
-	// Move reports that the edge closes the socket, so that the client reconnects to another one.
+	// Move reports that the edge closes the socket, so that the client reconnects to another one. Undo takes that back,
+	// because the socket turned out to be closing for another reason.
 	Move struct{ Undo bool }
 	// Overloaded reports that the edge has no memory for the messages of a closed socket.
 	Overloaded struct{}

@@ -51,7 +51,7 @@ type join struct {
 	JoinRequest
 	channel    *Channel
 	ref, topic phx.Term // of the message
-	params     Payload  // kept for channels with extra only
+	params     Payload  // empty if the channel has no [extra], because no stage reads them then
 	replaced   *Channel // The join replaces this channel, whose phx_close follows the reply.
 	span       Span
 	stage      stage
@@ -264,7 +264,7 @@ func (j *join) disconnect(s *step) {
 	}
 
 	switch j.stage {
-	case started, verifying, calling, opening: // their results matter
+	case started, verifying, calling, opening: // the join continues when the result of the stage arrives
 	case takingOver, subscribing, readingHead, reading:
 		j.nextStage(s)
 	case delaying:

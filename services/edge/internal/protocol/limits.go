@@ -62,7 +62,8 @@ const (
 
 // How long heartbeats and other channels can wait behind a backlog.
 const (
-	// usualThrottle applies while the edge has room for the backlog. Their replies are then in time.
+	// usualThrottle applies while the edge has room for the backlog. It is short enough for timely replies to
+	// heartbeats.
 	usualThrottle = 4 * time.Second
 	// maxThrottle applies otherwise, so that no push of a burst is refused while its client still waits.
 	maxThrottle = staleBacklog

@@ -11,7 +11,8 @@ import (
 )
 
 // ClaimChecked is an effect for operators. It reveals a rule that needs a claim which the app never issues, such as a
-// misspelled one. It says whether a client has a needed claim that no client has had so far.
+// misspelled one. Found says whether this client has the claim. Once any client has had it, the claim is no longer
+// checked.
 type ClaimChecked struct {
 	Claim steps.Claim
 	Found bool
@@ -62,11 +63,13 @@ func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 			claim = steps.Claim{Kind: steps.UserClaim}
 		}
 
+		// A claim is open until some client has had it, which proves that the app issues it.
 		counts := admitted || need.Use == rights.InTopics
 		if !s.Claims.Open(claim) || !counts {
 			continue
 		}
 
+		// Neither result is true if the claim is absent but this client may have no use for it.
 		if has, lacks := need.Check(t, user); has || lacks {
 			s.do(ClaimChecked{claim, has, need.Use, c.ns.Topics, t.Claims()})
 		}

@@ -24,7 +24,8 @@ const (
 	burstFactor = 8
 	// Otherwise, a client can use this part of [Limits.AllWaiting], up to maxBurst bytes.
 	burstShare, maxBurst = 8, 32 << 20
-	// staleBacklog is the wait from which a backlog is no burst. phoenix.js has given up its pushes by then.
+	// staleBacklog is how long messages can wait before they count as lasting overload. phoenix.js has given up its
+	// pushes by then.
 	staleBacklog = 10 * time.Second
 	// staleJoin is the age from which a join that its client has given up gets no call. A younger
 	// one gets it as in Phoenix, because clients may send a join and its leave together.
@@ -156,7 +157,7 @@ func refusalOf(v phx.Version, joinRef, ref, topic phx.Term, err error) wsframe.F
 // own timer, so the reply waits for a part of the time. Other topics of the client continue.
 func (j *join) postpone(s *step, wait time.Duration) {
 	var hold time.Duration
-	if !s.gone() && s.version != phx.Stream { // a stream waits by itself
+	if !s.gone() && s.version != phx.Stream { // the client of an event stream keeps to the delay by itself
 		hold = backoff.Hold(wait-backoff.Least, cmp.Or(j.OwnerWait, backoff.Patience)-j.age(s))
 	}
 

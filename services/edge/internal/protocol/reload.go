@@ -21,7 +21,7 @@ type Reload struct {
 	Tokens  map[string]Verified     // the results for [Client.SpareTokens]
 	Revoked func(*grant.Grant) bool // reports whether a token would be rejected now; nil for never
 	Occupy  bool                    // report the socket and its channels again, because other events are selected
-	Rejoin  bool
+	Rejoin  bool                    // end the channels that still have an old namespace, so that they join again
 }
 
 // maxSpare is the size of the largest token that a channel keeps for later rules.

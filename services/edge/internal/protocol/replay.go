@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxSocketReplays is the size of the replays of a socket from which further channels keep
-	// nothing, and read the history when it is their turn.
+	// maxSocketReplays limits the bytes that the replays of one socket buffer. Once it is reached, further channels
+	// buffer nothing, and read the history when memory is free again.
 	maxSocketReplays = 8 << 20
 	// replayTimeout ends a channel whose client reads nothing of its replays, to free the memory.
 	replayTimeout = 30 * time.Second

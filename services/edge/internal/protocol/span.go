@@ -32,7 +32,7 @@ type Facts struct {
 	Err              error
 	Outcome          Outcome          // of Err
 	Since, Start     channel.Position // The client has sent this cursor, and its channel begins after that one.
-	Recovered        bool             // with both of them
+	Recovered        bool             // the history had every broadcast after Since
 }
 
 // Report describes a span at its end.

@@ -51,7 +51,8 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return t
 }
 
-// breaksStrictRules reports whether the rules have become strict since a loose one allowed the channel.
+// breaksStrictRules reports whether the channel was admitted by a login that names no topics, although the settings now
+// require a token in that case.
 func (c *Channel) breaksStrictRules(s *step) bool { return s.Strict && c.rules(s).Loose(c.token()) }
 
 // reportLoose tells operators about a channel that strict rules would end.

@@ -13,8 +13,8 @@ func (h Hello) SocketUser() string { return cmp.Or(h.User, rights.NewToken(h.Gra
 // User returns the user of the socket; empty if it is unknown.
 func (c *Client) User() string { return c.userOf(nil) }
 
-// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown. Handlers
-// precede tokens, and the channel precedes its socket.
+// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown. A user from a handler wins
+// over one from a token. Within each kind, that of the channel wins over that of the socket.
 func (c *Client) userOf(ch *Channel) string {
 	who := c.who()
 	if ch == nil || ch.extra == nil {
@@ -23,8 +23,8 @@ func (c *Client) userOf(ch *Channel) string {
 	return cmp.Or(ch.extra.user, who.user, ch.extra.token.User(), who.token.User())
 }
 
-// trustedUser returns the user of a channel with extra for handlers and other clients. It is empty if
-// only a token that is no longer trusted names the user.
+// trustedUser returns the user that handlers and other clients may see. It is empty if only a token that is no longer
+// trusted names the user; see [Channel.trustedToken]. c.extra must not be nil.
 func (c *Channel) trustedUser(s *step) string {
 	who := s.who()
 	switch named := cmp.Or(c.extra.user, who.user); {
@@ -39,16 +39,18 @@ func (c *Channel) trustedUser(s *step) string {
 }
 
 // lostUser reports whether a push would look like that of a guest, although the channel's token names a
-// user or the client expects one. The push has to wait for a new token.
+// user or the client expects one. Pushes that need the user are then refused until a new token arrives.
 func (c *Channel) lostUser(s *step) bool {
 	if c.trustedUser(s) != "" {
 		return false
 	}
+
+	// The empty user stands for a guest, so Check fails only if the client expects to be a particular user.
 	return c.token().User() != "" || s.who().expected.Check("") != nil
 }
 
-// checkToken returns the reason if a token belongs to a user that the client does not expect. A connect
-// handler may have given the user of the socket's token another name.
+// checkToken returns the reason if a token belongs to a user that the client does not expect. The user of the socket's
+// token always passes, because the client may expect it under another name, which a connect handler has given it.
 func (s *step) checkToken(t *rights.Token) error {
 	if t.User() == "" || t.User() == s.who().token.User() {
 		return nil
@@ -65,7 +67,8 @@ func (c *Channel) checkUser(s *step) error {
 	return s.who().expected.Check(s.userOf(c))
 }
 
-// identify reports that the user of a channel, or of the socket for nil, may differ from an earlier one.
+// identify tells the executor if the user of a channel, or of the socket for nil, is no longer before. A client with
+// [Hello.Expected] is told too.
 func (s *step) identify(c *Channel, before string) {
 	user := s.userOf(c)
 	if user == before {

@@ -277,7 +277,8 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	return c, true
 }
 
-// relaying reports whether the end of a channel has to wait for replies. c may be nil.
+// relaying reports whether a joined channel has relayed pushes in flight. A leave or a new join then waits, so that
+// their replies are sent first. c may be nil.
 func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
 
 // refuseUnmatched sends the error "unmatched topic", for a push without a channel or a join without a namespace.
