@@ -60,7 +60,8 @@ const (
 	boardSQL = `SELECT 'skein_outbox'::regclass::oid, floor(extract(epoch FROM clock_timestamp()))::bigint`
 	locksSQL = `
 SELECT classid, objid, coalesce(bool_or(pid = pg_backend_pid()), false) FROM pg_locks
-WHERE locktype = 'advisory' AND mode = 'ShareLock' AND objsubid = 2 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+WHERE locktype = 'advisory' AND mode = 'ShareLock' AND objsubid = 2
+  AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 GROUP BY 1, 2`
 	// stampSQL calls a function for both locks of a stamp: (kind, fleet) and (kind XOR fleet, second).
 	stampSQL = `SELECT %[1]s($1::oid::int, $2::oid::int), %[1]s($1::oid::int # $2::oid::int, $3::oid::int)`
