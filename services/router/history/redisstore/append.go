@@ -22,13 +22,14 @@ func (s *Store) Append(
 	s.AppendGathering(topic, limits, publishes, nil, done)
 }
 
-// AppendGathering is like Append, and also adds the publishes that joined returns when the turn of the call has come.
-// joined may be nil, and is not called if the append fails before its turn.
+// AppendGathering is like Append, but lets publishes that arrive while the call waits in its queue share that call.
+// Just before the first attempt, it calls joined to collect them. joined may be nil, and is not called if the append
+// fails earlier.
 func (s *Store) AppendGathering(
 	topic string, limits namespace.History, publishes []*meshv1.Publish,
 	joined func() []*meshv1.Publish, done func([]history.Appended, error),
 ) {
-	s.appended.Store(true)
+	s.appended.Store(true) // makes keepRegistered renew the registration as a writer
 	c := appendCall(topic, limits, publishes)
 	s.enqueue(c, joined, func() {
 		if c.err != nil {
@@ -37,6 +38,8 @@ func (s *Store) AppendGathering(
 			return
 		}
 
+		// The script negates the offset of a duplicate. It returns 0 for a publish of another site if the history
+		// already has a later one of that site.
 		appended := make([]history.Appended, len(c.offsets))
 		for i, offset := range c.offsets {
 			absolute := uint64(max(offset, -offset)) //nolint:gosec // never negative
@@ -85,7 +88,7 @@ func (s *Store) enqueue(c *scriptCall, joined func() []*meshv1.Publish, done fun
 		done: func() {
 			if c.err == nil && !c.skipped {
 				s.heads.set(entry, c.knownHead, nil)
-				s.expiring.add(c.conn.sharding, s.headKey(c), c.texts)
+				s.expiring.add(c.conn.sharding, s.headKey(c), c.texts) // the idempotency keys of removed messages
 			}
 			if c.tail != nil {
 				c.tail.update(c)

@@ -61,7 +61,7 @@ type attempt struct {
 	sent       moment
 	short      bool      // short.lua was sent instead of append.lua
 	plan       plan      // the result that short.lua is to store
-	lost       bool      // the history must end
+	lost       bool      // the call is to end the history: it is lost, or announces is set
 	lostBefore time.Time // a history that has begun after this time lacks nothing, and may continue
 }
 

@@ -17,7 +17,8 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// check appends to a history on each primary, as a publish does. After a problem, it connects again.
+// check appends to a history on each primary, as a publish does, and waits for the given number of replicas. After a
+// problem, it first connects again. It sets ch.reached to the number of primaries whose connection works.
 func (ch *checker) check(ctx context.Context, replicas int) error {
 	defer func() { ch.health.SetReach(ch.reached, len(ch.probes)) }()
 
@@ -63,7 +64,7 @@ func (ch *checker) reconnect(ctx context.Context) error {
 	due := ch.reached == 0 || time.Since(ch.dialedAt) >= ch.redialInterval
 	outdated := ch.clientOutdated.Swap(false)
 	if !outdated {
-		mayHelp := ch.Problem() != "" || ch.conn.Load().guessed
+		mayHelp := ch.Problem() != "" || ch.conn.Load().guessed // a new client learns the sharding again
 		if !mayHelp || !due {
 			return nil
 		}
@@ -90,7 +91,7 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 
-	ended := ch.ledger.Ended()
+	ended := ch.ledger.Ended() // how many lost histories this router has ended so far
 	previous := ch.probes
 	ch.probes = map[string]*scriptCall{}
 	var running sync.WaitGroup
@@ -130,7 +131,7 @@ func (ch *checker) probePrimaries(ctx context.Context, replicas int) (healthyRoo
 
 		healthyRoots = append(healthyRoots, root)
 		ch.announcedEnds = ended
-		ch.noInfo.Store(c.replid == "0")
+		ch.noInfo.Store(c.replid == "0") // "0" means that the script got no replication id from INFO
 		sameServer := before.err == nil && c.replid == before.replid && c.process == before.process
 		changed = changed || !sameServer || c.at.Epoch != before.at.Epoch
 	}

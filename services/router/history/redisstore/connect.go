@@ -101,7 +101,7 @@ func (ch *checker) connect(ctx context.Context) error {
 	previous := ch.replace(next)
 	switch {
 	case previous == nil:
-	case ch.reached == 0: // reads that hang on the old client can then try the new one
+	case ch.reached == 0: // the old client reaches no primary; closing it lets hanging reads try the new one
 		previous.client.Close()
 	default:
 		ch.running.Go(func() {

@@ -14,14 +14,14 @@ import (
 type knownHead struct {
 	head           string           // proves after a failover that the new server has the latest messages
 	at             channel.Position // the position in head
-	hasClusterName bool             // the keys contain the name of the cluster
+	hasClusterName bool             // the keys contain [Options.Cluster], as another cluster used the topic first
 	asOf           moment           // when the call was sent
 }
 
 // moment records the circumstances in which a call was sent. [Store.proof] compares two moments to find out what an
 // earlier result still proves.
 type moment struct {
-	generation uint64           // while it lasts, the history names the right server
+	generation uint64           // while it lasts, the checker has noticed no restart or failover of Redis
 	era        historystore.Era // while it lasts, no other router of this site has appended
 	micros     int64            // since 1970
 }
@@ -29,9 +29,10 @@ type moment struct {
 // heads remembers the latest head of each topic. Each use puts an entry into recent, and a rotation drops older, so the
 // entry of an idle topic stays for at least [history.PositionTTL].
 //
-// A head is a proof only if this router has owned the topic without a break since before the call that returned it. So
-// a call takes the entry of its topic when it begins, and stores its result in that entry. If the topic moves
-// meanwhile, or has moved before, the entry is not in the maps, and nobody reads the result.
+// After a failover, a history continues if the new server has the remembered head. That proves it complete only if this
+// router has owned the topic without a break since before the call that returned the head. So a call takes the entry of
+// its topic when it begins, and stores its result in that entry. If the topic moves meanwhile, or has moved before, the
+// entry is not in the maps, and nobody reads the result.
 type heads struct {
 	mu             sync.Mutex // guards the fields below, and the entries
 	recent, older  map[string]*knownHead

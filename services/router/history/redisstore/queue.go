@@ -14,7 +14,7 @@ import (
 // Limits of one batch. They bound the calls for one round trip, so they must suffice for a distant server.
 const (
 	maxAppends = 2048 // topics with publishes
-	maxQueries = 256  // other calls; fewer, so that they hardly delay publishes
+	maxQueries = 256  // queries, which are calls without publishes; fewer, so that they hardly delay those
 )
 
 // A batch usually waits for the one before it, so that batches grow with the load. But if few calls get no response
@@ -73,7 +73,7 @@ type queueID struct {
 // the next one, so no waiting call is left behind.
 type queue struct {
 	id      queueID
-	appends []*queuedCall // calls with publishes, and promoted queries
+	appends []*queuedCall // calls with publishes, and queries that were promoted to overtake the other queries
 	queries []*queuedCall // all other calls
 
 	batches int    // the number of unfinished batches

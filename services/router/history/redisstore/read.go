@@ -62,8 +62,9 @@ func (s *Store) Read(
 	return page, nil
 }
 
-// covers reports whether a read that found head can be cut off at an earlier head, and still answer req. That lets
-// clients resume while replicas are missing. A read of the latest messages would be too short after the cut.
+// covers reports whether a read that found head can be cut off at an earlier head, and still answer req. When too few
+// replicas confirm head, clients can then still resume up to the earlier, confirmed one. A read of the latest messages
+// would be too short after the cut.
 func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool {
 	if earlier == head {
 		return true

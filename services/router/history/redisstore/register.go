@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// maxRegistrations is the length of the stream of registrations. It covers a lease of 200 routers.
+	// maxRegistrations is the length of the Redis stream in which routers register as writers. It holds what 200
+	// routers add during one lease, which is the time for which a registration counts.
 	maxRegistrations = "1000"
 	// idleTicks is the number of intervals between two registrations of a router that appends nothing and knows
 	// of no other writer. It registers within one interval of its next append.
@@ -56,6 +57,8 @@ func (s *Store) keepRegistered(ctx context.Context) {
 			ticks = idleTicks
 		}
 
+		// The era is Contested while another router may append to the same histories. Even an idle router then
+		// registers at every tick.
 		appended := s.appended.Swap(false)
 		due := appended || ticks >= idleTicks || failed || writers.Era() == historystore.Contested
 		self, writes := writers.Self()

@@ -114,7 +114,9 @@ const (
 	provesReplicated = "replicated"
 )
 
-// proof returns what the known head of a call proves.
+// proof returns what the known head of a call proves. It compares the circumstances in which that head was read
+// (c.asOf) with those of this attempt (c.sent). If the era has changed or is Contested, another router of this site may
+// have appended in between.
 func (s *Store) proof(c *scriptCall) string {
 	contested := c.asOf.era != c.sent.era || c.sent.era == historystore.Contested
 	othersMayHaveAppended := contested || s.options.Shared

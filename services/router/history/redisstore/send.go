@@ -43,7 +43,8 @@ type refusedError struct{ error }
 // NotAppended reports to the router that the outcome of the publishes is certain.
 func (refusedError) NotAppended() bool { return true }
 
-// invocation is one command of a pipeline. Its calls share one ticket of the ledger, and so one mark.
+// invocation is one command of a pipeline. Its calls share one ticket of the ledger, which says what mark Redis must
+// already have, and what mark a write stores.
 type invocation struct {
 	calls     []*scriptCall // one, or several that share short.lua
 	publishes int           // the number of publishes for short.lua; 0 means another script
@@ -235,7 +236,8 @@ func (s *Store) settle(inv *invocation, response rueidis.RedisResult, unconfirme
 		}
 	}
 
-	// The witness is added last, so that a verification which it causes expects the new mark.
+	// The verifier must know which Redis process has the mark, to notice if it is replaced; see [witnesses]. This step
+	// comes last, so that a verification which it causes expects the new mark.
 	first := inv.calls[0]
 	witnessed := isWrite || first.script == &verifyScript
 	if err == nil && witnessed && inv.ticket.Unit != ledger.Server { // each check verifies that mark itself

@@ -72,7 +72,7 @@ func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, k
 // is lost together with the router, no process knows of the message.
 func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, keys []string) {
 	learned, log := &ch.inspection, ch.options.Log
-	if learned.setup.Uncounted != "" {
+	if learned.setup.Uncounted != "" { // Redis has refused the count, and would do so again
 		return
 	}
 	countedRecently := learned.noReplicaInfo && time.Since(learned.countedAt) < countInterval
@@ -118,7 +118,8 @@ func (ch *checker) inspectReplicas(ctx context.Context, client rueidis.Client, k
 	log.WarnContext(ctx, "a failover of redis can lose messages unnoticed, raise history-wait")
 }
 
-// tryWait returns the error that publishes would have with a history_wait, on the primaries of some keys.
+// tryWait returns the error that publishes would have if each waited for this many replicas, which is what the option
+// history_wait sets. It asks the primaries of some keys.
 func tryWait(ctx context.Context, client rueidis.Client, keys []string, replicas int) error {
 	for _, key := range keys {
 		response := client.Do(ctx, waitCommand(client, replicas).SetSlot(key))

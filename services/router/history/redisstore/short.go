@@ -57,6 +57,7 @@ func (s *Store) canUseShort(c *scriptCall) bool {
 		}
 	}
 
+	// The tail must end at the known head and list every stored message, or the plan could remove the wrong ones.
 	current := t.head == c.head && t.ttl == c.limits.TTL && c.sent.micros-t.checkedMicros < tailTime.Microseconds()
 	return current && t.complete() && s.proof(c) == provesServer
 }

@@ -57,7 +57,7 @@ func (ch *checker) verifyLast(ctx context.Context) error {
 
 	// The address may lead to a new primary while the old one still responds.
 	var connectErr error
-	if ch.conn.Load().client.Mode() == rueidis.ClientModeStandalone { // see verifyAddress
+	if ch.conn.Load().client.Mode() == rueidis.ClientModeStandalone { // Sentinel and clusters announce a new one
 		if err := ch.connect(ctx); err != nil {
 			connectErr = ch.explain(err)
 		}

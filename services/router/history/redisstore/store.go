@@ -10,9 +10,14 @@
 // The comments use these terms:
 //
 //   - The head of a history is the position of its latest message. Redis stores it in a key of its own.
+//   - The tail is the router's list of the latest messages' sizes, times and keys, with which it plans an append.
+//   - The root of a topic is the prefix of its Redis keys. A record is the Redis key that remembers an idempotency key.
+//   - A history is lost if Redis may lack a message that this router has acknowledged.
 //   - To end a history is to replace it with an empty one in a new epoch, so that its clients refetch their state.
 //   - A mark is the number of this router's latest write, which Redis stores with that write. A unit is a group of keys
-//     that share one mark. Package ledger explains how a lower mark reveals lost writes.
+//     that share one mark. The ledger remembers the writes; its package explains how a lower mark reveals lost ones.
+//   - A probe is the append with which the checker tests a primary. The store's problem is the error of the last check.
+//   - A generation lasts until the checker finds that histories may have changed without a call, as in a failover.
 package redisstore
 
 import (

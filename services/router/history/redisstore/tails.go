@@ -14,7 +14,7 @@ const (
 	maxTailBytes = 32 << 20
 	// tailOverhead is the memory of an empty tail.
 	tailOverhead = 256
-	// messageOverhead is OVERHEAD in open.lua.
+	// messageOverhead is added to each message's size for the history's limit. It must equal OVERHEAD in open.lua.
 	messageOverhead = 256
 )
 

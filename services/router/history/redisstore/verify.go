@@ -128,8 +128,9 @@ func (v *verifier) verify(ctx context.Context) error {
 	return err
 }
 
-// visitWitness reads the mark that one of the [witnesses] has seen. If another process responds, the witness has been
-// replaced, perhaps with a loss, so all marks must be verified.
+// visitWitness checks one witness: a Redis process that holds a mark, but that no probe reaches. It reads that mark
+// again. If another process responds, the witness has been replaced, perhaps with a loss, so all marks must be
+// verified.
 func (v *verifier) visitWitness() error {
 	if time.Since(v.visitedAt) < checkInterval {
 		return nil
@@ -245,7 +246,7 @@ func (v *verifier) resolveUnknownLosses(ctx context.Context) (err error) {
 			for _, topic := range topics {
 				for _, u := range []ledger.Unit{ledger.Server, {Slot: slotOf(topic)}} {
 					if loss, found := losses[u]; found {
-						v.ledger.Suspect(topic, loss)
+						v.ledger.Suspect(topic, loss) // the topic now counts as lost
 					}
 				}
 			}
