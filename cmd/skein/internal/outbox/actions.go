@@ -41,7 +41,7 @@ func (rs *routers) act(ctx context.Context, r *row) error {
 	case noEdge || err == nil: // An edge that is gone has no clients left, so the action is complete too.
 		r.outcome = published
 		rs.published.Add(1)
-		rs.refusal.Store(nil)
+		rs.refusal.Store(nil) // An earlier rejection of the reader no longer makes it unready.
 	case rs.probeOutage(ctx, err):
 		return rs.noteOutage(err)
 	default:

@@ -31,8 +31,8 @@ type installedFunction struct {
 	used   bool // a trigger calls it
 }
 
-// audit notices a trigger function that a tool or a person has altered. Such a function can publish nothing without
-// failing a write, so nobody else would notice. An audit belongs to one goroutine.
+// audit notices a trigger function that a tool or a person has altered. Such a function may stop publishing while all
+// writes still succeed, so nobody else would notice. An audit belongs to one goroutine.
 type audit struct {
 	db  *database
 	log *slog.Logger

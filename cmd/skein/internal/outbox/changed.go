@@ -4,8 +4,9 @@ package outbox
 // conversion of the row to JSON would be faster, but fails for some values, and runs the casts of the table's owner
 // with the rights of the definer.
 //
-// Databases store this text, so a change needs a new revision in its label and in [revisions]. Release 0.11.0
-// recognizes the function by its first comment, which is indented because some dumps drop lines that begin with one.
+// Databases store this text, so a change needs a new number in the label <<revision_N>>, and a new entry in
+// [releasedFingerprints]. Release 0.11.0 recognizes the function by the comment "Installed by skein outbox", which is
+// indented because some dumps drop lines that begin with a comment. [changedSQL] fills in OUTBOX_TABLE and OUTBOX_NAME.
 const changedSource = `
   -- Installed by skein outbox migrate, which replaces any edit.
 <<revision_3>>

@@ -154,7 +154,7 @@ func (c *claim) renew(ctx context.Context) *permit {
 		next.routerErr = err // without new stamps, a reader that has a router can take over
 		return next
 	}
-	if len(resp.GetFleet()) == 0 { // earlier releases share the table with every reader
+	if len(resp.GetFleet()) == 0 { // the router is too old to name its fleet, so the reader sends without a stamp
 		next.until = time.Now().Add(takeoverTime)
 		return next
 	}
@@ -216,7 +216,7 @@ func (c *claim) addStamp(ctx context.Context, tx pgx.Tx, continued bool, next *p
 	if withdrawal := c.lastWithdrawal.Load(); withdrawal != nil {
 		b.stamps = append(b.stamps, *withdrawal)
 	}
-	wasReleased := c.precedence.released
+	wasReleased := c.precedence.released // the other fleet had withdrawn already
 	mayRead := c.precedence.update(b.stamps, b.now, now)
 	if !mayRead {
 		if c.precedence.released && !wasReleased {
@@ -249,7 +249,7 @@ func (c *claim) noteWithdrawal(payload string) {
 	}
 }
 
-// logChanges logs the problems that a renewal has found, and reports whether there is a new one for doctor.
+// logChanges logs the problems that a renewal has found, and reports whether there is a new one for skein doctor.
 func (c *claim) logChanges(ctx context.Context, wasWaiting bool, previousRoles []string) bool {
 	beganWaiting := c.precedence.waiting() && !wasWaiting
 	if beganWaiting {

@@ -54,7 +54,7 @@ func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
 		previous = t
 	}
 
-	if !t.indexed {
+	if !t.indexed { // format 1
 		return f.findPage(ctx, t)
 	}
 
@@ -93,7 +93,7 @@ func (f *finder) forget() { f.previous = nil }
 
 // findPage is the search of format 1. It adds one page of topics, and reports whether another page follows.
 func (f *finder) findPage(ctx context.Context, t *table) (more bool, err error) {
-	if f.schedule.crowded() {
+	if f.schedule.crowded() { // The worker must first catch up with the topics that are known.
 		return false, nil
 	}
 

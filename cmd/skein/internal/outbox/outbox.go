@@ -7,8 +7,19 @@
 // Each [worker] holds an advisory lock during a round, and the schedule is only a cache of the table, so any number
 // of processes can run. The [claim] lets only those of one fleet take part.
 //
-// The table has one of two formats. Format 2 stores each row's transaction, so new rows are cheap to find. A table
-// of the older format 1 has to be searched, until [Migrate] converts it.
+// The table has one of two formats. Format 2 stores each row's transaction, so new rows are cheap to find. A table of
+// the older format 1 has to be searched, until [Migrate] converts it.
+//
+// The comments use these terms:
+//
+//   - A fleet is one deployment of Skein, such as production or staging. A reader sends rows to the routers of one.
+//   - A stamp is a short-lived sign in the database that a fleet reads the table. A withdrawal says that it has
+//     stopped.
+//   - A permit is the claim's permission for the workers to send rows until a deadline.
+//   - A turn is one topic's share of a round. A row's rank is its place in that turn, counted from 1.
+//   - A gap means that the schedule may have missed rows. A sweep fills it by listing all topics with waiting rows.
+//   - A row is set aside if it can never be sent. It stays in the table with its error, and its topic continues.
+//   - The trigger function, usually skein.changed, inserts rows when one of the application's own tables changes.
 package outbox
 
 import (

@@ -51,8 +51,8 @@ type precedence struct {
 	outranked bool // this is skein dev, and it has seen production
 }
 
-// setFleet records the response of a router. Earlier numbers stay for a while, because stamps
-// outlive their routers.
+// setFleet records the numbers by which a router identifies its fleet. The first one goes into new stamps. Earlier
+// numbers stay for a while, or the reader would take its own older stamps for those of a rival.
 func (p *precedence) setFleet(kind stampKind, numbers []uint32, now time.Time) {
 	if p.ownNumbers == nil {
 		p.ownNumbers = map[uint32]time.Time{}

@@ -14,7 +14,7 @@ import (
 
 // Limits of one round.
 const (
-	maxTopics   = limits.List // the rows of one rank fit into a call
+	maxTopics   = limits.List // so that one call can carry a row of each topic
 	maxRows     = 5000
 	maxBytes    = 4 << 20 // a larger row has a round of its own
 	maxRowBytes = limits.Payload + limits.Text
@@ -134,7 +134,7 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 		return nil, nil
 	}
 
-	// One further row shows which worker continues the topic.
+	// One more row is listed than may be sent, because that row decides which worker continues the topic.
 	perTopic := min(w.rowsPerTopic, maxRows/len(turns))
 	if err := t.heads(ctx, turns, perTopic+1, snapshot); err != nil {
 		return turns, err
@@ -202,7 +202,7 @@ func limitBytes(rows []*row) []*row {
 
 // send passes rows to the routers. It returns an error if no router accepts any row.
 func (w *worker) send(ctx context.Context, rows []*row) error {
-	// A row without content was deleted after its id was read.
+	// An empty uuid means that the row was deleted before its content could be loaded.
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return r.done() || r.uuid == "" })
 
 	for _, r := range rows {

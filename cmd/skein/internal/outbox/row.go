@@ -52,7 +52,7 @@ type content struct {
 	binary                             []byte
 	excludeUser, excludeConnection     string
 	skipHistory                        bool
-	lastError                          string  // the end of the column error, which has the code
+	lastError                          string  // the end of the stored error, with its gRPC code
 	waited                             float64 // seconds in the table
 
 	traceparent, tracestate          string

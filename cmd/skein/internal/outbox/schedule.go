@@ -55,17 +55,17 @@ func (q queue) delay() time.Duration {
 	}[q]
 }
 
-// Numbers of topics. Those that do not fit into memory stay in the table, where a sweep finds them.
+// Limits on numbers of topics. Topics that do not fit into memory stay in the table, where a sweep finds them.
 const (
-	fewTopics  = 100     // that count as arrivals
-	maxSwept   = 100_000 // fresh ones, at which a sweep pauses
-	maxFailing = 100_000
-	maxKnown   = 500_000
+	fewTopics  = 100     // if more are found at once, they go to backlog instead of arrivals
+	maxSwept   = 100_000 // a sweep pauses while so many wait for the fresh worker
+	maxFailing = 100_000 // the retry worker's queues keep no more than this
+	maxKnown   = 500_000 // with so many in the schedule, new rows only open a gap
 )
 
 // topic is the state of a topic that may have waiting rows. It is in one queue, or has a turn.
 type topic struct {
-	position // during a turn, only the rows that were found since it began
+	position // during a turn, from is the lowest id that was found since the turn began, or noRow
 
 	due      time.Time
 	failures int // of its first row

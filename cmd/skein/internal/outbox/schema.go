@@ -87,6 +87,8 @@ const columnsSQL = `ALTER TABLE skein_outbox
   ADD IF NOT EXISTS xact_id xid8;
 `
 
+// admitSQL creates the function that checks each new or corrected row of the outbox. It rejects an invalid row, fills
+// in the transaction and the size of a valid one, and may notify the readers.
 const admitSQL = `CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql AS $admit$
 DECLARE
   problem text;

@@ -9,7 +9,8 @@ const (
 	// A row is stuck if it keeps failing, and is as old as in the alert SkeinOutboxStalls.
 	stuckAge   = time.Minute
 	stuckTries = 5
-	// stuckLifetime is longer than any pause between two attempts.
+	// stuckLifetime is how long a failure is reported. It is longer than any pause between two attempts, so the report
+	// lasts while the row keeps failing.
 	stuckLifetime = 10 * time.Second
 )
 

@@ -110,8 +110,8 @@ func (t *table) topics(ctx context.Context, start int64) (found []position, next
 	return found, found[len(found)-1].hash + 1, err
 }
 
-// lockedSQL is true if another transaction has locked the row o. Taking a lock writes to the log,
-// so it does that only for rows that somebody has touched since their last change.
+// lockedSQL is true if another transaction has locked the row o. It finds out by trying to lock the row, which writes
+// to the WAL. So it tries only if xmax shows that somebody has touched the row since its last change.
 const lockedSQL = `CASE WHEN o.xmax = '0' OR o.xmax = o.xmin THEN false
   ELSE NOT EXISTS (SELECT FROM skein_outbox WHERE id = o.id FOR UPDATE SKIP LOCKED) END`
 

@@ -21,8 +21,8 @@ type duty struct {
 	topicsPerRound, rowsPerTopic int
 }
 
-// Numbers of the advisory locks, which readers of all releases share. The first one is "skob" in
-// ASCII, and the trigger uses the one after the last.
+// Numbers of the advisory locks, which readers of all releases share. The first one is "skob" in ASCII. The two numbers
+// after retryLock are taken too, by [admitSQL] and by [Schema].
 const (
 	freshLock int32 = 0x736b6f62 + iota
 	retryLock
