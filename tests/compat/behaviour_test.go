@@ -116,7 +116,7 @@ func observe(t *testing.T, a application, programs, config string) []string {
 // TestClientsSeeTheSameOfEachApplication runs slow and failing handlers behind the releases.
 func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 	t.Parallel()
-	folders := sampledReleases(t)
+	folders := releases(t) // a sample would leave most levels of the option compatibility without their release
 	for _, a := range applications() {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()
