@@ -22,7 +22,7 @@ type outage struct {
 	failed time.Time // when its topics last failed; equal to since before the first time
 }
 
-// watchOwners fails the topics of owners that are unreachable for [OwnerTimeout]. It
+// watchOwners fails the topics of owners that are unreachable for at least [OwnerTimeout]. It
 // repeats this while they are unreachable, because clients may have joined since.
 //
 // The edge stays ready while it can reach at least one owner. If one router is
@@ -82,6 +82,7 @@ func (c *core) watchOwners(fx *effects) {
 
 // ownerWaitLimit returns how long to wait for an owner without a stream. The option failure_timeout extends wait only
 // if some router has already dropped the owner, because the routers that still report it may just be paused.
+// They get the time to drop it too, after which its topics have a new owner and need not fail.
 func (c *core) ownerWaitLimit(owner string, wait time.Duration) time.Duration {
 	for _, stream := range c.streams {
 		if !stream.view.ring.Has(owner) {

@@ -22,6 +22,9 @@ import (
 // An entry is a join or a connect. Clients retry it after each timeout, and an HTTP backend finishes every copy, so
 // one slow client could occupy all workers. The router therefore keeps such a call open. It does not use the late
 // response, but the open call shows that a worker is still busy, and further copies can be refused.
+//
+// This applies only to a call that was overtaken, which means that the backend has answered a later one in time. If
+// the whole backend hangs, no client is to blame.
 const (
 	maxLateOfCaller = 2   // with so many open entries, a client's next one is refused
 	maxLateEntries  = 256 // of all clients, so that pushes can still become late calls

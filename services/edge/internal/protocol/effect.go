@@ -25,7 +25,7 @@ type Effects struct {
 	step step // Keeping the current step here saves a heap allocation for each event.
 }
 
-// Effect is an [Outcome], or one of the types in this file. [Subscribe] and [GoLive] are pointers into
+// Effect is an [Outcome], a [ClaimChecked], or a type of this file. [Subscribe] and [GoLive] are pointers into
 // their join, because short-lived allocations among the long-lived channels would fragment the heap.
 type Effect interface{ isEffect() }
 
@@ -160,7 +160,8 @@ type (
 type (
 	// JoinWorked counts a successful join.
 	JoinWorked struct{ Channel *Channel }
-	// LooseClaims reports a channel that strict rules would not allow.
+	// LooseClaims reports a channel that was admitted without a token, by a login that names no topics. Strict rules
+	// would require a token.
 	LooseClaims struct{ Channel *Channel }
 	// Renewed reports the checksum of a new token, and the names of its claims that need a new decision of a handler.
 	Renewed struct {

@@ -186,7 +186,7 @@ func (j *join) startVerifying(s *step) bool {
 func (j *join) authorize(s *step) bool {
 	c := j.channel
 	j.stage = verifying
-	if c.extra == nil {
+	if c.extra == nil { // its rules are open, use no claims and have no handler
 		return true
 	}
 
@@ -311,6 +311,7 @@ func (e Subscribed) apply(s *step) {
 // token.
 func (j *join) handleVerified(s *step, e Verified) {
 	before := s.userOf(j.channel)
+	// The claims of the login override those of the token.
 	j.channel.extra.token = j.channel.sharedToken(s, s.who().login.Over(e.Grant))
 	j.tokenErr = e.Err
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.channel.rules(s).Open() { // a reload can add the first keys

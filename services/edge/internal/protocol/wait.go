@@ -18,6 +18,7 @@ const unreadTime = minPause
 // pauses is the state of a client that the edge has stopped reading at some time. Its times are since
 // Settings.Start.
 type pauses struct {
+	// A pause also delays the client's heartbeats, so [step.throttle] gives all pauses one budget of time.
 	// budgetAt tracks how much of maxThrottle is left. While the client has a backlog, it is the time at which all is
 	// used up. While the client is flowing, it is the time at which all is regained.
 	budgetAt time.Duration
