@@ -226,9 +226,9 @@ part_arm64() {
   SKEIN_BIN=$root/.tools/arm64 suite -parallel 1 -run '^TestPhoenixJS$/^(tour|channels)\.test' ./tests/e2e
 }
 
-# All containers together can have the share of one busy thread, so other parts would starve them.
-# Its tests run one after the other, and need more than the usual timeout on a busy machine.
-part_compose() { suite -timeout 110m ./tests/compose; }
+# An idle fleet needs about half a core, much of it for Docker's health checks, so a third one would gain nothing on two
+# cores. The tests need more than the usual timeout on a busy machine.
+part_compose() { suite -parallel 2 -timeout 110m ./tests/compose; }
 
 # The guest has an emulated CPU, but the real timeouts of the units.
 part_package() { suite ./tests/debian; }

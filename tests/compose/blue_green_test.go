@@ -44,6 +44,7 @@ func (m *machine) wantEdges(t *testing.T, want string) {
 
 // TestBlueGreenPage follows the page under traffic: to green, back, to green again, and then to a new blue.
 func TestBlueGreenPage(t *testing.T) {
+	t.Parallel()
 	m := startGroups(t, "COMPOSE="+currentCompose())
 	follow := func(beginning string) { t.Log(tail(m.paste(t, block(t, blueGreenPage, beginning)), 4)) }
 
@@ -73,6 +74,7 @@ func TestBlueGreenPage(t *testing.T) {
 
 // TestScriptsRespectGroups makes an operator's mistakes. Each step continues with the fleet of the one before.
 func TestScriptsRespectGroups(t *testing.T) {
+	t.Parallel()
 	m := startGroups(t, "COMPOSE="+process.Root()+"/.ci/tool docker-compose-2", "SKEIN_EDGE_COUNT=1",
 		"SKEIN_GROUP=blue", "SKEIN_DRAIN_DELAY=0s")
 	m.paste(t, "export PATH=$PWD/deploy/compose:$PATH")

@@ -16,6 +16,7 @@ import (
 // TestFleet starts the fleet once. Then it runs upgrades and faults one after the other,
 // while clients are connected.
 func TestFleet(t *testing.T) {
+	t.Parallel()
 	e := startEngine(t)
 	e.importHAProxy(t)
 	e.loadFleetImages(t)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,7 +47,7 @@ func startDaemon(t *testing.T, namespaces uintptr, flags ...string) (e *engine, 
 	host := "unix://" + filepath.Join(dir, "docker.sock")
 	cmd := exec.Command(daemon, "--host", host, "--data-root", filepath.Join(dir, "data"),
 		"--exec-root", filepath.Join(dir, "exec"), "--pidfile", filepath.Join(dir, "pid"))
-	cmd.Args = append(cmd.Args, flags...)
+	cmd.Args = slices.Concat(cmd.Args, cgroupFlags(), flags)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM, Cloneflags: namespaces}
@@ -75,6 +76,15 @@ func startDaemon(t *testing.T, namespaces uintptr, flags ...string) (e *engine, 
 		return err
 	})
 	return e, cmd.Process.Pid
+}
+
+// cgroupFlags give each container its own share of the CPU. Without systemd, Docker would put all of them into one
+// cgroup with the share of one busy thread, and a build or a browser would starve the fleets of other tests.
+func cgroupFlags() []string {
+	if _, err := os.Stat("/run/systemd/system"); err == nil {
+		return nil
+	}
+	return []string{"--cgroup-parent", "/"}
 }
 
 // launch starts a daemon. The returned channel is closed when the daemon has exited. The
@@ -124,19 +134,24 @@ func (e *engine) docker(t *testing.T, args ...string) string {
 	return out
 }
 
-// eventually calls ask until it returns no error. After the timeout, it fails the test
+// pollPause begins when a check has ended, because many checks start Compose and a container, and would occupy a core.
+const pollPause = time.Second
+
+// eventually calls check until it returns no error. After the timeout, it fails the test
 // with the last error.
 func eventually(t *testing.T, within time.Duration, what string, check func() error) {
 	t.Helper()
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()
-	again := time.NewTicker(200 * time.Millisecond)
+	again := time.NewTimer(pollPause)
 	defer again.Stop()
 	for {
 		err := check()
 		if err == nil {
 			return
 		}
+
+		again.Reset(pollPause)
 		select {
 		case <-deadline.C:
 			t.Fatalf("timeout after %v: %s: %v", within, what, err)

@@ -48,6 +48,7 @@ func (m *machine) importObservability(t *testing.T) {
 
 // TestOtherFilesServeTheirPages opens the pages of the Compose files that the README does not start.
 func TestOtherFilesServeTheirPages(t *testing.T) {
+	t.Parallel()
 	m := startReader(t)
 	m.loadFleetImages(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=2", "SKEIN_EDGE_COUNT=2", "SKEIN_PRESENCE_COUNT=1")
@@ -77,6 +78,7 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 
 // TestBalancerFitsItsLimitOfDescriptors gives HAProxy more clients than it has descriptors for, and then the default.
 func TestBalancerFitsItsLimitOfDescriptors(t *testing.T) {
+	t.Parallel()
 	m := startReader(t)
 	m.loadFleetImages(t)
 	m.env = append(m.env, "SKEIN_ROUTER_COUNT=1", "SKEIN_EDGE_COUNT=1", "SKEIN_PRESENCE_COUNT=1")

@@ -39,6 +39,7 @@ func commandsOfReadme(t *testing.T) (commands []string) {
 
 // TestReadme runs the Compose commands of the README in their order, and uses each page in a browser.
 func TestReadme(t *testing.T) {
+	t.Parallel()
 	m := startReader(t)
 	m.prepareBuilds(t)
 	m.importObservability(t)

@@ -48,11 +48,13 @@ services:
 // TestReplaceWithNames runs the script on a small fleet with both versions of Compose. Each step
 // continues with the fleet that the earlier ones have left.
 func TestReplaceWithNames(t *testing.T) {
+	t.Parallel()
 	t.Run("Debian", func(t *testing.T) { replaceWithNames(t, "docker-compose") })
 	t.Run("current", func(t *testing.T) { replaceWithNames(t, currentCompose()) })
 }
 
 func replaceWithNames(t *testing.T, program string) {
+	t.Parallel()
 	m := startMachine(t)
 	m.importHAProxy(t)
 	m.importValkey(t)

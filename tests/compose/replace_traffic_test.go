@@ -29,6 +29,7 @@ func currentCompose() string { return process.Root() + "/.ci/tool docker-compose
 // TestOneServiceIsUpdatedUnderTraffic follows the page while 200 clients chat through the backend. The fleet
 // starts with the files and programs of this checkout, or with those of the last release.
 func TestOneServiceIsUpdatedUnderTraffic(t *testing.T) {
+	t.Parallel()
 	t.Run("this version", func(t *testing.T) { updateUnderTraffic(t, process.Root()) })
 	t.Run("last release", func(t *testing.T) {
 		folder, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
@@ -40,6 +41,7 @@ func TestOneServiceIsUpdatedUnderTraffic(t *testing.T) {
 }
 
 func updateUnderTraffic(t *testing.T, from string) {
+	t.Parallel()
 	const files = "-f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml"
 	m := startMachine(t)
 	m.importHAProxy(t)

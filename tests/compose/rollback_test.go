@@ -13,6 +13,7 @@ import (
 // TestRollback follows docs/upgrading.md: the script and the files of this checkout return to the images of the
 // last release.
 func TestRollback(t *testing.T) {
+	t.Parallel()
 	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
 	if err != nil {
 		t.Fatal("build the last release: ", err)
