@@ -37,7 +37,9 @@ const faults = {
   },
   "joins never carry a newer token": {
     replace: ["? {} : { token: text };", "? {} : {};"],
-    scenario: "after the grace time", complaint: /must receive a new message/,
+    // On a slow machine, the first token expires before the first join, which then shows the fault already.
+    scenario: "after the grace time", complaint: /must receive a new message|must report "joined"/,
+    waits: /must receive a new message/,
   },
   "unsent messages go out under another user": {
     replace: ['if (login === current) return "same";', 'return "same";'],
