@@ -161,7 +161,10 @@ class Run {
     await tabs[0].close();
   }
 
-  /** sendTheRest opens a page for each user. A last message of a topic arrives behind all stored ones. */
+  /**
+   * sendTheRest opens a page for each user, and keeps it open until that user's messages have arrived. The last message
+   * of a topic does not prove that, because it waits only 500 ms for the listing of the store.
+   */
   async sendTheRest(tab) {
     const { app, topics } = this;
     for (app.user of users) {
@@ -170,6 +173,10 @@ class Run {
       await tab.run((topics) => Promise.all(topics.map((topic) => {
         return window.page.client.join(topic, { storeCursor: false }).send("say", { id: "last" });
       })), topics);
+
+      const due = this.messages.filter(({ user, stored, cancelled }) => user === app.user && stored && !cancelled);
+      const arrived = ({ id, topic }) => app.pushes.some((push) => push.id === id && push.topic === topic);
+      await eventually("the stored messages", () => due.every(arrived)).catch(() => {}); // check names the lost ones
     }
   }
 
