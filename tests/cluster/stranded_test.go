@@ -49,6 +49,7 @@ func (n *routerName) addEdge(id string) {
 
 const (
 	strandedEdgeLine   = "this edge serves other routers than it lists"
+	strandedEndLine    = "this edge no longer serves"
 	strandedRouterLine = "edges list this router, but serve a separate group"
 )
 
@@ -95,7 +96,11 @@ func TestSplitStaysLoudWhileAnEdgeIsStranded(t *testing.T) {
 				production.point("r1", "r2", "x1")
 				s.play(c.wrong)
 				production.point("r1", "r2")
-				for _, pause := range []string{c.settle, "5s", "2m"} {
+				s.play(c.settle)
+
+				// While a load balancer leads to both groups, its random choices can begin and end a report.
+				ended := s.lines(strandedEndLine)
+				for _, pause := range []string{"0s", "5s", "2m"} {
 					s.play(pause)
 					s.expectStranded()
 				}
@@ -108,7 +113,7 @@ func TestSplitStaysLoudWhileAnEdgeIsStranded(t *testing.T) {
 
 				production.point("down")
 				s.play("30s")
-				if s.logged("this edge no longer serves") || s.reported("x1") == "" {
+				if s.lines(strandedEndLine) > ended || s.reported("x1") == "" {
 					s.t.Error("the edge took an address that is down for the end of its trouble")
 				}
 				production.point("r1", "r2")
