@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { sign } from "../phoenixjs/lib/signed.mjs";
 import { Screen } from "./screen.mjs";
 
+const loadLimit = 10_000; // the shortest time limit of onLoad, in milliseconds
+
 let clients = 0;
 let tokens = 0;
 
@@ -23,6 +25,7 @@ export class App {
   write = () => null; // only with ask_store
   /** stuck receives the id of each message that the client reports to keep failing. */
   stuck = () => {};
+  #created = performance.now();
 
   /**
    * With named, the app gives the name of its user to connect, and with expects to create. With cookies, it has
@@ -143,6 +146,19 @@ export class App {
 
   reports(kind, topic, count = 1) {
     return this.scene.until(`the client must report "${kind}" ${count} times`, () => this.all(kind, topic).length >= count);
+  }
+
+  /**
+   * loadedOnce checks that a screen, or else the app's only channel, has had one load. On a slow machine, a call on a
+   * shared channel can run out of time. Each repetition then needs that time and an error, and none follows a success.
+   */
+  loadedOnce(complaint, screen) {
+    const events = this.events.filter((event) => !screen || event.screen === screen.name);
+    const loads = events.filter(({ event }) => event === "load");
+    const success = events.findIndex(({ loaded }) => loaded); // only with the feature status
+    const early = loads.slice(1).filter((load) => success < 0 || events.indexOf(load) < success);
+    const limits = this.scene.shared ? Math.floor((performance.now() - this.#created) / loadLimit) : 0;
+    assert.equal(loads.length, 1 + Math.min(early.length, limits, this.all("error").length), complaint);
   }
 
   complains(text) {

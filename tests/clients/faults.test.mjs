@@ -85,6 +85,14 @@ const faults = {
     replace: ["if (!discard) return;", ""],
     scenario: "closed screen goes out", complaint: /must succeed, but it failed with "channel closed"/,
   },
+  "a further screen lets the others load again": {
+    replace: ["this.channel.readers.add(screen.reader);", "for (const { onLoad } of this.channel.readers) onLoad.start(); this.channel.readers.add(screen.reader);"],
+    scenario: "two screens share one join", complaint: /must not let the first one load again/,
+  },
+  "a join without a gap loads": {
+    replace: ["if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);", "this.onLoad.start();"],
+    scenario: "in order, without a load", complaint: /only the first join may call onLoad/,
+  },
   "a hidden page makes no further attempt": {
     replace: ["socket.reconnectWhenHidden) socket.connect();", "socket.reconnectWhenHidden) socket.connect(); else this.connection.connector.stop();"],
     scenario: "a hidden start", complaint: /started hidden must connect/,

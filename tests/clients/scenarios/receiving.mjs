@@ -15,7 +15,7 @@ export default {
     app.network.restore();
     await app.receives(room, ["a", "b", "c", "d"]);
     await app.reports("load", room);
-    assert.equal(app.all("load").length, 1, "only the first join may call onLoad");
+    app.loadedOnce("only the first join may call onLoad");
   },
 
   async "a repeated position is dropped, and a skipped one is fetched"(scene) {
@@ -51,7 +51,7 @@ export default {
     app.load = () => assert.ok(++failures > 2, "the backend is down");
     app.network.disconnect();
     await scene.stage.publish(room, "a", "b", "c", "d", "e");
-    app.network.restore();
+    await app.rejoins(room, () => app.network.restore());
     await app.reports("load", room, 4);
     await app.receives(room, []);
   },

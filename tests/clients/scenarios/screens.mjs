@@ -19,6 +19,9 @@ export default allNeed("screens", {
   async "two screens share one join, and the last one leaves"(scene) {
     const [room, app] = [scene.topic("room"), await scene.start([])];
     const first = await app.screen(room).reports("load");
+    // After a success, no time limit can explain a further load.
+    const isLoaded = () => first.all("loaded").some(({ loaded }) => loaded);
+    if (scene.driver.features.includes("status")) await scene.until("the screen must be loaded", isLoaded);
     const joins = app.network.frames("phx_join", room).length;
     const second = await app.screen(room).reports("load");
     await scene.stage.publish(room, "a");
@@ -30,7 +33,7 @@ export default allNeed("screens", {
     second.send("b");
     await second.receives(["a", "b"]);
     await first.receives(["a"]);
-    assert.equal(first.all("load").length, 1, "a further screen must not let the first one load again");
+    app.loadedOnce("a further screen must not let the first one load again", first);
     assert.equal(app.network.frames("phx_join", room).length, joins, "a further screen must not join again");
     second.leave();
     await leaves(app, room);

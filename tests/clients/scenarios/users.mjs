@@ -84,8 +84,10 @@ export default allNeed("app", {
     await slow.reports("load");
     await scene.stage.publish(room, "for-ada");
     await quick.receives(["for-ada"]);
-    app.logIn("bob");
-    await quick.reports("load", 2);
+    for (const screen of [slow, quick]) await screen.reports("joined");
+    const loads = quick.all("load").length;
+    await app.rejoins(room, () => app.logIn("bob")); // a load proves no join: it may repeat one that ran out of time
+    await quick.reports("load", loads + 1);
     const earlier = slow.ids(); // on a slow machine, the load has run out of time
     loaded.open();
     await scene.stage.publish(room, "for-bob");
