@@ -1559,12 +1559,36 @@ const shortestQueue = 700;
 const normalVariation = 250;
 const fewestSamples = 3;
 const mostSamples = 10;
-// The part of the durations' variance that a queue need not explain, for each sample beyond two.
-const tolerance = 0.05;
-// The pages leave a third of the app's capacity to its other requests.
+// The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
+// from most pages. With more, an uneven network passes for a queue more often.
+const tolerance = 0.1;
+// The app keeps a third of the spread for its other requests.
 const headroom = 1.5;
 const longestSpread = 30_000;
 const narrowing = 0.93;
+// A spread that works leaves at most this part of the wait that a load would have if no other page had a spread.
+const partLeftBySpread = 0.8;
+// Narrowing and the network cause short waits at any place, so this part of the queue never ends a spread.
+const harmlessPart = 0.25;
+
+class Places {
+  constructor() {
+    this.sections = [];
+    this.drawn = 0;
+  }
+
+  draw() {
+    if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
+    const position = Math.random() * this.sections.length;
+    this.drawn = Math.floor(position);
+    const withinSection = position - this.drawn;
+    return (this.sections[this.drawn] + withinSection) / fewestSamples;
+  }
+
+  used() {
+    this.sections.splice(this.drawn, 1);
+  }
+}
 
 class Crowd {
   constructor() {
@@ -1574,7 +1598,7 @@ class Crowd {
   }
 
   loaded(sample, fastest, usualSpread) {
-    if (this.spread > 0) return this.adjust(sample.duration - fastest, usualSpread);
+    if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
 
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
@@ -1592,11 +1616,14 @@ class Crowd {
     this.widen(usualSpread);
   }
 
-  adjust(wait, usualSpread) {
+  adjust(wait, place, usualSpread) {
+    // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
+    const drained = place * (this.spread - usualSpread);
+    const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
+
     if (wait > normalVariation) this.widen(usualSpread);
     else this.spread *= narrowing;
 
-    const hasHelped = wait < this.queue / 2;
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
   }
 
@@ -1613,7 +1640,7 @@ function queueIn(samples, withoutQueue) {
   const average = sumOf(waits) / waits.length;
   const variance = sumOf(waits.map((wait) => (wait - average) ** 2));
   const unexplained = sumOf(samples.map(({ place }, i) => (waits[i] - queue * place) ** 2));
-  return unexplained < tolerance * (samples.length - 2) * variance ? queue : 0;
+  return unexplained < tolerance * variance ? queue : 0;
 }
 
 const sumOf = (values) => values.reduce((sum, value) => sum + value, 0);
@@ -1670,7 +1697,8 @@ class LoadSchedule {
     this.failures = 0;
     this.wasRefused = false;
     this.notBefore = -Infinity;
-    this.random = Math.random();
+    this.places = new Places();
+    this.random = this.places.draw();
     this.placeOfLoad = null;
     this.crowd = new Crowd();
   }
@@ -1683,8 +1711,12 @@ class LoadSchedule {
     return Math.max(this.recentChanges - 1, 0) / (busyChanges - 1);
   }
 
+  get isBusy() {
+    return this.busyness >= 0.5;
+  }
+
   get calmAt() {
-    return this.busyness < 0.5 ? -Infinity : this.latestChangeAt + changeSpread;
+    return this.isBusy ? this.latestChangeAt + changeSpread : -Infinity;
   }
 
   dueAt(refresh) {
@@ -1730,10 +1762,14 @@ class LoadSchedule {
     const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
     this.placeOfLoad = isInTurn ? this.random : null;
+    // The first load and refreshes give the Crowd no sample, so they must not use up a round's places.
+    if (this.hasChanges) this.places.used();
+    // A busy topic needs independent places. Rounds would even out the pauses, and so keep the pages in step.
+    if (this.isBusy) this.places = new Places();
 
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
-    this.random = Math.random();
+    this.random = this.places.draw();
   }
 
   succeeded(time, duration) {
@@ -1785,7 +1821,10 @@ class LoadSchedule {
   }
 
   get turnAt() {
-    return this.changedAt + this.random * Math.max(this.usualSpread, this.crowd.spread);
+    const knowsOfQueue = this.crowd.spread > this.usualSpread;
+    // The pages that have yet to notice the queue keep the app busy during the usual spread, so the others avoid it.
+    const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
+    return this.changedAt + earliest + this.random * (latest - earliest);
   }
 
   get usualSpread() {

@@ -12,12 +12,55 @@ const shortestQueue = 700;
 export const normalVariation = 250;
 const fewestSamples = 3;
 const mostSamples = 10;
-// The part of the durations' variance that a queue need not explain, for each sample beyond two.
-const tolerance = 0.05;
-// The pages leave a third of the app's capacity to its other requests.
+// The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
+// from most pages. With more, an uneven network passes for a queue more often.
+const tolerance = 0.1;
+// The app keeps a third of the spread for its other requests.
 const headroom = 1.5;
 const longestSpread = 30_000;
 const narrowing = 0.93;
+// A spread that works leaves at most this part of the wait that a load would have if no other page had a spread.
+const partLeftBySpread = 0.8;
+// Narrowing and the network cause short waits at any place, so this part of the queue never ends a spread.
+const harmlessPart = 0.25;
+
+/**
+ * Places gives a page an early, a middle and a late place in each round of changes. Independent places often lie so
+ * close together that a small disturbance hides the queue. The order is random, so that the pages still begin evenly,
+ * and a network with a rhythm of its own does not keep matching it.
+ */
+export class Places {
+  constructor() {
+    /**
+     * The sections of the spread that remain in this round. There is one for each sample that a Crowd needs.
+     * @private
+     * @type {number[]}
+     */
+    this.sections = [];
+    /**
+     * The index in sections of the latest place.
+     * @private
+     */
+    this.drawn = 0;
+  }
+
+  /**
+   * draw returns a place from 0 to 1, in one of the remaining sections.
+   * @returns {number}
+   */
+  draw() {
+    if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
+    const position = Math.random() * this.sections.length;
+    this.drawn = Math.floor(position);
+    const withinSection = position - this.drawn;
+    return (this.sections[this.drawn] + withinSection) / fewestSamples;
+  }
+
+  /** used removes the section of the latest place from this round. */
+  used() {
+    this.sections.splice(this.drawn, 1);
+  }
+}
 
 /**
  * Crowd finds the time over which the pages of a topic must spread their loads. A slow load alone proves nothing,
@@ -46,7 +89,7 @@ export class Crowd {
    * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
    */
   loaded(sample, fastest, usualSpread) {
-    if (this.spread > 0) return this.adjust(sample.duration - fastest, usualSpread);
+    if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
 
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
@@ -67,13 +110,16 @@ export class Crowd {
   /**
    * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
    * @private
-   * @type {(wait: number, usualSpread: number) => void}
+   * @type {(wait: number, place: number, usualSpread: number) => void}
    */
-  adjust(wait, usualSpread) {
+  adjust(wait, place, usualSpread) {
+    // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
+    const drained = place * (this.spread - usualSpread);
+    const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
+
     if (wait > normalVariation) this.widen(usualSpread);
     else this.spread *= narrowing;
 
-    const hasHelped = wait < this.queue / 2;
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
   }
 
@@ -98,7 +144,7 @@ function queueIn(samples, withoutQueue) {
   const average = sumOf(waits) / waits.length;
   const variance = sumOf(waits.map((wait) => (wait - average) ** 2));
   const unexplained = sumOf(samples.map(({ place }, i) => (waits[i] - queue * place) ** 2));
-  return unexplained < tolerance * (samples.length - 2) * variance ? queue : 0;
+  return unexplained < tolerance * variance ? queue : 0;
 }
 
 /** @type {(values: number[]) => number} */

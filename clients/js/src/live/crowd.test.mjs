@@ -18,6 +18,42 @@ for (const [pages, service] of [[200, 100], [1000, 20], [1000, 40]]) {
   });
 }
 
+const seeds = Array.from({ length: 30 }, (_, seed) => seed);
+// Each has the number of seeds with which the app may still stall, because a disturbance can hide the queue.
+const disturbances = {
+  "is like the others": [0, {}],
+  "takes 0.6 s to reach all pages": [3, { delivery: 600 }],
+  "finds the app stalled for 0.3 s": [3, { stall: 300 }],
+};
+for (const [name, [allowed, disturbance]] of Object.entries(disturbances)) {
+  test(`a crowd spreads its loads if the second change ${name}`, (t) => {
+    const stalling = seeds.filter((seed) => {
+      Math.random = seeded(seed);
+      const crowd = crowdOf({ pages: 200, service: 100, period: 15_000 });
+      crowd.change();
+      crowd.change(disturbance);
+      crowd.changes(2);
+      return crowd.changes(2).some(({ wait }) => wait > 1000);
+    });
+    t.diagnostic(`the app stalls with ${stalling.length} of ${seeds.length} seeds`);
+    assert.ok(stalling.length <= allowed, `seeds ${stalling}`);
+  });
+}
+
+test("the pages begin evenly after each change", () => {
+  const crowds = Array.from({ length: 1200 }, () => crowdOf({ pages: 1, service: 0 }));
+  for (let change = 0; change < 4; change++) {
+    const pagesPer200ms = Array(6).fill(0);
+    for (const crowd of crowds) pagesPer200ms[Math.floor(crowd.change().began / 200)]++;
+    assert.ok(pagesPer200ms.every((pages) => pages > 150 && pages < 250), `${pagesPer200ms}`);
+  }
+});
+
+test("even the largest crowd begins its loads within 30 s", () => {
+  const { began } = crowdOf({ pages: 200, service: 800 }).changes(4).at(-1);
+  assert.ok(began > 25_000 && began <= 30_000, `${began} ms`);
+});
+
 test("a crowd that the app can serve is not delayed", () => {
   assert.deepEqual(crowdOf({ pages: 200, service: 20 }).changes(20).filter(isDelayed), []);
 });

@@ -1,6 +1,6 @@
 // When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
 
-import { Crowd, normalVariation } from "./crowd.js";
+import { Crowd, Places, normalVariation } from "./crowd.js";
 import { isRefusal } from "./refusal.js";
 
 // All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
@@ -86,11 +86,13 @@ export class LoadSchedule {
      * @private
      */
     this.notBefore = -Infinity;
+    /** @private */
+    this.places = new Places();
     /**
      * This page's place among all pages until its next load, from 0 to 1.
      * @private
      */
-    this.random = Math.random();
+    this.random = this.places.draw();
     /**
      * The place of the latest load, or null unless it began at that place after a change.
      * @private
@@ -114,12 +116,17 @@ export class LoadSchedule {
     return Math.max(this.recentChanges - 1, 0) / (busyChanges - 1);
   }
 
+  /** @returns {boolean} */
+  get isBusy() {
+    return this.busyness >= 0.5;
+  }
+
   /**
    * When a busy topic counts as calm again, unless it has another change.
    * @returns {number}
    */
   get calmAt() {
-    return this.busyness < 0.5 ? -Infinity : this.latestChangeAt + changeSpread;
+    return this.isBusy ? this.latestChangeAt + changeSpread : -Infinity;
   }
 
   /**
@@ -187,10 +194,14 @@ export class LoadSchedule {
     const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
     this.placeOfLoad = isInTurn ? this.random : null;
+    // The first load and refreshes give the Crowd no sample, so they must not use up a round's places.
+    if (this.hasChanges) this.places.used();
+    // A busy topic needs independent places. Rounds would even out the pauses, and so keep the pages in step.
+    if (this.isBusy) this.places = new Places();
 
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
-    this.random = Math.random();
+    this.random = this.places.draw();
   }
 
   /**
@@ -270,7 +281,10 @@ export class LoadSchedule {
    * @returns {number}
    */
   get turnAt() {
-    return this.changedAt + this.random * Math.max(this.usualSpread, this.crowd.spread);
+    const knowsOfQueue = this.crowd.spread > this.usualSpread;
+    // The pages that have yet to notice the queue keep the app busy during the usual spread, so the others avoid it.
+    const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
+    return this.changedAt + earliest + this.random * (latest - earliest);
   }
 
   /**

@@ -16,16 +16,22 @@ export class SimulatedCrowd {
   constructor(LoadSchedule, { pages, service, pool = 4, period = 15_000, network = () => 50 }) {
     Object.assign(this, { service, pool, period, network });
     this.pages = Array.from({ length: pages }, () => new LoadSchedule());
-    for (const page of this.pages) page.succeeded(0, service + network());
+    for (const page of this.pages) {
+      page.began(0);
+      page.succeeded(0, service + network());
+    }
   }
 
-  /** change returns the longest wait for a connection, when the last load began, and when all pages had the change. */
-  change() {
+  /**
+   * change returns the longest wait for a connection, when the last load began, and when all pages had the change.
+   * The change reaches the pages one after the other within delivery, and the app serves nothing during stall.
+   */
+  change({ delivery = 0, stall = 0 } = {}) {
     const time = (this.time += this.period);
-    for (const page of this.pages) page.changed(time);
+    for (const [i, page] of this.pages.entries()) page.changed(time + (delivery * i) / this.pages.length);
     const loads = this.pages.map((page) => ({ page, start: page.dueAt(Infinity) })).sort((a, b) => a.start - b.start);
 
-    const freeAt = Array(this.pool).fill(time);
+    const freeAt = Array(this.pool).fill(time + stall);
     const result = { wait: 0, began: loads.at(-1).start - time, shown: 0 };
     for (const { page, start } of loads) {
       freeAt.push(Math.max(freeAt.shift(), start) + this.service);
