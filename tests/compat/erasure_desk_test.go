@@ -147,8 +147,27 @@ func (d *desk) checkGone(secrets ...secret) {
 	}
 }
 
-// resume joins with the cursor from before a secret, and returns the frames up to a heartbeat after the reply.
+// resume returns the frames of all attempts to join. Like a client, it tries again while the topic is unavailable,
+// as it can be just after its router's crash.
 func (d *desk) resume(s secret) (frames string, _ error) {
+	ctx, cancel := context.WithTimeout(d.t.Context(), process.Patience)
+	defer cancel()
+
+	for {
+		attempt, err := d.join(s)
+		frames += attempt
+		refused := strings.Contains(attempt, `{"reason":"unavailable"},"status":"error"`)
+		if err != nil || !refused {
+			return frames, err
+		}
+		if !wait.Sleep(ctx, 200*time.Millisecond) {
+			return frames, ctx.Err()
+		}
+	}
+}
+
+// join sends the cursor from before a secret, and returns the frames up to a heartbeat after the reply.
+func (d *desk) join(s secret) (frames string, _ error) {
 	conn, err := wsclient.Open(d.t.Context(), d.clients[0])
 	if err != nil {
 		return "", err

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
@@ -106,6 +108,7 @@ func TestErasureThroughAFailoverOfRedis(t *testing.T) {
 		t.Fatalf("the replica has %d messages, but this test needs all %d", n, len(secrets))
 	}
 
+	killed := time.Now()
 	primary.Signal(t, syscall.SIGKILL)
 	code, response := call(t, "POST", d.http[0]+"/v1/history/clear", `{"topic": "room:1"}`)
 	if code != http.StatusServiceUnavailable || !strings.Contains(response, "the history store") {
@@ -115,6 +118,10 @@ func TestErasureThroughAFailoverOfRedis(t *testing.T) {
 	sentinel.Do(t, "SENTINEL SET main down-after-milliseconds 3000")
 	sentinel.Await(t, "SENTINEL GET-MASTER-ADDR-BY-NAME main", replica.Host)
 	d.checkGone(secrets...)
+
+	// The traffic proves something only if at least half of it was acknowledged, so it must outlast the outage.
+	outage := time.Since(killed)
+	d.whileErasing(func() { wait.Sleep(t.Context(), 2*outage) })
 	d.eraseAll(d.paste())
 	if n := inSnapshot(t, replica); n > 0 {
 		t.Errorf("the new primary's snapshot has %d erased messages", n)
