@@ -7,6 +7,7 @@ import { chromium } from "playwright-core";
 import { eventually, timeout } from "./wait.mjs";
 
 const candidates = [process.env.CHROMIUM, "/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
+const headlessShell = "/usr/bin/chromium-headless-shell";
 
 /** Browser opens pages and notes whatever they complain about. */
 export class Browser {
@@ -19,6 +20,11 @@ export class Browser {
     // The sandbox of Chromium does not work for root in a container.
     this.browser = await chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ["--no-sandbox"] : [], ...options });
     return this;
+  }
+
+  /** startWithoutWindows is for tests with many pages, because a window costs more CPU time than its page. */
+  startWithoutWindows() {
+    return this.start(existsSync(headlessShell) ? { executablePath: headlessShell } : {});
   }
 
   async stop() {

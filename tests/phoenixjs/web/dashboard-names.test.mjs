@@ -12,7 +12,7 @@ test("long names stay readable", async (t) => {
     await browser.stop();
     await fleet.stop();
   });
-  await Promise.all([fleet.start(), browser.start()]);
+  await Promise.all([fleet.start(), browser.startWithoutWindows()]);
   const demo = await browser.tab(fleet.edges[0].url);
   await demo.page.locator(".edge-label", { hasText: /edge-a$/ }).waitFor();
   await demo.say("hello");

@@ -25,7 +25,7 @@ test("the dashboard names rejected sockets and joins", async (t) => {
     await browser.stop();
     await fleet.stop();
   });
-  await Promise.all([fleet.start(), browser.start()]);
+  await Promise.all([fleet.start(), browser.startWithoutWindows()]);
   const [{ socket }] = fleet.edges;
   const client = new Client(versions["1.8.16"], socket, { params: { token } });
   clients.push(client);

@@ -9,7 +9,7 @@ import { eventually } from "../lib/wait.mjs";
 
 let fake;
 const browser = new Browser();
-before(() => browser.start());
+before(() => browser.startWithoutWindows());
 beforeEach(async () => (fake = await new FakeDashboard().start()));
 afterEach(async () => {
   await browser.closeTabs();

@@ -45,7 +45,7 @@ const balancer = new Proxy(() => [weights.next().host], { webSockets: true });
 
 before(async () => {
   await fleet.start();
-  await browser.start();
+  await browser.startWithoutWindows();
   await balancer.start();
   for (let i = 0; i < 40; i++) {
     const client = new Client(versions["1.8.16"], balancer.socket, { reconnectAfterMs: () => 50, rejoinAfterMs: () => 50 });

@@ -36,7 +36,7 @@ let balancer;
 before(async () => {
   process.env.OTEL_BSP_SCHEDULE_DELAY = "100";
   await once(server.listen(...address.split(":").reverse()), "listening");
-  await Promise.all([fleet.start(), browser.start()]);
+  await Promise.all([fleet.start(), browser.startWithoutWindows()]);
   balancer = await haproxyOfDemo(fleet.edges);
 });
 after(async () => {
