@@ -67,10 +67,10 @@ join() {
   receive "${2:-\"ok\"}"
 }
 
-# delivers TOPIC: joins a topic on the open socket, publishes there, and closes the socket.
+# delivers TOPIC [eventually]: joins a topic on the open socket, publishes there, and closes the socket.
 delivers() {
   join "$1"
-  skein publish "$1" message '{"text": "delivered"}'
+  "${@:2}" skein publish "$1" message '{"text": "delivered"}'
   receive delivered
   exec 3>&-
 }

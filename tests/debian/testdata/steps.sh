@@ -148,7 +148,7 @@ router_is_updated_alone() {
   not cmp -s {new,}/usr/bin/skein-edge
   [ "$(pid skein-edge)/$(pid skein-presence)" = "$others" ]
   eventually curl --silent --fail --output /dev/null http://127.0.0.1:4001/readyz
-  delivers news:1
+  delivers news:1 eventually # before 0.12.0, the command line allows only 2 s for its TLS handshake
 }
 
 upgrade_needs_no_step() {
