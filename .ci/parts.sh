@@ -4,14 +4,20 @@
 # .ci/run has make test and these parts. Except for lint, they are selections from the parts of make check.
 gate=(lint scenarios redis messages upgrade browser heavy)
 
-check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package release cost)
+check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package images release cost)
 rest=("${check[@]:1}")
 prerelease=("${check[@]}" releases)
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
 
-# These parts begin after lint has ended, because their emulators and containers have no priority over it.
-alone=(arm64 compose package release cost kube)
+# These parts have no timeouts in real time, so they take the CPU time that the suites leave.
+beside_suites=(lint cluster)
+
+# These parts mostly build, so they take the cores that the guest of the part package leaves.
+beside_guest=(images release)
+
+# Nothing runs beside these parts, because they measure, or their emulators and containers need the whole machine.
+alone=(arm64 compose cost kube)
 
 # Only the part seeds draws a new seed.
 export RAPID_SEED=1
@@ -62,6 +68,9 @@ basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
 
 # These tests share a package with a suite, but need no real processes. The part race has them.
 untagged='^Test(OnlyAcceptedWeightsCountAsRead|GuideQuotesTheExample|RecipesQuoteTheExample)$'
+
+# These tests of tests/compose build images or resolve files, and start no fleet.
+without_fleet='^Test(ExampleCompilesInItsDockerfile|ImagesAreReproducible|SettingsOfUsersReachTheContainers)$'
 
 # restrict_path FOLDER: leaves only Go, Node and the tools of every Unix system in PATH. So a test
 # of make test that needs another program fails on every machine, not only on a new one.
@@ -117,11 +126,10 @@ part_test() {
   wait $!
 }
 
-# The linters have no timeouts, so they take only the CPU time that the tests leave.
 part_lint() {
   local name names
   names=$(.ci/lint --list)
-  for name in $names; do quietly nice -n 19 .ci/lint "$name"; done
+  for name in $names; do quietly .ci/lint "$name"; done
 }
 
 # Virtual time stands still while the real Redis works, so the speed of the machine has no effect.
@@ -164,14 +172,15 @@ part_heavy() { tests -short -count 1 "${heavy[@]}"; }
 
 part_race() {
   local others
-  others=$(packages_except ./tests/arch "${sequential[@]}")
-  with_race -p 3 -skip "$loads|$properties" ./tests/{cluster,conformance} $others
+  others=$(packages_except ./tests/{arch,cluster} "${sequential[@]}")
+  with_race -p 3 -skip "$properties" ./tests/conformance $others
 }
 
 part_deploy() { suite -parallel 2 -skip "$untagged" ./tests/deploy ./services/presence/xds; }
 
-# The part race has the first seed of tests/cluster, and its other tests.
+# The race detector gets only the first seed. Its run can wait long for the CPU beside other parts.
 part_cluster() {
+  with_race -timeout 110m -skip "$loads" ./tests/cluster
   suite -run "$loads|$(seeded)" ./tests/cluster -first-fault 1 -faults 3 -event-users 2000
   suite "${sequential[@]}"
   suite -run "$properties" ./pkg/token ./services/router/exchange
@@ -226,9 +235,11 @@ part_arm64() {
   SKEIN_BIN=$root/.tools/arm64 suite -parallel 1 -run '^TestPhoenixJS$/^(tour|channels)\.test' ./tests/e2e
 }
 
-# An idle fleet needs about half a core, much of it for Docker's health checks, so a third one would gain nothing on two
-# cores. The tests need more than the usual timeout on a busy machine.
-part_compose() { suite -parallel 2 -timeout 110m ./tests/compose; }
+# An idle fleet needs about half a core, much of it for Docker's health checks, so three tests fill two cores. They need
+# more than the usual timeout on a busy machine.
+part_compose() { suite -parallel 3 -timeout 110m -skip "$without_fleet" ./tests/compose; }
+
+part_images() { suite -run "$without_fleet" ./tests/compose; }
 
 # The guest has an emulated CPU, but the real timeouts of the units.
 part_package() { suite ./tests/debian; }

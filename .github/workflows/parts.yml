@@ -52,7 +52,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/prepare
       # With cgroup v2, only a group without processes can give memory limits to the groups below it.
-      - if: matrix.part == 'compose' || matrix.part == 'release'
+      - if: matrix.part == 'compose' || matrix.part == 'images' || matrix.part == 'release'
         working-directory: /sys/fs/cgroup
         run: |
           mkdir job
