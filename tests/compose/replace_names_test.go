@@ -45,14 +45,12 @@ services:
   checked: {scale: 2}
 `
 
-// TestReplaceWithNames runs the script on a small fleet with both versions of Compose. Each step
-// continues with the fleet that the earlier ones have left.
-func TestReplaceWithNames(t *testing.T) {
-	t.Parallel()
-	t.Run("Debian", func(t *testing.T) { replaceWithNames(t, "docker-compose") })
-	t.Run("current", func(t *testing.T) { replaceWithNames(t, currentCompose()) })
-}
+// These long tests are not subtests, which Go would start after all other tests.
+func TestReplaceWithNames(t *testing.T)           { replaceWithNames(t, currentCompose()) }
+func TestReplaceWithNamesInCompose1(t *testing.T) { replaceWithNames(t, "docker-compose") }
 
+// replaceWithNames runs the script on a small fleet. Each step continues with the fleet that the earlier ones
+// have left.
 func replaceWithNames(t *testing.T, program string) {
 	t.Parallel()
 	m := startMachine(t)

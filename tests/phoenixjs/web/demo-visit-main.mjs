@@ -10,7 +10,7 @@ import { calm, chat, dashboard, loud } from "./demo-visit.mjs";
 
 /** @type {Record<string, RegExp>} */
 const headlines = { calm, loud, well: /^All is well\n/, dashboard: /^(?!Loading|No new data|The fleet does not)\w/ };
-const browser = await new Browser().start();
+const browser = await new Browser().startWithoutWindows();
 try {
   for (const argument of process.argv.slice(2)) {
     const [step, urls] = argument.split("=");
