@@ -151,7 +151,6 @@ func (e *engine) importGo(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	changes := []string{"ENV PATH=/usr/local/go/bin:/usr/bin:/bin GOPATH=/go GOTOOLCHAIN=local HOME=/root"}
-	changes = append(changes, "ENV GOGC=400 GOFLAGS=-gcflags=all=-dwarf=false") // for speed, as in .ci/lib.sh
 	for _, name := range []string{"GOPROXY", "GOSUMDB", "GONOSUMDB"} {
 		if value := setting(name); value != "" {
 			changes = append(changes, "ENV "+name+"="+value)

@@ -12,7 +12,7 @@ const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", history: {siz
 const browser = new Browser();
 before(async () => {
   await fleet.start();
-  await browser.startWithoutWindows();
+  await browser.start();
 });
 afterEach(() => browser.closeTabs());
 after(async () => {
