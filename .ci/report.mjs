@@ -108,7 +108,7 @@ function addCommand() {
   const { status, signal, error } = spawnSync(args[0], args.slice(1), { stdio: ["ignore", output, output] });
   closeSync(output);
   const failure = status === 0 ? [] : [...lines(log), `${error ?? signal ?? `exit status ${status}`}`];
-  addCheck(shellText(args[0] === "nice" ? args.slice(3) : args), (performance.now() - began) / 1000, failure);
+  addCheck(shellText(args), (performance.now() - began) / 1000, failure);
 }
 
 function printSummary() {
