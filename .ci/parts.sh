@@ -42,6 +42,9 @@ seeded() {
 loads='^TestOverloadRejectsOnlyBusyTopics$|^TestOverloadBetweenSites$|^TestMemoryIsBoundedWhileAHandlerHangs$'
 loads+='|^TestEventsOfRollingRestartAndKilledEdge$|^TestPresenceRestartsDuringDrainsWithoutEvents$'
 
+# This test of tests/cluster calls Redis in real time, so it needs the normal priority.
+contract='^TestStoresKeepTheirContract$'
+
 # These tests repeat with many cases or clients what shorter ones cover.
 long='^Test(AStormEndsAndPagesStayFast|PlannedMovesFollowTheHandler|EventsSurviveFaults|Hammer|ThousandsOfConnects)$'
 
@@ -69,7 +72,7 @@ basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
 # These tests share a package with a suite, but need no real processes. The part race has them.
 untagged='^Test(OnlyAcceptedWeightsCountAsRead|GuideQuotesTheExample|RecipesQuoteTheExample)$'
 
-# These tests of tests/compose build images or resolve files, and start no fleet.
+# These are the long tests of tests/compose that start no fleet.
 without_fleet='^Test(ExampleCompilesInItsDockerfile|ImagesAreReproducible|SettingsOfUsersReachTheContainers)$'
 
 # restrict_path FOLDER: leaves only Go, Node and the tools of every Unix system in PATH. So a test
@@ -88,8 +91,8 @@ restrict_path() {
   export PATH=$1
 }
 
-# follows PART: succeeds if the same command runs that part too. .ci/run names its further parts in LATER_PARTS.
-follows() { chosen "$1" || grep -qx "$1" <<<"${LATER_PARTS-}"; }
+# follows PART: succeeds if the same run has that part too. .ci/run and the workflows name their parts in LATER_PARTS.
+follows() { chosen "$1" || grep -qw "$1" <<<"${LATER_PARTS-}"; }
 
 redis_packages() { importers tests/redistest | grep -v '/tests/cluster$'; }
 
@@ -170,18 +173,23 @@ part_browser() { suite -run '^TestPhoenixJS$/^(demo|demo-fleet|judge)\.test' ./t
 # The linters have compiled the dependencies by now.
 part_heavy() { tests -short -count 1 "${heavy[@]}"; }
 
+# The race detector gets only the first seed.
+race_in_virtual_time() { with_race -timeout 110m -skip "$loads|$contract" ./tests/cluster; }
+
 part_race() {
   local others
   others=$(packages_except ./tests/{arch,cluster} "${sequential[@]}")
   with_race -p 3 -skip "$properties" ./tests/conformance $others
+  with_race -run "$contract" ./tests/cluster
+  follows cluster || race_in_virtual_time
 }
 
 part_deploy() { suite -parallel 2 -skip "$untagged" ./tests/deploy ./services/presence/xds; }
 
-# The race detector gets only the first seed. Its run can wait long for the CPU beside other parts.
+# The long runs can wait for the CPU beside other parts, so they need more than the usual timeout.
 part_cluster() {
-  with_race -timeout 110m -skip "$loads" ./tests/cluster
-  suite -run "$loads|$(seeded)" ./tests/cluster -first-fault 1 -faults 3 -event-users 2000
+  race_in_virtual_time
+  suite -timeout 110m -run "$loads|$(seeded)" ./tests/cluster -first-fault 1 -faults 3 -event-users 2000
   suite "${sequential[@]}"
   suite -run "$properties" ./pkg/token ./services/router/exchange
 }
@@ -237,7 +245,10 @@ part_arm64() {
 
 # An idle fleet needs about half a core, much of it for Docker's health checks, so three tests fill two cores. They need
 # more than the usual timeout on a busy machine.
-part_compose() { suite -parallel 3 -timeout 110m -skip "$without_fleet" ./tests/compose; }
+part_compose() {
+  suite -parallel 3 -timeout 110m -skip "$without_fleet" ./tests/compose
+  follows images || part_images
+}
 
 part_images() { suite -run "$without_fleet" ./tests/compose; }
 

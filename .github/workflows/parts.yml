@@ -60,3 +60,5 @@ jobs:
           for pid in $processes; do [ ! -e "/proc/$pid" ] || echo "$pid" >job/cgroup.procs; done
           echo "+cpu +memory +pids" >cgroup.subtree_control
       - run: make check PART=${{ matrix.part }}
+        env:
+          LATER_PARTS: ${{ needs.list.outputs.parts }} # so that no two jobs run the same test
