@@ -121,8 +121,15 @@ func TestProbesForAnEarlierProcessShowThatAFleetRuns(t *testing.T) {
 		f := newFleet(t, clustertest.Options{Delay: time.Millisecond})
 		nodes := f.three()
 		defer stopAll(nodes)
+
+		// Only probes may reach d, because it is not stranded once gossip has named a member. So the news of the joins
+		// must have spread, and c must end before it suspects a member, which would then announce itself.
+		time.Sleep(2 * time.Second) // virtual time
 		earlier := nodes[2].host
-		_ = earlier.Shutdown()
+		f.network.Isolate(earlier)
+		nodes[2].stop()
+		f.network.Reunite(earlier)
+
 		next := f.start(clustertest.Router("d"), func(c *serf.Config) {
 			c.Transport, c.Join = f.network.Reopen(earlier), nil
 		})
