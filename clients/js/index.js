@@ -2,9 +2,7 @@
 // @ts-nocheck
 
 // src/base/clock.js
-
-let [wall, uptime, elapsed] = [Date.now(), 0, 0];
-
+var [wall, uptime, elapsed] = [Date.now(), 0, 0];
 function now() {
   const [nextWall, nextUptime] = [Date.now(), Math.round(globalThis.performance?.now() ?? 0)];
   elapsed += nextWall >= wall ? nextWall - wall : nextUptime - uptime;
@@ -13,113 +11,93 @@ function now() {
 }
 
 // src/base/backoff.js
-
-// The times between attempts.
-
-const longestPause = 10_000;
-const maxRetryTime = 60_000;
-
-// After n failed attempts, clients wait up to 1, 2, 4, 8, and then 10 seconds.
-const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
-
-export const backoff = {
+var longestPause = 1e4;
+var maxRetryTime = 6e4;
+var longestWait = (tries) => Math.min(1e3 * 2 ** (tries - 1), longestPause);
+var backoff = {
   reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
   // The socket is open, and the edge rejected the join.
-  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2),
+  rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2)
 };
-
-const repeatAfterMs = (failures) => Math.min(100 * 2 ** failures, 5000) * (0.5 + Math.random() / 2);
-
+var repeatAfterMs = (failures) => Math.min(100 * 2 ** failures, 5e3) * (0.5 + Math.random() / 2);
 function retryTime(refusal) {
   const time = refusal?.retry_after_ms;
   return typeof time === "number" && time > 0 ? Math.min(time, maxRetryTime) * (1 + Math.random() / 4) : 0;
 }
-
-class RetryAfter {
+var RetryAfter = class {
   constructor() {
     this.until = 0;
   }
-
+  /** @type {(refusal: { retry_after_ms?: unknown } | null | undefined) => void} */
   refused(refusal) {
     const time = retryTime(refusal);
     this.until = time > 0 ? now() + time : 0;
   }
-
+  /** @returns {void} */
   release() {
     this.until = 0;
   }
-
+  /** @type {(pause: number) => number} */
   extend(pause) {
     return Math.max(pause, this.until - now());
   }
-}
-
-class TokenPace {
+};
+var TokenPace = class {
   constructor() {
     this.tries = 0;
     this.notBefore = 0;
   }
-
+  /**
+   * take reports whether a request may begin now, and counts it if so.
+   * @returns {boolean}
+   */
   take() {
     const time = now();
     if (time < this.notBefore) return false;
-    this.tries = time - this.notBefore > 60_000 ? 1 : this.tries + 1;
-    this.notBefore = time + Math.min(1000 * 2 ** this.tries, 30_000);
+    this.tries = time - this.notBefore > 6e4 ? 1 : this.tries + 1;
+    this.notBefore = time + Math.min(1e3 * 2 ** this.tries, 3e4);
     return true;
   }
-}
+};
 
 // src/base/callback.js
-
-// Functions of the application can throw, and can take forever.
-
-const usualTimeLimit = 10_000; // milliseconds
-
-const isPromise = (value) => typeof Object(value).then === "function" && !Object(value).isSkeinReload;
-
-const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
-
+var usualTimeLimit = 1e4;
+var isPromise = (value) => typeof Object(value).then === "function" && !Object(value).isSkeinReload;
+var tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
 function describeThrown(value) {
   try {
     return String(value);
   } catch {
-    return "unknown error"; // such as an object without a prototype
+    return "unknown error";
   }
 }
-
 function checkFunctions(caller, options) {
   for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined && value !== null && typeof value !== "function") {
+    if (value !== void 0 && value !== null && typeof value !== "function") {
       throw new TypeError(`${caller}: ${name} must be a function`);
     }
   }
 }
-
 function guarded(report, action) {
   try {
     return action();
   } catch (error) {
     report(error);
-    return undefined;
+    return void 0;
   }
 }
-
 function callListener(report, listener) {
   const result = guarded(report, listener);
   if (isPromise(result)) result.then(null, report);
 }
-
-const logError = (error) => console[Object(error).name === "GapError" ? "warn" : "error"](error);
-
+var logError = (error) => console[Object(error).name === "GapError" ? "warn" : "error"](error);
 function reporter(onError) {
   return (error) => callListener(logError, () => (onError ?? logError)(error));
 }
-
 function reportIfSlow(report, name, result) {
   const timer = setTimeout(() => report(tooSlow(name, usualTimeLimit)), usualTimeLimit);
   return result.finally(() => clearTimeout(timer));
 }
-
 async function within(milliseconds, name, result) {
   let timer;
   const late = new Promise((_, reject) => {
@@ -133,16 +111,20 @@ async function within(milliseconds, name, result) {
 }
 
 // src/base/options.js
-
-// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
-
-const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
-const ofList = ["event", "sort", ...ofQuery, "onRestore"];
-
-const optionNames = {
+var ofLoads = ["onLoad", "onGap", "since", "onError"];
+var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+var ofList = ["event", "sort", ...ofQuery, "onRestore"];
+var optionNames = {
   SkeinClient: [
-    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
+    "expectedUser",
+    "getToken",
+    "store",
+    "params",
+    "onError",
+    "param",
+    "prefix",
+    "transport",
+    "heartbeatIntervalMs"
   ],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
@@ -158,21 +140,22 @@ const optionNames = {
   useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
   useList: ofList,
   useQuery: ofQuery,
-  usePresence: ["params"],
+  usePresence: ["params"]
 };
-
-const synonyms = [
-  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
-  [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
+var synonyms = [
+  [/user/, "expectedUser"],
+  [/token|jwt/, "getToken"],
+  [/storage/, "store"],
+  [/interval|poll/, "refresh"],
+  [/url|fetch|queryfn/, "load"],
+  [/order|compar/, "sort"],
+  [/abort/, "signal"]
 ];
-
-const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
-
-const warnings = new Set();
-
+var currentParams = (params) => ({ ...typeof params === "function" ? params() : params });
+var warnings = /* @__PURE__ */ new Set();
 function warnOfUnknown(caller, options) {
   if (typeof options !== "object" || options === null) return;
-  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
+  if ("preventDefault" in options) return;
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
@@ -181,7 +164,6 @@ function warnOfUnknown(caller, options) {
     warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
   }
 }
-
 function warnOfSimilarEvent(caller, event, expected) {
   const limit = Math.min(2, expected.length / 4);
   if (Math.abs(event.length - expected.length) > limit) return;
@@ -189,7 +171,6 @@ function warnOfSimilarEvent(caller, event, expected) {
   const problem = `it listens to "${expected}", and ignores the event "${event}"`;
   warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
 }
-
 function warnOfUnknownField(topic, sort, items) {
   const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
   if (items.length === 0 || items.some((item) => field in item)) return;
@@ -198,19 +179,16 @@ function warnOfUnknownField(topic, sort, items) {
   const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
   warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
 }
-
 function warnOfNoHistory(topic) {
   const effect = "so the list cannot notice a message that a failing router has lost";
   const text = `list "${topic}": the topic has no history, ${effect}; add history to its namespace`;
   warnOnce(`history ${topic.split(":")[0]}`, text);
 }
-
 function warnOnce(subject, text) {
   if (warnings.has(subject)) return;
-  warnings.add(subject); // first, because test setups let console.warn throw
+  warnings.add(subject);
   console.warn(text);
 }
-
 function likeliest(name, known) {
   const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
   candidates.sort((a, b) => a.edits - b.edits);
@@ -221,7 +199,6 @@ function likeliest(name, known) {
   });
   return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
 }
-
 function editsBetween(a, b) {
   let row = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 0; i < a.length; i++) {
@@ -233,75 +210,82 @@ function editsBetween(a, b) {
 }
 
 // src/base/random.js
-
-const randomWords = [];
-
+var randomWords = [];
 function randomKey() {
   if (randomWords.length === 0) {
     const words = new Uint32Array(256);
-    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+    randomWords.push(...globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32));
   }
   return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
 }
 
 // src/channel/cursor.js
-
-const cursorEvent = "skein:cursor";
-const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
-const maxConnections = 8; // earlier connections whose own messages the edge leaves out
-const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
-
-const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
-
-class Cursor {
+var cursorEvent = "skein:cursor";
+var nowhere = "s:0:1";
+var maxConnections = 8;
+var maxConnectionsSize = 1024;
+var positionOf = ({ ref }) => typeof ref === "string" && ref[1] === ":" ? ref : void 0;
+var Cursor = class {
+  /**
+   * @param {import("./channel.js").ChannelState} owner
+   * @param {string | null} since
+   */
   constructor(owner, since) {
     this.owner = owner;
     this.position = since;
-    this.connections = ([]);
+    this.connections = /** @type {string[]} */
+    [];
     this.everyOffset = false;
     this.mayJump = false;
   }
-
+  /** @returns {object} */
   params() {
     return { _skein: { since: this.position, connections: this.connections } };
   }
-
+  /**
+   * joined returns the position that the join continues without a gap.
+   * @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null}
+   */
   joined({ cursor, recovered, connection }) {
     const continued = recovered ? this.position : null;
-    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
+    [this.position, this.everyOffset] = [cursor ?? null, connection !== void 0];
     if (connection) this.remember(connection);
     return continued;
   }
-
+  /** @type {(connection: string) => void} */
   remember(connection) {
-    this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
+    this.connections = [.../* @__PURE__ */ new Set([connection, ...this.connections])].slice(0, maxConnections);
     while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
   }
-
+  /** @type {(also: { position: boolean }) => void} */
   forget({ position }) {
     this.connections = [];
     if (position) this.position = null;
   }
-
+  /** @returns {void} */
   expectJump() {
     this.mayJump = true;
   }
-
+  /**
+   * accepts reports whether the application gets a frame.
+   * @type {(frame: Frame) => boolean}
+   */
   accepts(frame) {
     const { event, payload } = frame;
     const position = positionOf(frame);
-    // Over long-poll, binary data is in the field _skein_b64.
     const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
     if (binary) this.expectJump();
-    // The next join repeats the messages of one that was given up.
     if ((position || binary) && !this.owner.isJoined) return false;
     return !position || this.advance(event, position);
   }
-
+  /**
+   * advance reports whether the message is the next one.
+   * @type {(event: string, position: string) => boolean}
+   */
   advance(event, position) {
     const steps = distance(this.position, position);
     if (steps <= 0) return false;
-    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
+    if (steps === 1 || steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent)) {
       this.position = position;
       return true;
     }
@@ -309,40 +293,40 @@ class Cursor {
     this.owner.abandon("messages missing");
     return false;
   }
-
+  /**
+   * earliest returns the position that is farthest behind.
+   * @type {(positions: (string | null)[]) => string | null}
+   */
   earliest(positions) {
     const ofOtherEpoch = positions.find((position) => Number.isNaN(distance(position, this.position)));
-    if (ofOtherEpoch !== undefined) return ofOtherEpoch;
-    return positions.reduce((a, b) => (distance(a, b) < 0 ? b : a));
+    if (ofOtherEpoch !== void 0) return ofOtherEpoch;
+    return positions.reduce((a, b) => distance(a, b) < 0 ? b : a);
   }
-}
-
+};
 function distance(from, to) {
   const [a, b] = [String(from).split(":"), String(to).split(":")];
   return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
 }
 
 // src/base/utf8.js
-
 function utf8(text) {
   return encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 }
-
-const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
-
+var bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
 function textOf(bytes) {
   return decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
 }
 
 // src/channel/message.js
-
-// What send accepts, and what it keeps of a message.
-
-const maxKey = 128; // bytes
-const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
-const maxDepth = 512; // levels of a JSON payload
-
-export class SendError extends Error {
+var maxKey = 128;
+var maxBinaryEvent = 255;
+var maxDepth = 512;
+var SendError = class extends Error {
+  /**
+   * @param {string | null} event null if the current user must not see it
+   * @param {string} reason
+   * @param {Reply} [reply]
+   */
   constructor(event, reason, reply) {
     super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
     this.name = "SendError";
@@ -350,15 +334,16 @@ export class SendError extends Error {
     this.status = reply?.status;
     this.response = reply?.response;
   }
-}
-
+};
 function retryError(topic, { event, key, payload }, reason, cancel) {
   const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
   const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
-  const name = ("RetryError");
+  const name = (
+    /** @type {const} */
+    "RetryError"
+  );
   return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
 }
-
 function checkedMessage(event, key, payload) {
   if (typeof event !== "string" || event === "" || event.startsWith("phx_")) {
     throw new TypeError('send: the event must be a name that does not begin with "phx_"');
@@ -375,24 +360,23 @@ function checkedMessage(event, key, payload) {
   }
   return { event, key, ...copy };
 }
-
 function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
-  // A message with a final reply needs no store, and that of a closed client is still written.
   reply.promise.then(
-    () => stored.resolve(undefined),
-    (error) => error?.reason === "client closed" || stored.reject(error),
+    () => stored.resolve(void 0),
+    (error) => error?.reason === "client closed" || stored.reject(error)
   );
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
-
 function outcome() {
-  const settlers = { resolve() {}, reject() {} };
+  const settlers = { resolve() {
+  }, reject() {
+  } };
   const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
-  promise.catch(() => {}); // the application need not wait for it
+  promise.catch(() => {
+  });
   return { promise, ...settlers };
 }
-
 function snapshot(payload) {
   if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
   if (ArrayBuffer.isView(payload)) {
@@ -402,9 +386,7 @@ function snapshot(payload) {
   const text = JSON.stringify(payload);
   return { payload: JSON.parse(text), size: text.length };
 }
-
 function checkJSON(value, name, level = 1) {
-  // With the flag u, a whole pair is one character, and does not match.
   if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) {
     throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
   }
@@ -417,36 +399,48 @@ function checkJSON(value, name, level = 1) {
 }
 
 // src/base/time-limit.js
-
-const longestRequest = 80_000;
-const longestTransfer = 3_600_000;
-const worthReporting = 3; // failures in a row; one lost connection can cause two
-
-class TimeLimit {
+var longestRequest = 8e4;
+var longestTransfer = 36e5;
+var worthReporting = 3;
+var TimeLimit = class {
   constructor(longest = longestTransfer) {
     this.longest = longest;
     this.factor = 1;
     this.failures = 0;
-    this.shorten = () => {};
+    this.shorten = () => {
+    };
   }
-
+  /** @type {(usual?: number) => number} */
   limit(usual = usualTimeLimit) {
     return Math.max(usual, Math.min(usual * this.factor, this.longest));
   }
-
+  /**
+   * timedOut doubles the limit. It returns true once, when enough failures in a row are worth a report.
+   * @returns {boolean}
+   */
   timedOut() {
     this.factor = Math.min(2 * this.factor, this.longest);
     return this.failed();
   }
-
+  /**
+   * failed is like timedOut, for a failure that more time would not have prevented.
+   * @returns {boolean}
+   */
   failed() {
     return ++this.failures === worthReporting;
   }
-
+  /** @returns {void} */
   succeeded() {
     [this.factor, this.failures] = [1, 0];
   }
-
+  /**
+   * within rejects if a function of the application has no result within the limit.
+   * @template T
+   * @param {number} usual
+   * @param {string} name of the function in the error
+   * @param {T | Promise<T>} result
+   * @returns {Promise<T>}
+   */
   async within(usual, name, result) {
     const timers = [];
     const late = new Promise((_, reject) => {
@@ -465,20 +459,21 @@ class TimeLimit {
       for (const timer of timers.splice(0)) clearTimeout(timer);
     }
   }
-}
-
+};
 function stalledError(problem) {
   const text = `${problem}; the network may be too slow for the size of a message, and the client keeps trying`;
   return Object.assign(new Error(text), { name: "TimeoutError" });
 }
 
 // src/channel/loader.js
-
-const longestLoad = 320_000;
-const quickRepeats = 3; // requested calls in a row that follow the shortest pause
-const calmTime = 20_000; // without a request, which ends the row
-
-class Loader {
+var longestLoad = 32e4;
+var quickRepeats = 3;
+var calmTime = 2e4;
+var Loader = class {
+  /**
+   * @param {import("./reader.js").Reader} reader
+   * @param {"onLoad" | "onGap"} name
+   */
   constructor(reader, name) {
     this.reader = reader;
     this.name = name;
@@ -490,60 +485,66 @@ class Loader {
     this.repeated = -Infinity;
     this.error = null;
     this.timeLimit = new TimeLimit(longestLoad);
-    this.timer = undefined;
+    this.timer = void 0;
   }
-
+  /** @returns {boolean} */
   get exists() {
     return Boolean(this.reader.app[this.name]);
   }
-
+  /** @returns {void} */
   start() {
     this.failures = 0;
     void this.attempt();
   }
-
+  /**
+   * request asks for a call that begins later than now, and disturbs none that runs.
+   * @returns {void}
+   */
   request() {
     if (this.call) this.again = true;
     else if (!this.unfinished) this.repeat();
   }
-
+  /**
+   * repeat plans a requested call. It backs off, because a listener can fail at every message.
+   * @returns {void}
+   */
   repeat() {
     this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
     this.repeated = now();
     this.failures = Math.max(this.repeats - quickRepeats, 0);
     this.pause();
   }
-
+  /** @returns {void} */
   cancel() {
     const { call } = this;
     clearTimeout(this.timer);
     [this.call, this.again] = [null, false];
     call?.abort();
   }
-
+  /** @type {(shortest?: number) => void} */
   pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
     if (this.reader.finished) return;
     this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
   }
-
+  /** @returns {Promise<void>} */
   async attempt() {
     const { reader } = this;
     this.cancel();
     if (reader.finished) return;
     if (reader.hasLostLogin()) return this.pause();
-    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    const controller = globalThis.AbortController && new AbortController();
     const call = { abort: () => controller?.abort() };
     this.call = call;
-    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    this.unfinished ||= reader.ordered;
     this.timer = setTimeout(() => this.overdue(), this.timeLimit.limit());
     try {
       const result = reader.app[this.name]?.(controller?.signal);
       this.unfinished = true;
       if (isPromise(result)) await result;
       if (call === this.call) this.succeeded();
-      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
+      else if (!this.unfinished) reader.reload(this);
     } catch (error) {
       if (call !== this.call) return;
       this.pause(retryTime(Object(error)));
@@ -552,14 +553,17 @@ class Loader {
     }
     reader.proceed();
   }
-
+  /** @returns {void} */
   succeeded() {
     clearTimeout(this.timer);
     [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
     this.timeLimit.succeeded();
     if (this.again) this.repeat();
   }
-
+  /**
+   * overdue reports a slow call, and gives it up only if messages wait for it.
+   * @returns {void}
+   */
   overdue() {
     const { reader } = this;
     const limit = this.timeLimit.limit();
@@ -571,13 +575,16 @@ class Loader {
     reader.report(this.error);
     reader.proceed();
   }
-}
+};
 
 // src/channel/reader.js
-
-const maxWaiting = 10_000; // messages of one reader; more are a gap
-
-class Reader {
+var maxWaiting = 1e4;
+var Reader = class {
+  /**
+   * @param {string} topic
+   * @param {Pick<import("../../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
+   * @param {ReaderOptions} options
+   */
   constructor(topic, app, {
     report,
     listenersOf = () => [],
@@ -586,7 +593,8 @@ class Reader {
     hasLostLogin = () => false,
     ordered = false,
     stored = false,
-    onProgress = () => {},
+    onProgress = () => {
+    }
   }) {
     this.topic = topic;
     this.app = app;
@@ -600,11 +608,11 @@ class Reader {
     this.onProgress = () => guarded(report, onProgress);
     this.onLoad = new Loader(this, "onLoad");
     this.loaders = [new Loader(this, "onGap"), this.onLoad];
-
     this.received = app.since ?? null;
     this.handled = this.received;
     this.complete = this.received;
-    this.waiting = ([]);
+    this.waiting = /** @type {Incoming[]} */
+    [];
     this.current = null;
     this.started = this.received !== null;
     this.placed = false;
@@ -612,28 +620,39 @@ class Reader {
     this.hasFailedMessage = false;
     this.finished = false;
   }
-
+  /** @returns {boolean} */
   get incomplete() {
     return this.hasFailedMessage || this.loaders.some(({ unfinished }) => unfinished);
   }
-
+  /**
+   * Whether the messages have begun, and no load is due.
+   * @returns {boolean}
+   */
   get loaded() {
     return this.placed && !this.needsLoadAtJoin && !this.loaders.some(({ call, unfinished }) => call || unfinished);
   }
-
+  /** @returns {unknown} */
   get loadError() {
     return this.loaders.find(({ error }) => error !== null)?.error ?? null;
   }
-
+  /**
+   * The position up to which the application has everything, and which it may store.
+   * @returns {string | null}
+   */
   get cursor() {
     return this.incomplete ? this.complete : this.handled;
   }
-
+  /** @type {(position: string | null) => void} */
   continueAt(position) {
     this.received = this.handled = this.complete = position;
     this.started ||= position !== null;
   }
-
+  /**
+   * place begins the messages of a join.
+   * @param {string | null} continued the position that they follow without a gap, if there is one
+   * @param {string | null} position of the channel
+   * @returns {void}
+   */
   place(continued, position) {
     if (this.finished) return;
     const { needsLoadAtJoin } = this;
@@ -643,7 +662,10 @@ class Reader {
     if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
-
+  /**
+   * skipTo lets the application load all before a position.
+   * @type {(position: string | null, options?: { routine: boolean }) => void}
+   */
   skipTo(position, { routine } = { routine: false }) {
     const gap = this.started;
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
@@ -654,23 +676,26 @@ class Reader {
     }
     [this.complete, this.hasFailedMessage] = [this.cursor, false];
     this.received = this.handled = position;
-    this.waiting = []; // the load is newer
-    if (this.current) this.current.position = undefined;
+    this.waiting = [];
+    if (this.current) this.current.position = void 0;
     for (const loader of loaders) loader.start();
     this.onProgress();
   }
-
+  /** @type {(message: Incoming) => void} */
   receive(message) {
     if (!this.placed) return;
     if (this.waiting.length >= maxWaiting) {
       this.waiting = [];
       this.skipTo(this.received);
     }
-    if (message.position !== undefined) this.received = message.position;
+    if (message.position !== void 0) this.received = message.position;
     this.waiting.push(message);
     this.proceed();
   }
-
+  /**
+   * proceed passes on the messages that need not wait.
+   * @returns {void}
+   */
   proceed() {
     const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
     while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
@@ -680,11 +705,11 @@ class Reader {
     }
     if (this.placed) this.onProgress();
   }
-
+  /** @type {(message: Incoming) => void} */
   handle(message) {
     const done = () => {
       this.current = null;
-      if (message.position !== undefined) this.handled = message.position;
+      if (message.position !== void 0) this.handled = message.position;
     };
     this.current = message;
     const promises = this.callListeners(message);
@@ -695,16 +720,19 @@ class Reader {
       this.proceed();
     });
   }
-
+  /**
+   * callListeners returns the promises of the listeners, which never reject. It never throws either, because all
+   * later messages would wait for this one.
+   * @type {(message: Incoming) => PromiseLike<unknown>[]}
+   */
   callListeners(message) {
     const { event, payload, position = this.handled } = message;
     const before = this.cursor;
     const fail = (error) => {
-      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
+      this.failed(this.ordered ? this.cursor : before);
       this.report(error);
     };
-
-    if (event === undefined) return [];
+    if (event === void 0) return [];
     const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
     return listeners.flatMap((listener) => {
       try {
@@ -716,19 +744,25 @@ class Reader {
       }
     });
   }
-
+  /**
+   * failed keeps the cursor before a message that was not handled, until a load has succeeded.
+   * @type {(before: string | null) => void}
+   */
   failed(before) {
     if (!this.incomplete) this.complete = before;
-    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
+    if (this.onLoad.exists) this.onLoad.request();
     else this.hasFailedMessage = true;
     this.onProgress();
   }
-
+  /** @type {(loader: Loader) => void} */
   reload(loader) {
-    this.complete = null; // no cursor describes the state
+    this.complete = null;
     loader.start();
   }
-
+  /**
+   * refresh loads again, because the application asks for that.
+   * @returns {void}
+   */
   refresh() {
     if (this.finished || !this.onLoad.exists) return;
     if (!this.placed) return this.loadAtNextJoin();
@@ -736,48 +770,63 @@ class Reader {
     this.onLoad.start();
     this.onProgress();
   }
-
+  /** @returns {void} */
   loadAtNextJoin() {
     this.needsLoadAtJoin = true;
   }
-
+  /**
+   * forget drops all that belongs to the previous user, so that the next join is a gap.
+   * @returns {void}
+   */
   forget() {
     this.interrupt();
     this.continueAt(null);
     this.hasFailedMessage = false;
-    // Its listener still runs, and no later message may overtake it.
-    if (this.current) this.current.position = undefined;
+    if (this.current) this.current.position = void 0;
   }
-
+  /** @returns {void} */
   interrupt() {
     [this.placed, this.waiting] = [false, []];
     for (const loader of this.loaders) loader.cancel();
   }
-
+  /**
+   * finish prevents further loads after the end of the channel. A running load and the waiting messages still count.
+   * @returns {void}
+   */
   finish() {
     this.finished = true;
     for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
-
+  /**
+   * reopen prepares a finished reader for another channel, whose first join is a gap.
+   * @returns {void}
+   */
   reopen() {
     this.forget();
     this.finished = false;
   }
-
+  /**
+   * close ends all calls of the application.
+   * @returns {void}
+   */
   close() {
     this.finished = true;
     this.interrupt();
   }
-}
-
+};
 function gapError(topic) {
   const text = `messages of "${topic}" may be missing; pass onLoad to load them from your backend`;
   return Object.assign(new Error(text), { name: "GapError", topic });
 }
 
 // src/channel/screen.js
-
-class Screen {
+var Screen = class {
+  /**
+   * @param {import("./topic.js").SharedTopic} topic
+   * @param {api.JoinOptions} options
+   * @param {(error: unknown) => void} report
+   * @param {Hook} [hook]
+   */
   constructor(topic, options, report, hook) {
     const { channel } = topic;
     this.topic = topic;
@@ -787,13 +836,16 @@ class Screen {
     this.options = options;
     this.params = () => currentParams(options.params);
     this.left = false;
-    this.listeners = (new Set());
+    this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */
+    /* @__PURE__ */ new Set();
     this.onUnheard = null;
     this.onProgress = null;
     this.onChannelEvent = null;
-    this.reopen = () => {};
+    this.reopen = () => {
+    };
     this.closedTopic = null;
-    this.observers = (new Set());
+    this.observers = /** @type {Set<() => unknown>} */
+    /* @__PURE__ */ new Set();
     this.shown = {};
     this.reader = new Reader(channel.wire.topic, options, {
       report,
@@ -810,19 +862,22 @@ class Screen {
       hasLostLogin: () => channel.connection.identity.hasLostLogin,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
-      onProgress: () => this.progressed(),
+      onProgress: () => this.progressed()
     });
     const earlier = hook?.component.login;
     if (earlier) this.reader.started = true;
     if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
     this.unwatch = this.watchOutbox();
   }
-
+  /** @returns {(() => void) | undefined} */
   watchOutbox() {
     const { onRestore } = this.options;
     return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
   }
-
+  /**
+   * moveTo keeps the handle and its listeners, which the application may have passed on.
+   * @type {(topic: import("./topic.js").SharedTopic) => void}
+   */
   moveTo(topic) {
     this.unwatch?.();
     this.topic = topic;
@@ -830,62 +885,75 @@ class Screen {
     this.reader.reopen();
     this.unwatch = this.watchOutbox();
   }
-
+  /**
+   * rejoin follows a call of reload, with which the application says that its user may have access again.
+   * @returns {void}
+   */
   rejoin() {
     if (this.left) return;
     this.reopen();
     this.channel.askToReturn();
   }
-
+  /**
+   * rejoinUnlessRefused is like rejoin, but a refusal closes the screen again, so that its messages fail.
+   * @returns {void}
+   */
   rejoinUnlessRefused() {
     const { topic } = this;
     this.rejoin();
     if (this.topic !== topic && !this.channel.isJoined) this.closedTopic = topic;
   }
-
+  /** @type {(event: string) => MessageListener[]} */
   listenersOf(event) {
     const ofHook = this.hook?.listenersOf?.(event);
     return ofHook ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
   }
-
+  /** @returns {api.ChannelStatus} */
   get status() {
     return this.left ? "closed" : this.channel.wire.status;
   }
-
+  /**
+   * expectParams reports parameters that cannot take effect.
+   * @type {(ofChannel: () => Params) => void}
+   */
   expectParams(ofChannel) {
     guarded(this.report, () => {
       const used = ofChannel();
       const own = Object.entries(this.params());
       const [name] = own.find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
-      if (name === undefined) return;
+      if (name === void 0) return;
       const problem = `the channel is open with other params, so "${name}" is ignored`;
       throw new Error(`join "${this.reader.topic}": ${problem}; leave its other screens first`);
     });
   }
-
+  /** @returns {boolean} */
   get loadHasChanged() {
     return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
   }
-
+  /**
+   * progressed saves the cursor. The observers come later, because onLoad may have yet to follow an onGap that has
+   * returned.
+   * @returns {void}
+   */
   progressed() {
     this.channel.store?.saveCursor();
     this.onProgress?.();
     if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
   }
-
+  /** @returns {void} */
   notify() {
     this.onChannelEvent?.();
     const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
-    if (this.left || (channelIsSame && !this.loadHasChanged)) return;
+    if (this.left || channelIsSame && !this.loadHasChanged) return;
     this.shown = { status, error, entries, loaded, loadError };
-    const isRejected = status === "waiting" && error && error.retry_after_ms === undefined;
+    const isRejected = status === "waiting" && error && error.retry_after_ms === void 0;
     if (isRejected && error.reason !== shown.error?.reason && !this.hook) {
       this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
     }
     for (const observer of [...this.observers]) callListener(this.report, observer);
   }
-
+  /** @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing} */
   enqueue(event, payload, options = {}) {
     const { key = randomKey(), signal } = options;
     warnOfUnknown("send", options);
@@ -895,17 +963,17 @@ class Screen {
     else this.channel.outbox.add(message, signal);
     return message;
   }
-
+  /** @type {(event: string, payload?: unknown) => boolean} */
   push(event, payload) {
     const { channel } = this;
     const content = checkedMessage(event, "unused", payload ?? {});
-    channel.connection.identity.author(); // ends the connection of an earlier user
+    channel.connection.identity.author();
     if (this.left || !channel.isJoined) return false;
     channel.cursor?.expectJump();
     channel.write(event, content.payload);
     return true;
   }
-
+  /** @type {(options?: { discard?: boolean }) => void} */
   leave(options = {}) {
     const { discard = false } = options;
     warnOfUnknown("leave", options);
@@ -920,13 +988,11 @@ class Screen {
     this.channel.store?.discard();
     this.channel.outbox.clear("channel closed");
   }
-}
-
+};
 function subscribe(set, element) {
   set.add(element);
   return () => void set.delete(element);
 }
-
 function handleOf(screen) {
   const { reader } = screen;
   return {
@@ -955,47 +1021,49 @@ function handleOf(screen) {
     reload: () => reader.refresh(),
     on(event, listener) {
       checkFunctions(`on "${event}"`, { listener: listener ?? false });
-      return subscribe(screen.listeners, { event, listener: (listener) });
+      return subscribe(screen.listeners, { event, listener: (
+        /** @type {MessageListener} */
+        listener
+      ) });
     },
     onChange: (listener) => subscribe(screen.observers, () => listener()),
     send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
     enqueue(event, payload, options) {
       const { channel } = screen;
       const message = screen.enqueue(event, payload, options);
-      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
+      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(void 0);
       const cancel = () => channel.outbox.cancel(message);
       return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel };
     },
     push: (event, payload) => screen.push(event, payload),
-    leave: (options) => screen.leave(options),
+    leave: (options) => screen.leave(options)
   };
 }
 
 // src/channel/presence.js
-
-const maxEarlyDiffs = 256; // a topic without a list never gets a state
-
-class PresenceList {
+var maxEarlyDiffs = 256;
+var PresenceList = class {
   constructor() {
-    this.users = (new Map());
+    this.users = /** @type {Map<string, PresenceEntry>} */
+    /* @__PURE__ */ new Map();
     this.entries = [];
     this.early = [];
   }
-
+  /** @returns {void} */
   expectState() {
     this.early = [];
   }
-
+  /** @returns {void} */
   clear() {
-    if (this.users.size > 0 || this.entries.count !== undefined) this.entries = [];
+    if (this.users.size > 0 || this.entries.count !== void 0) this.entries = [];
     this.users.clear();
     this.expectState();
   }
-
+  /** @type {(event: string, payload: unknown) => void} */
   receive(event, payload) {
     if (event === "presence_state") {
       this.users.clear();
-      this.apply([{ joins: payload }, ...(this.early ?? [])]);
+      this.apply([{ joins: payload }, ...this.early ?? []]);
       this.early = null;
     } else if (event === "presence_diff" && this.early) {
       this.early = [...this.early, payload].slice(-maxEarlyDiffs);
@@ -1005,13 +1073,15 @@ class PresenceList {
       this.counted(Object(payload).count);
     }
   }
-
+  /**
+   * counted replaces the list by its count, because it is too large and gets no more diffs.
+   * @type {(count: unknown) => void}
+   */
   counted(count) {
     this.clear();
-    // It is not enumerable, so the array still equals an empty one.
     if (Number.isSafeInteger(count)) this.entries = Object.defineProperty([], "count", { value: count });
   }
-
+  /** @type {(diffs: unknown[]) => void} */
   apply(diffs) {
     for (const { joins, leaves } of diffs.map(Object)) {
       for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
@@ -1019,15 +1089,14 @@ class PresenceList {
     }
     this.entries = [...this.users.values()];
   }
-
+  /** @type {(key: string, removed: PresenceEntry["metas"], added: PresenceEntry["metas"]) => void} */
   replace(key, removed, added) {
     const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
     const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
     if (metas.length > 0) this.users.set(key, { key, metas });
     else this.users.delete(key);
   }
-}
-
+};
 function presenceEntries(users) {
   return Object.entries(Object(users)).map(([key, user]) => {
     return { key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] };
@@ -1035,16 +1104,20 @@ function presenceEntries(users) {
 }
 
 // src/channel/topic.js
-
-const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
-
-class SharedTopic {
+var showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
+var SharedTopic = class {
+  /**
+   * @param {import("../connection/wire.js").Wire} wire
+   * @param {string} name
+   * @param {() => void} onClosed
+   */
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
-    this.screens = (new Set());
+    this.screens = /** @type {Set<Screen>} */
+    /* @__PURE__ */ new Set();
     this.sources = [];
     this.fresh = true;
-    this.rejection = undefined;
+    this.rejection = void 0;
     this.planned = false;
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
@@ -1052,26 +1125,29 @@ class SharedTopic {
     this.channel.onChange = () => this.changed();
     this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
   }
-
+  /**
+   * reporterOf chooses who receives the errors of a message, which can outlast its screen and its page.
+   * @type {(sender?: Screen) => (error: unknown) => void}
+   */
   reporterOf(sender) {
     const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
     return screen?.report ?? this.channel.connection.report;
   }
-
+  /** @type {(event: string) => boolean} */
   hears(event) {
     return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
   }
-
+  /** @returns {import("../../phoenix.js").Params} */
   params() {
     return Object.assign({}, ...this.sources.map((screen) => screen.params()));
   }
-
+  /** @type {(screen: Screen) => void} */
   add(screen) {
     if (screen.hook) {
       this.sources.push(screen);
     } else if (this.screens.size === 0) {
       [this.sources, this.fresh] = [[screen], true];
-      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
+      if (this.channel.isJoined) this.channel.abandon("another screen");
     } else {
       screen.expectParams(() => this.params());
     }
@@ -1079,63 +1155,66 @@ class SharedTopic {
     this.channel.readers.add(screen.reader);
     this.reconcileSoon();
   }
-
+  /**
+   * takeOver moves a screen here from a topic that the server has closed. The hooks that only show presence come
+   * along, because they cannot ask for that themselves. A new channel joins with the parameters of the closed one.
+   * @type {(screen: Screen) => void}
+   */
   takeOver(screen) {
     const closed = screen.topic;
     const isNew = this.fresh && this.screens.size === 0;
     const companions = [...closed.screens].filter(showsOnlyPresence);
-
     for (const each of [screen, ...companions]) {
       closed.remove(each);
       each.moveTo(this);
       this.add(each);
     }
-
     if (isNew) this.sources = [...new Set(closed.sources)];
     this.channel.isReturning = !this.channel.isJoined;
   }
-
+  /**
+   * settleReturns acts on the result of a join for the screens that have come from a closed topic.
+   * @returns {void}
+   */
   settleReturns() {
     const { channel, screens } = this;
     if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
     if (!channel.wasRefused || channel.wire.status !== "waiting") return;
-
     channel.wasRefused = false;
     if (channel.owesAttempt) return channel.askToReturn();
-
     for (const screen of [...screens]) {
       const { closedTopic } = screen;
       if (!closedTopic) continue;
-
-      screen.notify(); // reports the edge's reason
+      screen.notify();
       this.sendBack(screen, closedTopic);
       const others = [...screens];
       if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
     }
   }
-
+  /**
+   * sendBack undoes takeOver for one screen, and fails the messages that it has sent meanwhile.
+   * @type {(screen: Screen, closed: SharedTopic) => void}
+   */
   sendBack(screen, closed) {
     const { outbox } = this.channel;
     if (screen.left) return;
-
     this.remove(screen);
     screen.closedTopic = null;
     screen.moveTo(closed);
     screen.reader.finish();
     closed.screens.add(screen);
-
     for (const message of [...outbox.queue]) {
       if (message.sender === screen) outbox.giveUp(message, "channel closed");
     }
     screen.notify();
   }
-
+  /** @type {(screen: Screen) => void} */
   remove(screen) {
     this.screens.delete(screen);
     this.channel.readers.delete(screen.reader);
     this.reconcileSoon();
   }
-
+  /** @returns {void} */
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
@@ -1143,26 +1222,33 @@ class SharedTopic {
     if (this.screens.size === 0) this.reportRejection();
     for (const screen of [...this.screens]) screen.notify();
   }
-
+  /**
+   * reportRejection tells the application why the messages of a topic without a screen wait.
+   * @returns {void}
+   */
   reportRejection() {
     const { connection, error, failures, outbox, wire } = this.channel;
     if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
-    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
+    if (error.retry_after_ms !== void 0 && failures < worthReporting) return;
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
-
+  /**
+   * The caller of join adds its listeners first. React also runs the effects of a commit without a
+   * pause, including the second mount of strict mode, so they cause a single join.
+   * @returns {void}
+   */
   reconcileSoon() {
     if (!this.planned) void Promise.resolve().then(() => this.reconcile());
     this.planned = true;
   }
-
+  /** @returns {void} */
   reconcile() {
     const { channel, cursor, screens } = this;
     this.planned = false;
     if (channel.ended) return;
     if (channel.outbox.queue.size === 0 && screens.size === 0) {
-      return channel.store?.mayAdd ? undefined : channel.wire.leave();
+      return channel.store?.mayAdd ? void 0 : channel.wire.leave();
     }
     if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
       this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
@@ -1174,7 +1260,7 @@ class SharedTopic {
     }
     channel.outbox.announce();
   }
-
+  /** @returns {void} */
   join() {
     const { channel } = this;
     this.fresh = false;
@@ -1183,7 +1269,10 @@ class SharedTopic {
     channel.abandon("another screen");
     channel.join();
   }
-
+  /**
+   * close leaves the channel, and keeps the unsent messages in the store.
+   * @returns {void}
+   */
   close() {
     const { channel } = this;
     channel.store?.close();
@@ -1191,34 +1280,30 @@ class SharedTopic {
     for (const screen of this.screens) screen.reader.close();
     channel.wire.leave();
   }
-}
+};
 
 // src/base/effect.js
-
 function returnableFromEffect(promise) {
   const { apply, bind, call } = Function.prototype;
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
-
-  for (const name of (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
-  cleanup.isSkeinReload = true; // for isPromise
+  for (
+    const name of
+    /** @type {const} */
+    ["then", "catch", "finally"]
+  ) cleanup[name] = promise[name].bind(promise);
+  cleanup.isSkeinReload = true;
   return cleanup;
 }
 
 // src/base/secrets.js
-
-// The errors of WebSocket and fetch can quote the URL or the subprotocol, and both can have a token.
-
-const secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
-
-const redacted = (text) => text.replace(secretParts, "$1[redacted]");
-
+var secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
+var redacted = (text) => text.replace(secretParts, "$1[redacted]");
 function quotesSecret(value, depth = 0) {
   if (typeof value === "string") return redacted(value) !== value;
   if (typeof value !== "object" || value === null || depth > 3) return false;
   const { message, cause } = Object(value);
   return [message, cause, ...Object.values(value)].some((field) => quotesSecret(field, depth + 1));
 }
-
 function withoutSecrets(error) {
   if (!quotesSecret(error)) return error;
   const { name = "Error", message = error } = Object(error);
@@ -1226,20 +1311,13 @@ function withoutSecrets(error) {
 }
 
 // src/base/request.js
-
-// The requests that the package makes to the application's backend: for a token, and for the data of a list or a query.
-
 function urlIn(value) {
   const url = typeof value === "string" ? value : Object(value).href;
   return typeof url === "string" && url !== "" ? url : null;
 }
-
-const withoutQuery = (url) => url.split(/[?#]/)[0];
-
-const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
-
-const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
-
+var withoutQuery = (url) => url.split(/[?#]/)[0];
+var failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
+var unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
 async function requestFresh(url, options, expected, read) {
   const name = withoutQuery(url);
   const { response, text } = await fetchPastCaches(url, options).catch((error) => {
@@ -1249,37 +1327,32 @@ async function requestFresh(url, options, expected, read) {
   const { status } = response;
   if (!response.ok) throw failure(`${name}: status ${status}`, { status, ...retryAfterOf(response) });
   const value = read(text, status);
-  if (value !== undefined) return value;
+  if (value !== void 0) return value;
   const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
   const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
   throw failure(`${name}: the response is not ${expected}${page}${redirect}`);
 }
-
 function retryAfterOf({ headers }) {
   const value = headers?.get("retry-after") ?? "";
   const serverTime = Date.parse(headers?.get("date") ?? "") || Date.now();
-  const milliseconds = /^[\d.]+$/.test(value) ? 1000 * Number(value) : Date.parse(value) - serverTime;
+  const milliseconds = /^[\d.]+$/.test(value) ? 1e3 * Number(value) : Date.parse(value) - serverTime;
   return milliseconds > 0 ? { retry_after_ms: milliseconds } : {};
 }
-
 async function fetchPastCaches(url, options) {
   if (mayIgnoreNoStore()) return fetchJSON(unseen(url), options);
   const result = await fetchJSON(url, options);
   return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
 }
-
 function mayIgnoreNoStore() {
   try {
-    const { navigator } = globalThis;
-    return navigator?.product === "ReactNative" || Boolean(navigator?.serviceWorker?.controller);
+    const { navigator: navigator2 } = globalThis;
+    return navigator2?.product === "ReactNative" || Boolean(navigator2?.serviceWorker?.controller);
   } catch {
-    return false; // a sandboxed frame may not read serviceWorker, and has none
+    return false;
   }
 }
-
-const refusingRoutes = new Set();
-const maxRefusingRoutes = 1000;
-
+var refusingRoutes = /* @__PURE__ */ new Set();
+var maxRefusingRoutes = 1e3;
 async function fetchJSON(url, options) {
   const route = withoutQuery(url);
   const acceptsAny = refusingRoutes.has(route);
@@ -1291,68 +1364,75 @@ async function fetchJSON(url, options) {
   refusingRoutes.add(route);
   return fetchJSON(url, options);
 }
-
 function jsonIn(text) {
   try {
     return JSON.parse(text);
   } catch {
-    return undefined;
+    return void 0;
   }
 }
 
 // src/login/admission.js
-
-const anotherUser = "another user";
-const loggedOut = "logged out";
-
-class Admission {
+var anotherUser = "another user";
+var loggedOut = "logged out";
+var Admission = class {
   constructor() {
     this.refusal = null;
     this.hasLostLogin = false;
     this.admitted = "";
     this.reported = null;
   }
-
+  /** @type {(credentials: string) => void} */
   admit(credentials) {
     this.reset();
     this.admitted = credentials;
     this.hasLostLogin = false;
   }
-
+  /** @type {(credentials: string) => boolean} */
   hasAdmitted(credentials) {
     return this.admitted === credentials;
   }
-
+  /**
+   * revoke forgets the admitted credentials.
+   * @type {(effect: { losesLogin: boolean }) => void}
+   */
   revoke({ losesLogin }) {
     this.admitted = "";
     this.hasLostLogin ||= losesLogin;
   }
-
+  /**
+   * refuse sets the refusal, and reports it unless the application has received that reason last.
+   * @type {(reason: string, report: (error: unknown) => void) => void}
+   */
   refuse(reason, report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
   }
-
+  /** @returns {void} */
   clearRefusal() {
     this.refusal = null;
   }
-
+  /**
+   * reset also lets the same reason be reported again.
+   * @returns {void}
+   */
   reset() {
     this.refusal = null;
     this.reported = null;
   }
-}
+};
 
 // src/live/list-refetch.js
-
-const longestRefillSpread = 30_000;
-// A list that lacks a tenth of its items is refilled within this time, and one that lacks fewer takes longer.
-const refillSpread = 1200;
-const versionCheckSpread = 5000;
-
-class ListRefetchRules {
+var longestRefillSpread = 3e4;
+var refillSpread = 1200;
+var versionCheckSpread = 5e3;
+var ListRefetchRules = class {
+  /**
+   * @param {import("./refetcher.js").Refetcher} refetcher
+   * @param {() => number} refresh returns Infinity for a list without one
+   */
   constructor(refetcher, refresh) {
     this.refresh = refresh;
     this.refetcher = refetcher;
@@ -1360,19 +1440,30 @@ class ListRefetchRules {
     this.mayBeLimited = false;
     this.versionCheckedAt = -Infinity;
   }
-
+  /**
+   * loaded takes the number of items in a result. After a load that is not in the background, the limit may be new.
+   * @type {(count: number, options: { background: boolean }) => void}
+   */
   loaded(count, { background }) {
     this.largest = background ? Math.max(this.largest, count) : count;
     this.mayBeLimited = count === this.largest;
   }
-
+  /**
+   * counted takes the number of items after a message. All pages of the topic lose an item at the same moment, so
+   * a small loss is spread over a longer time. The result says whether a load is needed.
+   * @type {(count: number) => boolean}
+   */
   counted(count) {
     const missing = this.largest - count;
     if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
-    this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
+    this.refetcher.plan(Math.min(refillSpread * this.largest / (10 * missing), longestRefillSpread));
     return true;
   }
-
+  /**
+   * overruled follows a message with a lower version. It is usually just late, but the version may really have gone
+   * down. A list with refresh finds out, at the cost of at most one more load in each period.
+   * @returns {boolean}
+   */
   overruled() {
     const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
@@ -1380,12 +1471,9 @@ class ListRefetchRules {
     this.refetcher.plan(versionCheckSpread);
     return true;
   }
-}
+};
 
 // src/live/load.js
-
-// The options load, refresh, headers and credentials, which queries and lists share.
-
 function checkLoadOptions(caller, { load, refresh, headers, credentials, onError }, result) {
   if (typeof load !== "function" && !urlIn(load)) {
     throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
@@ -1404,35 +1492,30 @@ function checkLoadOptions(caller, { load, refresh, headers, credentials, onError
     warnOnce("refresh", `${caller}: refresh is in milliseconds, so ${refresh} causes many requests per second`);
   }
 }
-
 function changesOf(caller, argument) {
   if (urlIn(argument)) throw new TypeError(`${caller}: pass another URL as { load: url }`);
   if (!argument || Object.getPrototypeOf(argument) !== Object.prototype) return {};
   warnOfUnknown(caller, argument);
   return argument;
 }
-
 async function runLoad(connection, { load, headers, credentials }, signal, { expected, read }) {
   try {
     if (typeof load === "function") return await load(signal);
     const given = typeof headers === "function" ? await headers() : headers;
-    const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
+    const options = { signal, headers: inLowerCase(given), ...credentials && { credentials } };
     return await requestFresh(String(urlIn(load)), options, expected, read);
   } catch (error) {
     if (Object(error).status === 401) connection.identity.tokens?.confirmLogin();
     throw error;
   }
 }
-
 function inLowerCase(headers) {
   const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
-  const present = pairs.filter(([, value]) => value !== undefined && value !== null);
-  // The error of fetch would quote the value, which is often a secret.
+  const present = pairs.filter(([, value]) => value !== void 0 && value !== null);
   const [invalid] = present.find(([, value]) => /[\r\n]/.test(String(value).trim())) ?? [];
   if (invalid) throw failure(`the header "${invalid.toLowerCase()}" has an invalid value`);
   return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
 }
-
 function comparableText(value) {
   let isPlain = true;
   try {
@@ -1443,50 +1526,41 @@ function comparableText(value) {
     });
     return isPlain ? text : null;
   } catch {
-    return null; // it has a BigInt or a cycle
+    return null;
   }
 }
 
 // src/live/order.js
-
-// How a list compares ids, versions and the fields of its items.
-
 function numericOf(value) {
-  if (typeof value === "bigint" || (typeof value === "number" && Number.isFinite(value))) return value;
-  if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return undefined;
+  if (typeof value === "bigint" || typeof value === "number" && Number.isFinite(value)) return value;
+  if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return void 0;
   return value.includes(".") || Number.isSafeInteger(Number(value)) ? Number(value) : BigInt(value);
 }
-
-const ascending = (a, b) => (a < b ? -1 : Number(a > b));
-
+var ascending = (a, b) => a < b ? -1 : Number(a > b);
 function byId(a, b) {
-  if (a.number !== undefined && b.number !== undefined) return ascending(a.number, b.number) || ascending(a.id, b.id);
-  return Number(a.number === undefined) - Number(b.number === undefined) || ascending(a.id, b.id);
+  if (a.number !== void 0 && b.number !== void 0) return ascending(a.number, b.number) || ascending(a.id, b.id);
+  return Number(a.number === void 0) - Number(b.number === void 0) || ascending(a.id, b.id);
 }
-
 function byValue(a, b) {
-  const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
+  const [lacksA, lacksB] = [a === null || a === void 0, b === null || b === void 0];
   if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
   const [x, y] = [numericOf(a), numericOf(b)];
-  return Number(x === undefined) - Number(y === undefined) || ascending(x ?? a, y ?? b);
+  return Number(x === void 0) - Number(y === void 0) || ascending(x ?? a, y ?? b);
 }
-
 function orderOf(sort) {
-  // a > b ? 1 : -1 never returns 0, and would swap equal items in each sort. Asking twice finds a tie.
   if (typeof sort === "function") return (a, b) => sort(a.item, b.item) - sort(b.item, a.item) || byId(a, b);
   const field = sort?.replace(/^-/, "") ?? "id";
   const sign = sort?.startsWith("-") ? -1 : 1;
   if (field === "id") return (a, b) => sign * byId(a, b);
   return (a, b) => sign * byValue(a.item[field], b.item[field]) || byId(a, b);
 }
-
 function merged(sorted, added, compare) {
   const result = [];
   let next = 0;
   for (const element of [...added].sort(compare)) {
     let [low, high] = [next, sorted.length];
     while (low < high) {
-      const middle = (low + high) >>> 1;
+      const middle = low + high >>> 1;
       if (compare(sorted[middle], element) < 0) low = middle + 1;
       else high = middle;
     }
@@ -1497,11 +1571,8 @@ function merged(sorted, added, compare) {
 }
 
 // src/base/device.js
-
-// What a browser reports about its page and its network. Other platforms have none of these events.
-
 function watchDevice(listener) {
-  const scope = globalThis.window ?? globalThis; // a worker has no window
+  const scope = globalThis.window ?? globalThis;
   const { document } = scope;
   const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
   const events = [
@@ -1510,73 +1581,62 @@ function watchDevice(listener) {
     [scope, "pagehide", () => listener.suspend()],
     [scope, "pageshow", () => listener.wake(false)],
     [document, "visibilitychange", shown],
-    [document, "resume", shown],
+    [document, "resume", shown]
   ];
   for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
   return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
 }
-
 function pageIsHidden() {
   return (globalThis.window ?? globalThis).document?.visibilityState === "hidden";
 }
-
 function pageIsHiding() {
   return globalThis.window?.event?.type === "pagehide";
 }
 
 // src/live/reloads.js
-
-class Reloads {
+var Reloads = class {
   constructor() {
     this.waiting = [];
     this.covered = [];
   }
-
+  /** @returns {Promise<void>} */
   add() {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
-
+  /** @returns {void} */
   loadBegan() {
     this.covered = this.covered.concat(this.waiting.splice(0));
   }
-
+  /** @returns {void} */
   loadEnded() {
     for (const resolve of this.covered.splice(0)) resolve();
   }
-
+  /** @returns {void} */
   noLoadCanBegin() {
     for (const resolve of this.waiting.splice(0)) resolve();
   }
-}
+};
 
 // src/live/crowd.js
-
-// Whether a page's loads wait behind those of other pages. This file only calculates.
-
-// A shorter queue is no reason to show changes later.
-const shortestQueue = 700;
-// A load that takes this much longer than the fastest one has waited in a queue.
-const normalVariation = 250;
-const fewestSamples = 3;
-const mostSamples = 10;
-// The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
-// from most pages. With more, an uneven network passes for a queue more often.
-const tolerance = 0.1;
-// The app keeps a third of the spread for its other requests.
-const headroom = 1.5;
-const longestSpread = 30_000;
-const narrowing = 0.93;
-// A spread that works leaves at most this part of the wait that a load would have if no other page had a spread.
-const partLeftBySpread = 0.8;
-// Narrowing and the network cause short waits at any place, so this part of the queue never ends a spread.
-const harmlessPart = 0.25;
-
-class Places {
+var shortestQueue = 700;
+var normalVariation = 250;
+var fewestSamples = 3;
+var mostSamples = 10;
+var tolerance = 0.1;
+var headroom = 1.5;
+var longestSpread = 3e4;
+var narrowing = 0.93;
+var partLeftBySpread = 0.8;
+var harmlessPart = 0.25;
+var Places = class {
   constructor() {
     this.sections = [];
     this.drawn = 0;
   }
-
+  /**
+   * draw returns a place from 0 to 1, in one of the remaining sections.
+   * @returns {number}
+   */
   draw() {
     if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
     const position = Math.random() * this.sections.length;
@@ -1584,106 +1644,89 @@ class Places {
     const withinSection = position - this.drawn;
     return (this.sections[this.drawn] + withinSection) / fewestSamples;
   }
-
+  /** used removes the section of the latest place from this round. */
   used() {
     this.sections.splice(this.drawn, 1);
   }
-}
-
-class Crowd {
+};
+var Crowd = class {
   constructor() {
     this.spread = 0;
     this.queue = 0;
     this.samples = [];
   }
-
+  /**
+   * loaded takes a load, the duration of the fastest one, and the spread that pages have without a queue.
+   * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
+   */
   loaded(sample, fastest, usualSpread) {
     if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
-
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
     const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
     if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
-
-    // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
     const evidence = this.samples.slice(first);
-    // If the pages have opened together, even the fastest load has waited.
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
-
     this.samples = [];
     this.widen(usualSpread);
   }
-
+  /**
+   * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
+   * @private
+   * @type {(wait: number, place: number, usualSpread: number) => void}
+   */
   adjust(wait, place, usualSpread) {
-    // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
     const drained = place * (this.spread - usualSpread);
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
-
     if (wait > normalVariation) this.widen(usualSpread);
     else this.spread *= narrowing;
-
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
   }
-
+  /**
+   * @private
+   * @type {(usualSpread: number) => void}
+   */
   widen(usualSpread) {
     const timeToServeAll = usualSpread + this.queue;
     this.spread = Math.min(headroom * timeToServeAll, longestSpread);
   }
-}
-
+};
 function queueIn(samples, withoutQueue) {
   const waits = samples.map(({ duration }) => duration - withoutQueue);
   const queue = sumOf(waits) / sumOf(samples.map(({ place }) => place));
-
   const average = sumOf(waits) / waits.length;
   const variance = sumOf(waits.map((wait) => (wait - average) ** 2));
   const unexplained = sumOf(samples.map(({ place }, i) => (waits[i] - queue * place) ** 2));
   return unexplained < tolerance * variance ? queue : 0;
 }
-
-const sumOf = (values) => values.reduce((sum, value) => sum + value, 0);
+var sumOf = (values) => values.reduce((sum, value) => sum + value, 0);
 
 // src/live/refusal.js
-
-// A page hides its data when the route refuses it, so no later problem may take that status out of its error.
-
 function isRefusal(error) {
   const { status } = Object(error);
   return Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
 }
-
-const deniesData = (error) => [403, 404, 410].includes(Object(error).status);
-
+var deniesData = (error) => [403, 404, 410].includes(Object(error).status);
 function refusalAfter(earlier, error) {
-  return deniesData(error) || (isRefusal(error) && !deniesData(earlier)) ? error : earlier;
+  return deniesData(error) || isRefusal(error) && !deniesData(earlier) ? error : earlier;
 }
 
 // src/live/schedule.js
-
-// When a query or a list fetches its data again. This file only calculates: it has no timer and reads no clock.
-
-// All pages of a topic receive a change at the same moment, so each one waits a random part of this time.
-const changeSpread = 1200;
-// With this many recent changes, a topic counts as fully busy.
-const busyChanges = 6;
-// A change is recent for as long as the page would rest, within these limits. So a crowd also backs off from a
-// moderately busy topic, but a page on a poor network does not take occasional changes for one.
-const shortestRecency = 3000;
-const longestRecency = 15_000;
-// Changes that arrive this close together, such as those of one transaction in several topics, count for less.
-const simultaneous = 20;
-const simultaneousWeight = 0.2;
-const shortestRest = 2000;
-const longestRest = 40_000;
-// After this long without a change, the other pages may have gone.
-const crowdMemory = 600_000;
-const longestRetry = 10_000;
-const longestRetryAfterRefusal = 60_000;
-const longestRetryAfter = 600_000;
-
-class LoadSchedule {
+var changeSpread = 1200;
+var busyChanges = 6;
+var shortestRecency = 3e3;
+var longestRecency = 15e3;
+var simultaneous = 20;
+var simultaneousWeight = 0.2;
+var shortestRest = 2e3;
+var longestRest = 4e4;
+var crowdMemory = 6e5;
+var longestRetry = 1e4;
+var longestRetryAfterRefusal = 6e4;
+var longestRetryAfter = 6e5;
+var LoadSchedule = class {
   constructor() {
     this.recentChanges = 0;
     this.latestChangeAt = -Infinity;
@@ -1702,111 +1745,135 @@ class LoadSchedule {
     this.placeOfLoad = null;
     this.crowd = new Crowd();
   }
-
+  /** @returns {boolean} */
   get hasChanges() {
     return this.changedAt < Infinity;
   }
-
+  /**
+   * How busy the topic was at its latest change, from 0 for a single change to 1.
+   * @returns {number}
+   */
   get busyness() {
     return Math.max(this.recentChanges - 1, 0) / (busyChanges - 1);
   }
-
+  /** @returns {boolean} */
   get isBusy() {
     return this.busyness >= 0.5;
   }
-
+  /**
+   * When a busy topic counts as calm again, unless it has another change.
+   * @returns {number}
+   */
   get calmAt() {
     return this.isBusy ? this.latestChangeAt + changeSpread : -Infinity;
   }
-
+  /**
+   * dueAt returns the time of the next load.
+   * @param {number} refresh
+   * @returns {number}
+   */
   dueAt(refresh) {
     if (this.isRequested) return -Infinity;
     const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
     if (this.failures === 0) return regular;
     const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
     const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
-    // A change can end a refusal, as when the missing row is created. It cannot repair a failing app.
     const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
     return Math.max(due, this.notBefore);
   }
-
+  /**
+   * outdatedAt returns the time from which the page needs a load that has yet to begin.
+   * @param {number} refresh
+   * @returns {number}
+   */
   outdatedAt(refresh) {
     return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
   }
-
+  /** @type {(time: number) => void} */
   changed(time) {
-    if (this.isRequested) return; // that load begins later than now, and covers the change
+    if (this.isRequested) return;
     if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
     this.changedAt = Math.min(this.changedAt, time);
   }
-
+  /**
+   * plan asks for a load at a random moment within the spread, which is at least that of a change.
+   * It counts as a change, so plans that follow each other get the pauses of a busy topic.
+   * @type {(time: number, spread: number) => void}
+   */
   plan(time, spread) {
     this.count(time);
     this.plannedAt = Math.min(this.plannedAt, time + this.random * Math.max(spread, changeSpread));
   }
-
+  /** @type {(time: number) => void} */
   request(time) {
     this.isRequested = true;
     this.plannedAt = Math.min(this.plannedAt, time);
   }
-
+  /**
+   * reconnected shortens the pause after failures, because the network may have caused them.
+   * @type {(time: number) => void}
+   */
   reconnected(time) {
     if (this.failures === 0) return;
     this.failures = 1;
     this.endedAt = time;
   }
-
+  /** @type {(time: number) => void} */
   began(time) {
-    // A pause, a hidden tab or a request of the page can move a load away from those of the other pages.
     const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
     this.placeOfLoad = isInTurn ? this.random : null;
-    // The first load and refreshes give the Crowd no sample, so they must not use up a round's places.
     if (this.hasChanges) this.places.used();
-    // A busy topic needs independent places. Rounds would even out the pauses, and so keep the pages in step.
     if (this.isBusy) this.places = new Places();
-
     this.changedAt = this.plannedAt = this.endedAt = Infinity;
     this.isRequested = false;
     this.random = this.places.draw();
   }
-
+  /**
+   * The duration is null if the load says nothing about the app's speed.
+   * @type {(time: number, duration: number | null) => void}
+   */
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
-    // The first load says little, because it competes with the rest of the page, and finds all caches empty.
     this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
-
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
-
+  /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
     this.wasRefused = isRefusal(error);
-    // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
     this.ended(time, duration);
   }
-
+  /**
+   * The average pause between two loads on a fully busy topic.
+   * @private
+   * @returns {number}
+   */
   get rest() {
     return Math.min(shortestRest + this.slowdown + this.penalty, longestRest);
   }
-
+  /**
+   * @private
+   * @type {(time: number, duration: number | null) => void}
+   */
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
-    // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = 3 * duration + queued ** 2 / 25;
-    // The pause moves there in steps, so that one slow load does little harm, and the pages do not swing together.
     this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + 3 * duration, longestRest);
   }
-
+  /**
+   * @private
+   * @type {(time: number) => void}
+   */
   count(time) {
     const gap = time - this.latestChangeAt;
     const weight = gap < simultaneous ? simultaneousWeight : 1;
@@ -1815,41 +1882,54 @@ class LoadSchedule {
     this.recentChanges = Math.min(earlier + weight, busyChanges);
     this.latestChangeAt = time;
   }
-
+  /**
+   * When changes and plans would cause a load if there were no pause.
+   * @private
+   * @returns {number}
+   */
   get wantedAt() {
     return Math.min(this.turnAt, this.plannedAt);
   }
-
+  /**
+   * This page's moment among all those that have received a change.
+   * @private
+   * @returns {number}
+   */
   get turnAt() {
     const knowsOfQueue = this.crowd.spread > this.usualSpread;
-    // The pages that have yet to notice the queue keep the app busy during the usual spread, so the others avoid it.
     const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
     return this.changedAt + earliest + this.random * (latest - earliest);
   }
-
+  /**
+   * The spread grows during a burst, before any page has seen a slow load.
+   * @private
+   * @returns {number}
+   */
   get usualSpread() {
     return changeSpread * (1 + this.busyness);
   }
-
+  /**
+   * The end of the pause after the latest load.
+   * @private
+   * @returns {number}
+   */
   get restedAt() {
     if (this.endedAt === Infinity) return -Infinity;
-    // A few changes after one slow load are no reason for a long pause.
     const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
-
+  /**
+   * @private
+   * @type {(refresh: number) => number}
+   */
   refreshAt(refresh) {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
-}
+};
 
 // src/live/status.js
-
-// What queries and lists tell a page about their state.
-
-const notConnected = "not connected";
-const catchingUp = "catching up";
-
+var notConnected = "not connected";
+var catchingUp = "catching up";
 function rejectionOf(connection, channels) {
   const closed = channels.find(({ state }) => state === "closed");
   if (closed) return closed.error?.reason ? closed.error : "channel closed";
@@ -1858,42 +1938,55 @@ function rejectionOf(connection, channels) {
   if (!rejected) return null;
   return rejected.error?.reason ? rejected.error : "rejected";
 }
-
-class StatusReporter {
+var StatusReporter = class {
+  /**
+   * @param {object} subject
+   * @param {() => boolean} subject.hasLoaded
+   * @param {() => unknown} subject.cause returns why the data may differ from the backend's, or null
+   * @param {() => unknown} subject.refusal returns the route's refusal, whose status is part of every error, or null
+   * @param {() => unknown} subject.data
+   * @param {(error: unknown) => void} subject.report
+   */
   constructor(subject) {
     this.subject = subject;
     this.latest = null;
-    this.listeners = new Set();
+    this.listeners = /* @__PURE__ */ new Set();
   }
-
+  /** @returns {api.ListStatus} */
   get status() {
     if (!this.subject.hasLoaded()) return "loading";
     return this.subject.cause() === null ? "current" : "stale";
   }
-
+  /** @returns {api.ListError | null} */
   get error() {
     const cause = this.subject.cause();
     if (cause === null) return null;
     const fields = typeof cause === "object" ? Object(cause) : {};
     const reason = describeThrown(fields.reason || fields.message || cause);
-    const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
-    const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
+    const own = { reason, ...typeof fields.status === "number" && { status: fields.status } };
+    const error = reason === fields.reason ? fields : { ...own, ...reason !== cause && { cause } };
     const { status } = Object(this.subject.refusal() ?? error);
     if (reason === this.latest?.reason && status === this.latest.status) return this.latest;
     this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
-
+  /** @type {(listener: () => unknown) => () => void} */
   onChange(listener) {
     if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
     this.notifySoon();
     return subscribe(this.listeners, { listener, seen: [] });
   }
-
+  /**
+   * notifySoon reports a new status without a timer, because a page that the user leaves runs none.
+   * @returns {void}
+   */
   notifySoon() {
     void Promise.resolve().then(() => this.notify({ statusOnly: true }));
   }
-
+  /**
+   * notify calls the listeners that have yet to see something.
+   * @type {(options: { statusOnly: boolean }) => void}
+   */
   notify({ statusOnly }) {
     const { data, report } = this.subject;
     for (const entry of [...this.listeners]) {
@@ -1905,25 +1998,21 @@ class StatusReporter {
       callListener(report, entry.listener);
     }
   }
-
+  /** @returns {void} */
   close() {
     this.listeners.clear();
   }
-}
+};
 
 // src/live/refetcher.js
-
-// A page is stale if it has needed a load for this long.
-const toleratedLag = 6000;
-// On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
-const promptLoads = 3;
-const promptLag = 4000;
-const connectionWait = 3000;
-// Timers stop while a device sleeps, and no event is certain to report its end.
-const clockCheck = 5000;
-const longestRefetch = 320_000;
-
-class Refetcher {
+var toleratedLag = 6e3;
+var promptLoads = 3;
+var promptLag = 4e3;
+var connectionWait = 3e3;
+var clockCheck = 5e3;
+var longestRefetch = 32e4;
+var Refetcher = class {
+  /** @param {RefetchTarget} target */
   constructor(target) {
     this.target = target;
     this.schedule = new LoadSchedule();
@@ -1934,42 +2023,64 @@ class Refetcher {
     this.timeLimit = new TimeLimit(longestRefetch);
     this.duration = 0;
     this.waitingSince = null;
-    this.timer = undefined;
+    this.timer = void 0;
     this.unwatch = null;
   }
-
+  /**
+   * The error of the latest load, or null.
+   * @returns {unknown}
+   */
   get error() {
     return this.failure;
   }
-
+  /**
+   * The reason "catching up" if the page has needed a load for too long, or null.
+   * @returns {string | null}
+   */
   get lag() {
-    return (this.loadsToCatchUp > 0 && !this.isCalm) || now() >= this.staleAt() ? catchingUp : null;
+    return this.loadsToCatchUp > 0 && !this.isCalm || now() >= this.staleAt() ? catchingUp : null;
   }
-
+  /**
+   * changed asks for a load that begins later than now, with the pauses that protect the app.
+   * The result says whether an update is needed. A further change can only postpone the load.
+   * @returns {boolean}
+   */
   changed() {
     const isFirst = !this.schedule.hasChanges;
     if (this.isCalm) this.loadsToCatchUp = 0;
     this.schedule.changed(now());
     return isFirst;
   }
-
+  /**
+   * plan asks for a load at a random moment within some milliseconds.
+   * @type {(spread: number) => void}
+   */
   plan(spread) {
     this.schedule.plan(now(), spread);
   }
-
+  /**
+   * request asks for a load without a pause. It follows one that is running.
+   * @returns {void}
+   */
   request() {
     this.schedule.request(now());
   }
-
+  /**
+   * reload is like request. Its promise resolves when that load has ended, or an update finds that it cannot begin.
+   * @returns {Promise<void>}
+   */
   reload() {
     this.request();
     return this.reloads.add();
   }
-
+  /** @returns {void} */
   reconnected() {
     this.schedule.reconnected(now());
   }
-
+  /**
+   * abort gives up a running load, whose result is not wanted any more. Another one takes its place.
+   * @returns {void}
+   */
   abort() {
     const { running } = this;
     if (!running) return;
@@ -1977,7 +2088,10 @@ class Refetcher {
     this.schedule.request(running.outdatedAt);
     running.controller?.abort();
   }
-
+  /**
+   * reset follows a load that the target has run itself, or the end of the data to which the failures belong.
+   * @returns {void}
+   */
   reset() {
     this.abort();
     this.schedule = new LoadSchedule();
@@ -1985,7 +2099,10 @@ class Refetcher {
     this.failure = null;
     this.loadsToCatchUp = 0;
   }
-
+  /**
+   * update begins a load that is due, and sets the timer. The target calls it after each of its own changes.
+   * @returns {void}
+   */
   update() {
     const permission = this.target.mayLoad();
     const time = now();
@@ -1994,26 +2111,31 @@ class Refetcher {
     if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
     if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
-
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
-      if (!this.running) this.reloads.loadEnded(); // it was aborted
+      if (!this.running) this.reloads.loadEnded();
     }
-
     const times = this.running ? [this.running.began + this.running.limit] : [];
     if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
     if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
     const delay = Math.ceil(Math.min(...times) - time);
-    clearTimeout(this.timer); // a function of the page may have called update meanwhile
+    clearTimeout(this.timer);
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
   }
-
+  /**
+   * Whether the page has shown all changes, and no burst of them is going on.
+   * @private
+   * @returns {boolean}
+   */
   get isCalm() {
     const { running, schedule } = this;
     return !schedule.hasChanges && !running && now() >= schedule.calmAt;
   }
-
+  /**
+   * @private
+   * @type {(permission: "now" | "soon", time: number) => number}
+   */
   startAt(permission, time) {
     if (pageIsHidden()) return Infinity;
     const due = this.schedule.dueAt(this.target.refresh());
@@ -2021,23 +2143,34 @@ class Refetcher {
     this.waitingSince ??= time;
     return this.waitingSince + connectionWait;
   }
-
+  /**
+   * @private
+   * @returns {number}
+   */
   staleAt() {
     const outdatedAt = this.schedule.outdatedAt(this.target.refresh());
     return Math.min(outdatedAt, this.running?.outdatedAt ?? Infinity) + toleratedLag;
   }
-
+  /**
+   * @private
+   * @type {(wanted: boolean) => void}
+   */
   watch(wanted) {
     const wake = () => {
-      this.waitingSince = null; // the connection gets a new chance to show who is logged in
+      this.waitingSince = null;
       this.target.onChange();
     };
-    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {}, suspend() {} });
+    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {
+    }, suspend() {
+    } });
     if (wanted) return;
     this.unwatch?.();
     this.unwatch = null;
   }
-
+  /**
+   * @private
+   * @returns {Promise<void>}
+   */
   async run() {
     const began = now();
     if (this.isCalm) this.loadsToCatchUp = 0;
@@ -2045,7 +2178,7 @@ class Refetcher {
       controller: globalThis.AbortController && new AbortController(),
       began,
       limit: this.timeLimit.limit(Math.max(usualTimeLimit, 2 * this.duration)),
-      outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began),
+      outdatedAt: Math.min(this.schedule.outdatedAt(this.target.refresh()), began)
     };
     this.running = running;
     this.schedule.began(began);
@@ -2061,7 +2194,10 @@ class Refetcher {
     }
     this.target.onChange();
   }
-
+  /**
+   * @private
+   * @type {(running: RunningLoad) => void}
+   */
   succeeded(running) {
     const time = now();
     const duration = durationOf(running, time);
@@ -2069,14 +2205,16 @@ class Refetcher {
     this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
-    // The result of a load that has spanned a sleep is as old as its beginning.
     this.schedule.succeeded(duration === null ? running.began : time, duration);
     const lag = time - running.outdatedAt;
-    if (lag >= toleratedLag || (lag >= promptLag && this.loadsToCatchUp > 0)) this.loadsToCatchUp = promptLoads;
+    if (lag >= toleratedLag || lag >= promptLag && this.loadsToCatchUp > 0) this.loadsToCatchUp = promptLoads;
     else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
     if (this.isCalm) this.loadsToCatchUp = 0;
   }
-
+  /**
+   * @private
+   * @type {(running: RunningLoad, error: unknown) => void}
+   */
   failed(running, error) {
     const time = now();
     this.running = null;
@@ -2085,66 +2223,74 @@ class Refetcher {
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }
-
+  /**
+   * @private
+   * @type {(running: RunningLoad) => void}
+   */
   timeOut(running) {
     this.timeLimit.timedOut();
     this.failed(running, tooSlow(this.target.name(), running.limit));
     running.controller?.abort();
   }
-}
-
+};
 function durationOf({ began, limit }, time) {
   return time - began > limit + clockCheck ? null : time - began;
 }
 
 // src/live/rows.js
-
-const maxDeletions = 10_000; // that outlast a load which lacks them
-const minGrowth = 10_000; // rows that messages can add to those of a load
-
-const falseTexts = ["0", "f", "false"];
-
+var maxDeletions = 1e4;
+var minGrowth = 1e4;
+var falseTexts = ["0", "f", "false"];
 function rowOf(item, source) {
   const { id, version = null, deleted } = Object(item);
-  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
+  if (!(typeof id === "string" && id !== "") && numericOf(id) === void 0) {
     throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
   }
   if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
     throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
   }
-  if (version !== null && numericOf(version) === undefined) {
+  if (version !== null && numericOf(version) === void 0) {
     throw failure(`${source}: the version of item ${id} is not a number`);
   }
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
   const undated = isDeleted && version === null;
   return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
 }
-
-class Rows {
+var Rows = class {
   constructor() {
-    this.all = new Map();
+    this.all = /* @__PURE__ */ new Map();
     this.capacity = minGrowth;
-    this.sorted = ([]);
-    this.added = new Set();
+    this.sorted = /** @type {Row[]} */
+    [];
+    this.added = /* @__PURE__ */ new Set();
     this.changed = false;
     this.count = 0;
     this.puts = 0;
   }
-
+  /**
+   * Whether a load should decide which rows are still needed.
+   * @returns {boolean}
+   */
   get isFull() {
     return this.all.size > this.capacity;
   }
-
+  /**
+   * isAmbiguous reports whether only the backend knows if the row is older than a deletion.
+   * @type {(row: Row) => boolean}
+   */
   isAmbiguous(row) {
     const known = this.all.get(row.id);
-    return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
+    return Boolean(known?.undated && row.item && row.version !== void 0 && !isOutdated(row, known));
   }
-
+  /**
+   * isOverruled reports whether put ignores the row, because its item has a higher version.
+   * @type {(row: Row) => boolean}
+   */
   isOverruled(row) {
     const known = this.all.get(row.id);
     return Boolean(known?.item && isOutdated(row, known));
   }
-
+  /** @type {(row: Row) => void} */
   put(row) {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
@@ -2160,18 +2306,25 @@ class Rows {
     this.all.set(row.id, row);
     if (row.item) this.added.add(row);
   }
-
+  /**
+   * replace takes the rows of a load. It began after all earlier messages, so it also wins against
+   * higher versions, as after the restore of a backup. An item that it lacks counts as deleted.
+   * @type {(rows: Row[]) => void}
+   */
   replace(rows) {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
-    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
-    [this.sorted, this.added, this.changed, this.count] = [[], new Set(), true, 0];
+    [this.sorted, this.added, this.changed, this.count] = [[], /* @__PURE__ */ new Set(), true, 0];
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
   }
-
+  /**
+   * takeChangesAfter removes and returns the rows that were put after a number of puts, or deleted after a time.
+   * A load may lack these changes, so replace must not see them.
+   * @type {(puts: number, time: number) => Row[]}
+   */
   takeChangesAfter(puts, time) {
     const changes = [...this.all.values()].filter(({ putNumber = 0, deletedAt = -Infinity }) => {
       return putNumber > puts || deletedAt > time;
@@ -2179,34 +2332,34 @@ class Rows {
     for (const { id } of changes) this.all.delete(id);
     return changes;
   }
-
+  /**
+   * restore puts those rows on top of the load. A deletion without a version still wins.
+   * @type {(changes: Row[]) => void}
+   */
   restore(changes) {
-    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
+    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: void 0 } : row);
   }
-
+  /**
+   * sort throws if compare does.
+   * @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void}
+   */
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
     this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
-    [this.added, this.changed] = [new Set(), false];
+    [this.added, this.changed] = [/* @__PURE__ */ new Set(), false];
   }
-}
-
+};
 function isOutdated({ version }, known) {
-  if (version === undefined || known.version === undefined) return false;
+  if (version === void 0 || known.version === void 0) return false;
   return known.item ? version < known.version : version <= known.version;
 }
 
 // src/live/list.js
-
-// Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
-const shortestDelay = 10;
-const longestDelay = 250;
-const burstGap = 50; // a message that follows the listeners within this time continues a burst
-// A list is stale once a message has waited this long for an async listener of its channel.
-const toleratedHold = 250;
-// A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
-const replicaLag = 3000;
-
+var shortestDelay = 10;
+var longestDelay = 250;
+var burstGap = 50;
+var toleratedHold = 250;
+var replicaLag = 3e3;
 function checkListOptions(topic, options) {
   const { event, sort } = options;
   if (typeof event !== "string" || event === "") {
@@ -2217,13 +2370,18 @@ function checkListOptions(topic, options) {
     throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
   }
 }
-
-class LiveList {
+var LiveList = class {
+  /**
+   * @param {Connection} connection
+   * @param {api.ListOptions} options those of a hook follow its renders
+   * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
+   */
   constructor(connection, options, join) {
     this.connection = connection;
     this.options = options;
     this.rows = new Rows();
-    this.items = ([]);
+    this.items = /** @type {readonly any[]} */
+    [];
     this.sortedBy = options.sort;
     this.loads = 0;
     this.hasLoaded = false;
@@ -2232,39 +2390,41 @@ class LiveList {
     this.owesLoad = false;
     this.interrupted = false;
     this.badMessage = null;
-    this.badSort = (null);
+    this.badSort = /** @type {unknown} */
+    null;
     this.refusal = null;
     this.isHeldBack = false;
-    this.holdTimer = (undefined);
-
-    this.timer = (undefined);
+    this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */
+    void 0;
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */
+    void 0;
     this.delay = shortestDelay;
     this.notified = -Infinity;
-
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     this.reporter = new StatusReporter({
       hasLoaded: () => this.hasLoaded,
       cause: () => this.cause(),
       refusal: () => this.refusal,
       data: () => this.currentItems(),
-      report: this.report,
+      report: this.report
     });
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
       refresh: () => options.refresh ?? Infinity,
-      mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
+      mayLoad: () => this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never",
       load: (signal) => this.refetch(signal),
       onChange: () => {
         connection.probeIfSlept();
         this.update();
       },
-      report: this.report,
+      report: this.report
     });
     this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
     const { params, onRestore } = options;
     const onLoad = (signal) => {
       const loading = this.load(signal);
-      loading.then(() => (this.hasLoaded = true), () => {});
+      loading.then(() => this.hasLoaded = true, () => {
+      });
       return loading;
     };
     const screen = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
@@ -2285,18 +2445,25 @@ class LiveList {
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
   }
-
+  /**
+   * Whether the list may load. Otherwise the page can have missed another user's login, whose cookie a load would
+   * carry.
+   * @returns {boolean}
+   */
   get isLive() {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
-
+  /**
+   * Whether the list is live, or an attempt to connect or to join is under way. Each attempt has a time limit.
+   * @returns {boolean}
+   */
   get mayLoadSoon() {
     const { connector, heartbeats, identity, isOpen } = this.connection;
     if (this.channel.state === "closed" || identity.hasLostLogin) return false;
     if (!isOpen) return connector.state === "connecting";
     return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
   }
-
+  /** @type {(signal: AbortSignal) => Promise<void>} */
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
@@ -2304,7 +2471,6 @@ class LiveList {
     this.reloads.loadBegan();
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
-    // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
@@ -2312,7 +2478,10 @@ class LiveList {
     this.badMessage = this.refusal = null;
     this.notifyLater();
   }
-
+  /**
+   * refetch loads in the background.
+   * @type {(signal: AbortSignal) => Promise<() => void>}
+   */
   async refetch(signal) {
     const { puts } = this.rows;
     const began = now();
@@ -2331,12 +2500,15 @@ class LiveList {
       this.notifyLater();
     };
   }
-
+  /**
+   * keepItems puts equal items back, so that an unchanged list does not render.
+   * @type {(items: readonly any[]) => void}
+   */
   keepItems(items) {
-    this.rows.sorted.forEach((row, i) => (row.item = items[i]));
+    this.rows.sorted.forEach((row, i) => row.item = items[i]);
     this.items = items;
   }
-
+  /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
   async fetchRows(signal) {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
     try {
@@ -2349,32 +2521,29 @@ class LiveList {
       throw error;
     }
   }
-
+  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>} */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
-    if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
-    if (load !== undefined) this.options.load = load;
-
+    if (load !== void 0) checkLoadOptions("list.reload", { load }, "the items");
+    if (load !== void 0) this.options.load = load;
     this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
-
-    // The listeners do not wait for further messages, because the caller expects the page to show the result.
     return ended.then(() => this.reporter.notify({ statusOnly: false }));
   }
-
+  /** @returns {void} */
   settleReloads() {
     if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
     if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
-
+  /** @type {(payload: unknown) => void} */
   receive(payload) {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
     if (!row.item) row.deletedAt = now();
     if (rows.isOverruled(row) && rules.overruled()) this.updateSoon();
-    if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
+    if (rows.isFull && !rows.all.has(row.id)) return;
     const ambiguous = rows.isAmbiguous(row);
     const { count } = rows;
     if (!ambiguous) rows.put(row);
@@ -2382,20 +2551,26 @@ class LiveList {
     if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
     if (rows.changed) this.notifyLater();
   }
-
+  /**
+   * watchHold notices items that wait behind an async listener.
+   * @type {(waiting: import("../channel/reader.js").Incoming[]) => void}
+   */
   watchHold(waiting) {
     if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
       this.holdTimer ??= setTimeout(() => {
         this.isHeldBack = true;
         this.reporter.notifySoon();
       }, toleratedHold);
-    } else if (this.holdTimer !== undefined) {
+    } else if (this.holdTimer !== void 0) {
       clearTimeout(this.holdTimer);
-      [this.holdTimer, this.isHeldBack] = [undefined, false];
+      [this.holdTimer, this.isHeldBack] = [void 0, false];
       this.reporter.notifySoon();
     }
   }
-
+  /**
+   * rowOfMessage throws for an invalid item. The channel then reports the error, and loads again.
+   * @type {(payload: unknown) => import("./rows.js").Row}
+   */
   rowOfMessage(payload) {
     try {
       return rowOf(payload, `"${this.options.event}" in "${this.channel.topic}"`);
@@ -2404,7 +2579,10 @@ class LiveList {
       throw error;
     }
   }
-
+  /**
+   * currentItems sorts only when somebody needs the items.
+   * @returns {readonly any[]}
+   */
   currentItems() {
     const { rows, options: { sort }, badSort, items } = this;
     const { changed } = rows;
@@ -2424,11 +2602,13 @@ class LiveList {
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
-
+  /**
+   * cause returns why the items may differ from the backend's. It is also null during an undisturbed first load.
+   * @returns {unknown}
+   */
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
-    // An attempt to return changes no error, or a page that reloads after each error would never rest.
     const closed = this.screen.closedTopic?.channel;
     const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
@@ -2441,26 +2621,31 @@ class LiveList {
     this.currentItems();
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
-
+  /**
+   * optionsChanged shows the effect of a hook's new options at once.
+   * @returns {void}
+   */
   optionsChanged() {
     this.refetcher.update();
     this.reporter.notify({ statusOnly: false });
   }
-
+  /** @returns {void} */
   updateSoon() {
     void Promise.resolve().then(() => this.update());
   }
-
+  /**
+   * update brings the loads and the status in line with the channel and the connection.
+   * @returns {void}
+   */
   update() {
     const { channel, connection, channelState } = this;
     const { state } = channel;
     this.followUser();
     if (state === "joined") this.loginOfData = this.screen.channel.login;
-
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     this.channelState = state;
-    this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
+    this.owesLoad ||= connection.identity.refusal === anotherUser;
     if (this.owesLoad && this.isLive) channel.reload();
     const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
     if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
@@ -2471,27 +2656,29 @@ class LiveList {
     this.settleReloads();
     this.reporter.notifySoon();
   }
-
+  /**
+   * followUser drops the items if another user has logged in.
+   * @returns {void}
+   */
   followUser() {
     if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
-
     this.loginOfData = null;
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
     this.refetcher.reset();
     this.reporter.notifySoon();
   }
-
+  /** @returns {void} */
   notifyLater() {
-    if (this.timer !== undefined) return;
+    if (this.timer !== void 0) return;
     this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
     this.timer = setTimeout(() => {
-      this.timer = undefined;
+      this.timer = void 0;
       this.reporter.notify({ statusOnly: false });
       this.notified = now();
     }, this.delay);
   }
-
+  /** @type {(options?: { discard?: boolean }) => void} */
   leave(options) {
     this.reporter.close();
     clearTimeout(this.holdTimer);
@@ -2499,13 +2686,11 @@ class LiveList {
     this.channel.leave(options);
     this.update();
   }
-}
-
+};
 function arrayIn(text) {
   const value = jsonIn(text);
-  return Array.isArray(value) || value === null ? value : undefined;
+  return Array.isArray(value) || value === null ? value : void 0;
 }
-
 function handleOfList(list) {
   return {
     channel: list.channel,
@@ -2520,54 +2705,63 @@ function handleOfList(list) {
     },
     onChange: (listener) => list.reporter.onChange(listener),
     reload: (changes) => returnableFromEffect(list.reload(changes)),
-    leave: (options) => list.leave(options),
+    leave: (options) => list.leave(options)
   };
 }
 
 // src/channel/outbox.js
-
-const maxQueued = 5000; // messages of one channel
-const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
-const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
-const maxInFlightSize = 64 * 2 ** 10;
-const temporaryReasons = [
-  "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
+var maxQueued = 5e3;
+var maxQueuedSize = 16 * 2 ** 20;
+var maxInFlight = 32;
+var maxInFlightSize = 64 * 2 ** 10;
+var temporaryReasons = [
+  "unavailable",
+  "overloaded",
+  "timeout",
+  "earlier push failed",
+  "unmatched topic",
+  "token expired"
 ];
-
-const isTemporary = (reason) => temporaryReasons.includes(String(reason));
-
-const numberOf = (ref) => String(ref).split(";")[0];
-
-const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
-
-class Outbox {
+var isTemporary = (reason) => temporaryReasons.includes(String(reason));
+var numberOf = (ref) => String(ref).split(";")[0];
+var abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+var Outbox = class {
+  /** @param {ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
-    this.queue = (new Set());
+    this.queue = /** @type {Set<Outgoing>} */
+    /* @__PURE__ */ new Set();
     this.size = 0;
-    this.attempts = new Map();
-    this.round = new Set();
-    this.backlog = new Set();
+    this.attempts = /* @__PURE__ */ new Map();
+    this.round = /* @__PURE__ */ new Set();
+    this.backlog = /* @__PURE__ */ new Set();
     this.failures = 0;
-    this.pause = undefined;
+    this.pause = void 0;
     this.postponed = null;
-    this.watchers = (new Set());
+    this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */
+    /* @__PURE__ */ new Set();
   }
-
+  /**
+   * The oldest message, unless the channel has to wait anyway.
+   * @returns {Outgoing | undefined}
+   */
   get next() {
-    const ready = this.owner.isJoined && this.pause === undefined && !this.owner.store?.blocksSending;
-    return ready ? this.queue.values().next().value : undefined;
+    const ready = this.owner.isJoined && this.pause === void 0 && !this.owner.store?.blocksSending;
+    return ready ? this.queue.values().next().value : void 0;
   }
-
+  /** @type {(ref: string | null) => Outgoing | undefined} */
   find(ref) {
     return this.attempts.get(numberOf(ref));
   }
-
+  /**
+   * add queues a message, or rejects it.
+   * @type {(message: Outgoing, signal?: AbortSignal) => void}
+   */
   add(message, signal) {
     const { event, reply } = message;
     if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
     if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
+    if (this.queue.size >= maxQueued || this.queue.size > 0 && this.size + message.size > maxQueuedSize) {
       return reply.reject(new SendError(event, "queue full"));
     }
     const abort = () => this.cancel(message, signal?.reason);
@@ -2578,7 +2772,10 @@ class Outbox {
     this.owner.store?.add(message);
     this.flush();
   }
-
+  /**
+   * merge adds stored messages.
+   * @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void}
+   */
   merge(messages, timeOf) {
     this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
     for (const { size } of messages) this.size += size;
@@ -2586,7 +2783,13 @@ class Outbox {
       watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
     }
   }
-
+  /**
+   * watch passes the messages of an earlier page to onRestore, and with queued also those that wait now.
+   * @param {(message: RestoredMessage) => unknown} onRestore
+   * @param {(error: unknown) => void} report
+   * @param {{ queued: boolean }} options
+   * @returns {() => void} ends the calls
+   */
   watch(onRestore, report, { queued }) {
     const show = (message) => callListener(report, () => onRestore(message));
     const watcher = { due: new Set(queued ? this.queue : []), show };
@@ -2596,7 +2799,10 @@ class Outbox {
       this.watchers.delete(watcher);
     };
   }
-
+  /**
+   * announce shows the watchers those messages that are known to be the current user's.
+   * @returns {void}
+   */
   announce() {
     const { identity } = this.owner.connection;
     for (const { due, show } of this.watchers) {
@@ -2609,7 +2815,7 @@ class Outbox {
       }
     }
   }
-
+  /** @type {(message: Outgoing, options: { replied: boolean }) => void} */
   remove(message, { replied }) {
     message.unlisten?.();
     for (const { due } of this.watchers) due.delete(message);
@@ -2622,68 +2828,78 @@ class Outbox {
     this.owner.connection.sizes.passed(message);
     this.owner.store?.remove(message, replied);
   }
-
+  /** @type {(message: Outgoing, error: unknown) => void} */
   fail(message, error) {
     this.remove(message, { replied: false });
     message.reply.reject(error);
-    this.flushSoon(); // the same signal may abort further messages
+    this.flushSoon();
     if (this.queue.size === 0) this.owner.onChange();
   }
-
+  /** @type {(message: Outgoing, reason?: unknown) => void} */
   cancel(message, reason) {
     if (!this.queue.has(message)) return;
     this.owner.store?.tellCancelled(message);
     this.fail(message, reason ?? abortError(message.event));
   }
-
+  /** @type {(message: Outgoing, reason: string) => void} */
   giveUp(message, reason) {
     this.fail(message, new SendError(message.event, reason));
   }
-
+  /**
+   * endedElsewhere settles a message that another tab has sent or cancelled.
+   * @type {(message: Outgoing, ending: import("./persistence.js").Ending) => void}
+   */
   endedElsewhere(message, { sent, response }) {
-    message.announced = true; // that tab has told the app
+    message.announced = true;
     this.remove(message, { replied: sent });
     if (sent) message.reply.resolve(response);
     else message.reply.reject(abortError(message.event));
     this.flushSoon();
     if (this.queue.size === 0) this.owner.onChange();
   }
-
+  /**
+   * identified fails the messages of another user, and continues with those of the current one.
+   * @returns {void}
+   */
   identified() {
     const { identity } = this.owner.connection;
     for (const message of this.queue) {
       if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
       else message.login = identity.bestLoginFor(message.login);
     }
-    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+    void Promise.resolve().then(() => this.announce());
     this.flushSoon();
   }
-
+  /** @type {(reason: string) => void} */
   clear(reason) {
     for (const message of [...this.queue]) this.giveUp(message, reason);
   }
-
+  /** @returns {void} */
   joined() {
     this.backlog = new Set(this.queue);
     this.flush();
   }
-
+  /**
+   * interrupt ends the round, because its join has ended. A pause continues: the backend is still busy.
+   * @param {string} [reason] is absent if the client has ended the join
+   * @returns {void}
+   */
   interrupt(reason) {
     const [oldest] = this.round;
     if (oldest && reason) this.countFailure(oldest, reason);
     this.round.clear();
     this.owner.connection.sizes.passed();
   }
-
+  /** @returns {void} */
   endPause() {
     clearTimeout(this.pause);
-    [this.pause, this.postponed] = [undefined, null];
+    [this.pause, this.postponed] = [void 0, null];
   }
-
+  /** @returns {void} */
   flushSoon() {
     void Promise.resolve().then(() => this.flush());
   }
-
+  /** @returns {void} */
   flush() {
     if (!this.next) return;
     const { round } = this;
@@ -2692,13 +2908,12 @@ class Outbox {
     for (const message of this.queue) {
       size += message.size;
       if (round.has(message)) continue;
-      // After a failure, one message finds out whether the next attempt succeeds.
       if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
       if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
       this.transmit(message);
     }
   }
-
+  /** @type {(message: Outgoing) => void} */
   transmit(message) {
     const { connection, cursor } = this.owner;
     const { event, key, payload } = message;
@@ -2711,10 +2926,10 @@ class Outbox {
     try {
       this.owner.write(event, payload, ref);
     } catch (error) {
-      this.fail(message, error); // it cannot be encoded
+      this.fail(message, error);
     }
   }
-
+  /** @type {(reply: Reply, ref: string | null) => void} */
   replied(reply, ref) {
     const message = this.find(ref);
     if (!message) return;
@@ -2731,7 +2946,10 @@ class Outbox {
     else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
     this.flush();
   }
-
+  /**
+   * postpone ends the round, whose later pushes the edge refuses too.
+   * @type {(message: Outgoing, reply: Reply) => void}
+   */
   postpone(message, reply) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
@@ -2743,34 +2961,38 @@ class Outbox {
     const reason = String(reply.response?.reason);
     if (reason !== "earlier push failed") this.countFailure(message, reason);
   }
-
+  /**
+   * countFailure reports a message that keeps failing. The application may cancel or disconnect, so it is called later.
+   * @type {(message: Outgoing, reason: string) => void}
+   */
   countFailure(message, reason) {
     if (++message.failures !== worthReporting) return;
     const { owner } = this;
     const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
     void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
-}
-
-// src/live/query.js
-
-const changeEvent = "changed";
-const defaultRefresh = 60_000;
-const anyJSON = {
-  expected: "JSON",
-  read: (text, status) => (status === 204 ? null : jsonIn(text)),
 };
 
-const loadPermissions = ({
-  "left": "never",
-  "disconnected": "never",
-  "other login": "never",
-  "unreachable": "now",
-  "unconfirmed": "soon",
-  "joining": "soon",
-  "settled": "now",
-});
-
+// src/live/query.js
+var changeEvent = "changed";
+var defaultRefresh = 6e4;
+var anyJSON = {
+  expected: "JSON",
+  /** @type {(text: string, status: number) => unknown} */
+  read: (text, status) => status === 204 ? null : jsonIn(text)
+};
+var loadPermissions = (
+  /** @type {const} */
+  {
+    "left": "never",
+    "disconnected": "never",
+    "other login": "never",
+    "unreachable": "now",
+    "unconfirmed": "soon",
+    "joining": "soon",
+    "settled": "now"
+  }
+);
 function checkedTopics(topics) {
   const names = Array.isArray(topics) ? [...new Set(topics)] : [topics];
   if (!names.every((name) => typeof name === "string" && name !== "")) {
@@ -2779,20 +3001,23 @@ function checkedTopics(topics) {
   checkJSON(names, "query: a topic");
   return names;
 }
-
 function deniesAccess(rejection) {
   if (!rejection) return false;
-
   const { reason, retry_after_ms: pause } = Object(rejection);
-  return !isTemporary(reason) && pause === undefined && reason !== "token invalid" && reason !== "join crashed";
+  return !isTemporary(reason) && pause === void 0 && reason !== "token invalid" && reason !== "join crashed";
 }
-
-class LiveQuery {
+var LiveQuery = class {
+  /**
+   * @param {Connection} connection
+   * @param {string[]} topics
+   * @param {api.QueryOptions} options those of a hook follow its renders
+   * @param {(topic: string, options: api.JoinOptions) => Screen} join
+   */
   constructor(connection, topics, options, join) {
     this.connection = connection;
     this.options = options;
     this.join = join;
-    this.joins = new Map();
+    this.joins = /* @__PURE__ */ new Map();
     this.result = null;
     this.refusal = null;
     this.login = connection.identity.current;
@@ -2803,14 +3028,13 @@ class LiveQuery {
     this.wasInterrupted = false;
     this.updateIsPlanned = false;
     this.hasLeft = false;
-
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     this.reporter = new StatusReporter({
       hasLoaded: () => this.result !== null,
       cause: () => this.cause(),
       refusal: () => this.refusal,
       data: () => this.data,
-      report: this.report,
+      report: this.report
     });
     this.refetcher = new Refetcher({
       name: () => this.name,
@@ -2821,61 +3045,63 @@ class LiveQuery {
       report: (error) => {
         this.refusal = refusalAfter(this.refusal, error);
         this.report(error);
-      },
+      }
     });
     this.subscriptions = [
       subscribe(connection.connector.listeners, () => this.updateSoon()),
       subscribe(connection.heartbeats.listeners, () => this.updateSoon()),
-      subscribe(connection.userListeners, () => this.followUser()),
+      subscribe(connection.userListeners, () => this.followUser())
     ];
     this.setTopics(topics);
     this.refetcher.request();
     this.updateSoon();
   }
-
+  /** @returns {unknown} */
   get data() {
     return this.result?.data;
   }
-
+  /** @returns {Login | null} */
   get loginOfData() {
     return this.result?.login ?? null;
   }
-
+  /**
+   * The state follows from the connection and the channels, so it cannot get out of step with them.
+   * @returns {keyof typeof loadPermissions}
+   */
   get state() {
     if (this.hasLeft) return "left";
     if (this.connection.connector.state === "closed") return "disconnected";
     if (this.hasOtherLogin) return "other login";
     if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
-
-    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    const isSettled = this.channels.every(({ state, loaded, error }) => state === "joined" ? loaded : error);
     return isSettled ? "settled" : "joining";
   }
-
+  /** @type {(argument?: api.QueryChanges) => Promise<void>} */
   reload(argument) {
     this.change(argument);
     if (this.hasLeft) return Promise.resolve();
-
     for (const { screen } of this.joins.values()) screen.rejoin();
     return this.refetcher.reload();
   }
-
+  /**
+   * change can follow each key that a user types, so it asks for no token, and skips no pause of a rejected join.
+   * @type {(argument?: api.QueryChanges) => void}
+   */
   change(argument) {
     const { load, topics } = changesOf("query.reload", argument);
-    const names = topics === undefined ? null : checkedTopics(topics);
-    if (load !== undefined) checkLoadOptions("query.reload", { load }, "JSON");
+    const names = topics === void 0 ? null : checkedTopics(topics);
+    if (load !== void 0) checkLoadOptions("query.reload", { load }, "JSON");
     if (this.hasLeft) return;
-
-    if (load !== undefined) {
+    if (load !== void 0) {
       this.options.load = load;
       this.restart();
     }
     if (names) this.setTopics(names);
     for (const { screen } of this.joins.values()) screen.reopen();
-
     this.refetcher.request();
     this.updateSoon();
   }
-
+  /** @returns {void} */
   leave() {
     this.hasLeft = true;
     this.reporter.close();
@@ -2884,7 +3110,10 @@ class LiveQuery {
     this.refetcher.abort();
     this.refetcher.update();
   }
-
+  /**
+   * updateSoon lets the events of one task, such as the two mounts of React's Strict Mode, cause a single load.
+   * @returns {void}
+   */
   updateSoon() {
     if (this.updateIsPlanned) return;
     this.updateIsPlanned = true;
@@ -2893,26 +3122,43 @@ class LiveQuery {
       this.update();
     });
   }
-
+  /**
+   * @private
+   * @returns {string}
+   */
   get name() {
     return `load of "${[...this.joins.keys()]}"`;
   }
-
+  /**
+   * @private
+   * @returns {api.SkeinChannel[]}
+   */
   get channels() {
     return Array.from(this.joins.values(), ({ channel }) => channel);
   }
-
+  /**
+   * Whether the server has admitted this client's user. A refused connection opens too, but gets no frame.
+   * @private
+   * @returns {boolean}
+   */
   get isConfirmed() {
     const { heartbeats, identity, isOpen } = this.connection;
     const isAdmitted = !identity.hasLostLogin && (identity.hasFirstFrame || this.joins.size === 0);
     return isOpen && !heartbeats.awaitsProof && isAdmitted;
   }
-
+  /**
+   * Whether the page has lost its user's cookie. The server says so, or else the latest token does.
+   * @private
+   * @returns {boolean}
+   */
   get hasOtherLogin() {
     const { identity } = this.connection;
-    return identity.hasLostLogin || (!this.isConfirmed && identity.hasTokenOfAnotherUser());
+    return identity.hasLostLogin || !this.isConfirmed && identity.hasTokenOfAnotherUser();
   }
-
+  /**
+   * @private
+   * @type {(topics: string[]) => void}
+   */
   setTopics(topics) {
     for (const [topic, { channel }] of this.joins) {
       if (topics.includes(topic)) continue;
@@ -2923,54 +3169,72 @@ class LiveQuery {
       if (!this.joins.has(topic)) this.addTopic(topic);
     }
   }
-
+  /**
+   * @private
+   * @type {(topic: string) => void}
+   */
   addTopic(topic) {
     const { params } = this.options;
-    // The channel calls onLoad after its first join and after each gap.
     const onLoad = () => this.invalidate();
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
     channel.on(changeEvent, () => {
-      // A change that a reconnect replays can be hours old.
       if (this.isReplaying(screen)) return this.invalidate();
       if (this.refetcher.changed()) this.updateSoon();
     });
     this.watchAccess(channel);
     this.joins.set(topic, { screen, channel });
   }
-
+  /**
+   * watchAccess loads when the user loses or regains a topic. The close or the disconnect of a removed member can
+   * overtake the message about the removal.
+   * @private
+   * @type {(channel: api.SkeinChannel) => void}
+   */
   watchAccess(channel) {
     let access = channel.state === "joined" ? "granted" : "unknown";
-
     channel.onChange(() => {
       const isJoined = channel.state === "joined";
       const isRemoved = access === "granted" && deniesAccess(channel.error);
       const outdatesRefusal = access === "lost" && isJoined && this.refusal !== null;
       if (channel.state === "closed" || isRemoved || outdatesRefusal) this.refetcher.changed();
-
       if (isJoined) access = "granted";
       else if (isRemoved) access = "lost";
       this.updateSoon();
     });
   }
-
+  /**
+   * @private
+   * @type {(screen: Screen) => boolean}
+   */
   isReplaying(screen) {
     return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
   }
-
+  /**
+   * @private
+   * @returns {void}
+   */
   invalidate() {
     this.invalidations++;
     this.refetcher.changed();
     this.updateSoon();
   }
-
+  /**
+   * restart forgets the failures and the speed of another route or login. A refusal stays with the data that it hides.
+   * @private
+   * @returns {void}
+   */
   restart() {
     this.invalidations++;
     this.refetcher.reset();
     if (this.result === null) this.refusal = null;
   }
-
+  /**
+   * followUser acts at once, so that no code can read the previous user's data after a login.
+   * @private
+   * @returns {void}
+   */
   followUser() {
     const { identity } = this.connection;
     const { result } = this;
@@ -2982,12 +3246,15 @@ class LiveQuery {
     }
     this.updateSoon();
   }
-
+  /**
+   * @private
+   * @type {(signal: AbortSignal) => Promise<() => void>}
+   */
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
     this.owesLoad = !confirmed;
     const data = await runLoad(connection, this.options, signal, anyJSON);
-    if (data === undefined || typeof Object(data).json === "function") {
+    if (data === void 0 || typeof Object(data).json === "function") {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
     }
     return () => {
@@ -2999,14 +3266,21 @@ class LiveQuery {
       this.refusal = null;
     };
   }
-
+  /**
+   * dataToShow keeps the identity of the data if neither the route nor the page has changed it, and only then.
+   * @private
+   * @type {(data: unknown, text: string | null) => unknown}
+   */
   dataToShow(data, text) {
     const { result } = this;
     if (!result || text === null) return data;
     if (text === result.text && text === comparableText(result.data)) return result.data;
-    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
+    return data === result.data ? JSON.parse(text) : data;
   }
-
+  /**
+   * @private
+   * @returns {void}
+   */
   update() {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
@@ -3030,7 +3304,11 @@ class LiveQuery {
     refetcher.update();
     this.reporter.notify({ statusOnly: false });
   }
-
+  /**
+   * cause returns why the data may differ from the backend's. It is also null during an undisturbed first load.
+   * @private
+   * @returns {unknown}
+   */
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
@@ -3041,38 +3319,39 @@ class LiveQuery {
       return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
     }
     if (!result) return null;
-    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    const isOutdated2 = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
       return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
     });
-    return isOutdated || isJoining ? catchingUp : refetcher.lag;
+    return isOutdated2 || isJoining ? catchingUp : refetcher.lag;
   }
-}
-
+};
 function handleOfQuery(query) {
-  const { reporter } = query;
+  const { reporter: reporter2 } = query;
   return {
     get data() {
       return query.data;
     },
     get status() {
-      return reporter.status;
+      return reporter2.status;
     },
     get error() {
-      return reporter.error;
+      return reporter2.error;
     },
-    onChange: (listener) => reporter.onChange(listener),
+    onChange: (listener) => reporter2.onChange(listener),
     reload: (changes) => returnableFromEffect(query.reload(changes)),
-    leave: () => query.leave(),
+    leave: () => query.leave()
   };
 }
 
 // src/login/token-source.js
-
-class TokenSource {
+var TokenSource = class {
+  /**
+   * @param {import("../../index.js").GetToken} getToken
+   * @param {SourceOptions} options
+   */
   constructor(getToken, options) {
     this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    // A token in place of the URL would reach the logs of the backend, and the text of an error.
     if (typeof getToken !== "function" && !this.url?.includes("/")) {
       throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
     }
@@ -3082,7 +3361,10 @@ class TokenSource {
     this.timeLimit = new TimeLimit(longestRequest);
     this.controller = null;
   }
-
+  /**
+   * request returns an empty string after an error.
+   * @returns {Promise<string>}
+   */
   async request() {
     const { caller, onLoggedOut, onRequest, report } = this.options;
     const controller = this.url ? new AbortController() : null;
@@ -3090,11 +3372,11 @@ class TokenSource {
     onRequest?.();
     try {
       const text = await this.timeLimit.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
-      const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
+      const token = typeof text === "string" ? text.trim() : "";
       if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
       return token;
     } catch (error) {
-      if (controller?.signal.aborted) return ""; // it may have been that of an earlier login
+      if (controller?.signal.aborted) return "";
       controller?.abort();
       const { status } = Object(error);
       if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
@@ -3102,49 +3384,45 @@ class TokenSource {
       return "";
     }
   }
-
+  /**
+   * ask passes no signal to a function, because a login library would take it for options.
+   * @type {(signal?: AbortSignal) => string | Promise<string>}
+   */
   ask(signal) {
     const { getToken, options: { credentials } } = this;
     if (typeof getToken === "function") return getToken();
     return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
   }
-
+  /** @returns {void} */
   abort() {
     this.controller?.abort();
   }
-}
-
+};
 function tokenIn(body) {
   const value = jsonIn(body);
-  const token = value === undefined ? body : typeof value === "string" ? value : Object(value).token;
-  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : undefined;
+  const token = value === void 0 ? body : typeof value === "string" ? value : Object(value).token;
+  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : void 0;
 }
 
 // src/base/base64.js
-
-// Older versions of React Native have neither atob nor btoa.
-
-const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
+var base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 function toBase64(bytes) {
   let text = "";
   for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
-    const pair = (bytes[bit >> 3] << 8) | bytes[(bit >> 3) + 1];
-    text += base64Digits[(pair >> (10 - (bit & 7))) & 63];
+    const pair = bytes[bit >> 3] << 8 | bytes[(bit >> 3) + 1];
+    text += base64Digits[pair >> 10 - (bit & 7) & 63];
   }
   return text;
 }
-
 function fromBase64(text) {
   const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
-  return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {
-    const first = Math.floor((8 * i) / 6);
-    return ((digits[first] << 6) | digits[first + 1]) >> (4 - ((8 * i) % 6));
+  return Uint8Array.from({ length: digits.length * 6 >> 3 }, (_, i) => {
+    const first = Math.floor(8 * i / 6);
+    return (digits[first] << 6 | digits[first + 1]) >> 4 - 8 * i % 6;
   });
 }
 
 // src/login/token.js
-
 function claimsOf(token) {
   try {
     const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
@@ -3153,72 +3431,103 @@ function claimsOf(token) {
     return null;
   }
 }
-
-class Token {
+var Token = class {
+  /**
+   * @param {import("./token-source.js").TokenSource} source
+   * @param {(text: string, about: { mayBeOfAnotherLogin: boolean }) => void} [onNew] can forget the token again
+   */
   constructor(source, onNew) {
     this.source = source;
     this.onNew = onNew;
     this.text = "";
     this.expires = 0;
     this.isRenewalDue = false;
-    this.renewal = (null);
+    this.renewal = /** @type {Promise<boolean> | null} */
+    null;
     this.loginNeedsCheck = false;
     this.isRequestOutdated = false;
     this.movedAt = null;
   }
-
+  /**
+   * Whether there is no token, or one that has expired.
+   * @returns {boolean}
+   */
   get expired() {
     return this.expires <= now();
   }
-
+  /**
+   * expire notes that the edge, whose clock counts, has called the token expired.
+   * @returns {void}
+   */
   expire() {
     this.expires = 0;
   }
-
+  /** @returns {void} */
   renewBeforeNextUse() {
     this.isRenewalDue = true;
   }
-
+  /** @returns {void} */
   keepForNextUse() {
     this.isRenewalDue = false;
   }
-
+  /**
+   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
+   * @returns {void}
+   */
   recheckLoginLater() {
     if (!this.source.url) return;
     this.loginNeedsCheck = true;
     this.renewBeforeNextUse();
   }
-
+  /**
+   * moved notes a planned move, during which the client would miss the disconnect of a logout.
+   * @returns {void}
+   */
   moved() {
     if (this.source.url) this.movedAt ??= now();
   }
-
+  /**
+   * moveParams asks the next edge whether the user has been disconnected since the move.
+   * @returns {Record<string, string>}
+   */
   moveParams() {
     return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
   }
-
+  /**
+   * arrived ends a move, and takes the advice in the edge's first frame.
+   * @type {(advice: { checkLogin: boolean }) => void}
+   */
   arrived({ checkLogin }) {
     this.movedAt = null;
     if (!checkLogin) return;
     this.isRequestOutdated = true;
     this.recheckLoginLater();
   }
-
+  /**
+   * prepare renews the token if needed, and reports whether a connection may begin. Without a valid token, the edge
+   * could admit it without a user.
+   * @returns {Promise<boolean>}
+   */
   async prepare() {
     if (!this.isRenewalDue && !this.expired) return true;
     const renewal = this.renew();
-    // A valid token waits only for the usual time. The request continues, because it may have more.
     const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
     const renewed = this.expired ? renewal : waitBriefly();
-    return (await renewed) || !this.expired;
+    return await renewed || !this.expired;
   }
-
+  /**
+   * forget drops the token, and the result of a request that is under way.
+   * @returns {void}
+   */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
     this.movedAt = null;
     this.source.abort();
   }
-
+  /**
+   * renew reports whether it has got a new token. Concurrent calls share one request.
+   * @returns {Promise<boolean>}
+   */
   renew() {
     if (this.renewal) return this.renewal;
     const began = now();
@@ -3229,7 +3538,7 @@ class Token {
       if (text === "") return false;
       if (this.isRequestOutdated) return this.renew();
       [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
-      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began); // the login was still valid then
+      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
       const mayBeOfAnotherLogin = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
       this.onNew?.(text, { mayBeOfAnotherLogin });
@@ -3238,18 +3547,21 @@ class Token {
     this.renewal = renewal;
     return renewal;
   }
-}
-
+};
 function expiryOf(token) {
   const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
-  return now() + Math.min(1000 * Number(exp) - Date.now(), 1000 * (Number(exp) - Number(iat)));
+  return now() + Math.min(1e3 * Number(exp) - Date.now(), 1e3 * (Number(exp) - Number(iat)));
 }
 
 // src/login/authenticator.js
-
-const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
-
-class Authenticator {
+var sharedFor = 1e3;
+var Authenticator = class {
+  /**
+   * @param {import("./identity.js").Owner} owner
+   * @param {import("../../index.js").GetToken} getToken
+   * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
+   * @param {LoginLink} login
+   */
   constructor(owner, getToken, { caller, param, report }, login) {
     this.owner = owner;
     this.login = login;
@@ -3263,106 +3575,140 @@ class Authenticator {
     this.validAtDial = false;
     this.obtainedAt = -Infinity;
     this.obtaining = null;
-    this.endPause = () => {};
+    this.endPause = () => {
+    };
     owner.wire.useToken(() => this.token.text, param);
   }
-
+  /**
+   * The latest token, or an empty string.
+   * @returns {string}
+   */
   get currentToken() {
     return this.token.text;
   }
-
+  /**
+   * forget drops the token, and the result of a request that is under way.
+   * @returns {void}
+   */
   forget() {
     this.token.forget();
     this.endPause();
   }
-
+  /** @returns {void} */
   renewBeforeNextUse() {
     this.token.renewBeforeNextUse();
   }
-
+  /** @returns {void} */
   keepForNextUse() {
     this.token.keepForNextUse();
   }
-
+  /** @returns {void} */
   hurry() {
     this.endPause();
     this.source.timeLimit.shorten();
   }
-
+  /** @returns {void} */
   recheckLoginLater() {
     this.token.recheckLoginLater();
   }
-
+  /**
+   * confirmLogin requests the URL until it responds, while the connection continues.
+   * @returns {void}
+   */
   confirmLogin() {
     if (this.source.url) void this.obtain(false);
   }
-
+  /**
+   * prepare gets a token if one is needed, and reports whether a connection may begin.
+   * @returns {Promise<boolean>}
+   */
   prepare() {
     return this.token.prepare();
   }
-
+  /**
+   * dialed notes and returns the token with which a connection begins.
+   * @returns {string}
+   */
   dialed() {
     const { token } = this;
     this.inherited = token.text;
     this.validAtDial = !token.expired;
-    // Browsers do not reveal why a handshake has failed, so any failure could be the token's.
     token.renewBeforeNextUse();
     return token.text;
   }
-
+  /** @returns {void} */
   opened() {
     this.token.keepForNextUse();
     if (this.token.loginNeedsCheck) this.confirmLogin();
   }
-
+  /** @returns {void} */
   moved() {
     this.token.moved();
   }
-
+  /** @returns {Record<string, string>} */
   moveParams() {
     return this.token.moveParams();
   }
-
+  /**
+   * admitted ends a move, and checks the login if the edge advises that.
+   * @type {(advice: { checkLogin: boolean }) => void}
+   */
   admitted(advice) {
     this.token.arrived(advice);
     if (advice.checkLogin) this.confirmLogin();
   }
-
+  /** @returns {boolean} */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
   }
-
+  /**
+   * joinToken returns the token for a join, or an empty string if that of the connection will do. An
+   * edge can ignore an expired token of a connection, but it refuses that of a join.
+   * @returns {string}
+   */
   joinToken() {
     const { text } = this.token;
     return text === this.inherited && this.validAtDial ? "" : text;
   }
-
+  /**
+   * obtain gets a new token for a channel, and gives up only when the connection ends.
+   * @type {(expired: boolean) => Promise<boolean>}
+   */
   async obtain(expired) {
     const { token } = this;
     if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
     if (expired) token.expire();
-    this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
+    this.obtaining ??= this.retryUntilRenewed().finally(() => this.obtaining = null);
     return this.obtaining;
   }
-
+  /**
+   * refresh gets a new token and gives it to all channels, because the application asks for that.
+   * @returns {Promise<boolean>}
+   */
   async refresh() {
-    if (!(await this.renew())) return false;
+    if (!await this.renew()) return false;
     await this.owner.pushToken();
     return true;
   }
-
+  /**
+   * renew makes one request that begins later than now, and reports whether it has brought a token.
+   * @returns {Promise<boolean>}
+   */
   async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
-    await this.token.renewal; // it may have begun before the change that the caller knows of
+    await this.token.renewal;
     if (wasLoggedIn && !this.login.isLoggedIn()) return false;
     return this.token.renew();
   }
-
+  /**
+   * @private
+   * @returns {Promise<boolean>}
+   */
   async retryUntilRenewed() {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
-      if ((token.text !== old && !token.expired && !token.loginNeedsCheck) || (await token.renew())) {
+      if (token.text !== old && !token.expired && !token.loginNeedsCheck || await token.renew()) {
         this.obtainedAt = now();
         return true;
       }
@@ -3370,31 +3716,29 @@ class Authenticator {
     }
     return false;
   }
-
+  /**
+   * @private
+   * @type {(milliseconds: number) => Promise<void>}
+   */
   pause(milliseconds) {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, milliseconds);
       this.endPause = () => resolve(clearTimeout(timer));
     });
   }
-}
+};
 
 // src/login/hints.js
-
-// What credentials suggest about their user. That counts only where no edge names the user: before the
-// first connection, on an edge older than 0.6.0, and for a guest.
-
-const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
-
+var credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
 function hintsOf(credentials) {
   const claims = claimsOf(credentials);
   const fingerprint = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
-  return claims?.sub === undefined ? { fingerprint } : { fingerprint, subject: String(claims.sub) };
+  return claims?.sub === void 0 ? { fingerprint } : { fingerprint, subject: String(claims.sub) };
 }
 
 // src/login/fallback-check.js
-
-class FallbackUserCheck {
+var FallbackUserCheck = class {
+  /** @param {string} expected */
   constructor(expected) {
     this.expected = expected;
     this.hasWarned = false;
@@ -3403,24 +3747,37 @@ class FallbackUserCheck {
     this.reference = null;
     this.wasRefused = false;
   }
-
+  /**
+   * confirm notes that an edge has found the expected user behind credentials.
+   * @type {(credentials: string) => void}
+   */
   confirm(credentials) {
     this.wasRefused = false;
     this.reference = null;
     this.allows(credentials);
   }
-
+  /**
+   * refused notes why an edge has refused a connection.
+   * @type {(reason: unknown) => void}
+   */
   refused(reason) {
     this.wasRefused ||= reason === anotherUser || reason === "login required";
   }
-
+  /**
+   * warn tells the application once that the edge checks nothing.
+   * @type {(report: (error: unknown) => void) => void}
+   */
   warn(report) {
     if (this.hasWarned) return;
     this.hasWarned = true;
     const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
-
+  /**
+   * allows judges credentials, and learns from them where tokens have the name. A connect handler may translate
+   * names, so a token need not have it at all.
+   * @type {(credentials: string) => boolean}
+   */
   allows(credentials) {
     const claims = claimsOf(credentials);
     if (!claims) return !this.wasRefused;
@@ -3433,19 +3790,14 @@ class FallbackUserCheck {
     this.reference ??= hints;
     return this.tokensHaveName ? hasName : !this.wasRefused && hints.subject === this.reference.subject;
   }
-}
+};
 
 // src/login/logins.js
-
-const labelOf = (login) => login.appName ?? login.subject;
-
-const isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === undefined;
-
-const isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== undefined;
-
-const storedGuest = { knownUser: "", isGuest: true };
-
-class Logins {
+var labelOf = (login) => login.appName ?? login.subject;
+var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
+var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
+var storedGuest = { knownUser: "", isGuest: true };
+var Logins = class {
   constructor() {
     this.current = {};
     this.expected = null;
@@ -3455,56 +3807,68 @@ class Logins {
     this.first = this.current;
     this.getUser = null;
   }
-
+  /** @returns {boolean} */
   get isFirst() {
     return this.current === this.first;
   }
-
+  /** @type {(user: string) => void} */
   expect(user) {
     this.expected = user;
     this.learn({ appName: user, knownUser: user });
   }
-
+  /** @type {(getUser: () => unknown) => void} */
   useNames(getUser) {
     this.getUser = getUser;
   }
-
+  /** @type {(name: string | null) => void} */
   nameNext(name) {
     if (!this.isActive) this.connectName = name;
   }
-
+  /** @returns {void} */
   begin() {
     if (this.isOver) this.current = {};
     this.isActive = true;
     this.isOver = false;
   }
-
+  /** @returns {void} */
   end() {
     this.isOver ||= this.isActive && this.expected === null;
     this.isActive = false;
   }
-
+  /**
+   * newAppName returns the name that the application gives, or null if it is no news.
+   * @returns {Login | null}
+   */
   newAppName() {
     const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
     if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
     return { appName: name, lastAppName: name };
   }
-
+  /**
+   * learn adds facts to the current login. If they contradict it, another login begins, and the result is true.
+   * @type {(facts: Login) => boolean}
+   */
   learn(facts) {
     const { current } = this;
-    // Where an edge has named both users, the subjects of their tokens do not count.
     const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
     const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
     if (subjectsDiffer || namesDiffer) this.replace();
     Object.assign(this.current, facts);
     return subjectsDiffer || namesDiffer;
   }
-
+  /**
+   * replace begins the login of another user.
+   * @returns {void}
+   */
   replace() {
     Object.assign(this.current, { isReplaced: true });
     this.current = { lastAppName: this.current.lastAppName };
   }
-
+  /**
+   * compare says whether a login has the current user. Each return is one row of the second table in README.md,
+   * which gives its reason.
+   * @type {(login: Login) => Verdict}
+   */
   compare(login) {
     const { current } = this;
     if (login === current) return "same";
@@ -3512,7 +3876,7 @@ class Logins {
     if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
     if (login.isReplaced) return "other";
     if (differ(login.appName, current.appName)) return "other";
-    const bothAreKnown = login.knownUser !== undefined && current.knownUser !== undefined;
+    const bothAreKnown = login.knownUser !== void 0 && current.knownUser !== void 0;
     if (bothAreKnown && (login.knownUser || current.knownUser)) {
       return login.knownUser === current.knownUser ? "same" : "other";
     }
@@ -3521,35 +3885,35 @@ class Logins {
     if (login.knownUser && !current.isGreeted) return "undecided";
     return "other";
   }
-
+  /**
+   * mayShow reports whether the application may see an unsent message of a login. While no edge is reachable, stored
+   * messages without a label count as the user's, because a page that starts offline could otherwise never show them.
+   * @type {(login: Login) => boolean}
+   */
   mayShow(login) {
-    if (this.isOver) return false; // a disconnect may have been a logout
+    if (this.isOver) return false;
     const { current } = this;
     const verdict = this.compare(login);
     if (verdict !== "undecided") return verdict === "same";
     const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
     return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
   }
-}
-
-const differ = (a, b) => a !== undefined && b !== undefined && a !== b;
-
+};
+var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
 function seemSame(a, b) {
-  if (a.subject !== undefined && b.subject !== undefined) return a.subject === b.subject;
-  return labelOf(a) === labelOf(b) && (labelOf(a) !== undefined || a.fingerprint === b.fingerprint);
+  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
+  return labelOf(a) === labelOf(b) && (labelOf(a) !== void 0 || a.fingerprint === b.fingerprint);
 }
 
 // src/login/identity.js
-
-const userEvent = "skein:user";
-
+var userEvent = "skein:user";
 function checkedUser(caller, user) {
   if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
   throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
 }
-
-class Identity {
+var Identity = class {
+  /** @param {Owner} owner */
   constructor(owner) {
     this.owner = owner;
     this.logins = new Logins();
@@ -3560,98 +3924,154 @@ class Identity {
     this.firstFrameArrived = false;
     this.edgeNamesUsers = false;
   }
-
   // What other parts ask.
-
+  /** @returns {Login} */
   get current() {
     return this.logins.current;
   }
-
+  /** @returns {string | null} */
   get expectedUser() {
     return this.logins.expected;
   }
-
+  /**
+   * The reason for which the latest attempt to connect was refused, or null.
+   * @returns {string | null}
+   */
   get refusal() {
     return this.admission.refusal;
   }
-
+  /**
+   * Whether the page's cookie is known to be another user's or nobody's, so that no load may begin.
+   * @returns {boolean}
+   */
   get hasLostLogin() {
     return this.admission.hasLostLogin;
   }
-
+  /**
+   * Whether the latest connection has had a frame. A refused connection opens too, but gets none.
+   * @returns {boolean}
+   */
   get hasFirstFrame() {
     return this.firstFrameArrived;
   }
-
+  /**
+   * Whether no other login has preceded the current one in this page.
+   * @returns {boolean}
+   */
   get isFirstLogin() {
     return this.logins.isFirst;
   }
-
+  /**
+   * The login to which a new channel belongs. After a disconnect it is a blank one, because anybody may come next.
+   * @returns {Login}
+   */
   get loginOfNewChannel() {
     return this.logins.isOver ? {} : this.logins.current;
   }
-
+  /**
+   * What other parts may do with the tokens, or null without getToken.
+   * @returns {import("./authenticator.js").Tokens | null}
+   */
   get tokens() {
     return this.authenticator;
   }
-
+  /**
+   * author returns the login to which a new message belongs. If the application now names another user, it first ends
+   * the connection of the previous one.
+   * @returns {Login}
+   */
   author() {
     this.askApp();
     return this.logins.current;
   }
-
+  /**
+   * compare says whether a login has the current user. A message may be sent only with the verdict "same".
+   * @type {(login: Login) => Verdict}
+   */
   compare(login) {
     return this.logins.compare(login);
   }
-
+  /**
+   * mayShow reports whether the application may see an unsent message of a login.
+   * @type {(login: Login) => boolean}
+   */
   mayShow(login) {
     return this.logins.mayShow(login);
   }
-
+  /**
+   * isStillLoggedIn reports whether nothing suggests that the user of a login has left.
+   * @type {(login: Login) => boolean}
+   */
   isStillLoggedIn(login) {
     if (this.logins.isOver || this.hasLostLogin) return false;
     return this.logins.compare(login) === "same";
   }
-
+  /**
+   * mustForget reports whether what was received under a login belongs to another user. A blank login has nothing.
+   * @type {(login: Login) => boolean}
+   */
   mustForget(login) {
     return !isBlank(login) && this.logins.compare(login) === "other";
   }
-
+  /**
+   * isCertainlyOther reports whether the verdict "other" is more than a guess. Credentials without a name also differ
+   * between two logins of the same user.
+   * @type {(login: Login) => boolean}
+   */
   isCertainlyOther(login) {
     return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
   }
-
+  /**
+   * bestLoginFor returns the current login in place of an earlier one of the same user, once an edge has described it.
+   * @type {(login: Login) => Login}
+   */
   bestLoginFor(login) {
     const { current } = this.logins;
     return current.isGreeted && this.logins.compare(login) === "same" ? current : login;
   }
-
+  /**
+   * mayTake reports whether the client may send or remove stored data. With an expected user, it must be that user's.
+   * @type {(author: Author) => boolean}
+   */
   mayTake({ user, known }) {
     const { expected, connectName } = this.logins;
     if (expected === null) return true;
-    if (known !== undefined) return known === expected;
-    return user === expected || (connectName !== null && user === connectName);
+    if (known !== void 0) return known === expected;
+    return user === expected || connectName !== null && user === connectName;
   }
-
+  /**
+   * mayJoin is false while a join could be that of another user. The first frame then decides.
+   * @returns {boolean}
+   */
   mayJoin() {
     const { owner, fallbackCheck } = this;
     if (this.firstFrameArrived || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
-    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
+    if (owner.isOpen) owner.probe();
     return false;
   }
-
+  /**
+   * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
+   * user's. That is the only sign of another login while no edge is reachable.
+   * @returns {boolean}
+   */
   hasTokenOfAnotherUser() {
     return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
-
+  /**
+   * handshakeParams asks the edge to name and check the user. Browsers hide the response to a handshake, so the
+   * parameters also ask for a refusal in a close frame.
+   * @returns {Record<string, string>}
+   */
   handshakeParams() {
     const { expected } = this.logins;
     const user = expected !== null && { _skein_user: expected };
     return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
   }
-
   // What the application does.
-
+  /**
+   * expect ties the socket to one user for good. It throws if anybody else could have used the socket or its store.
+   * @type {(user: string, socket: { hasStore: boolean }) => void}
+   */
   expect(user, { hasStore }) {
     const { logins } = this;
     if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
@@ -3660,7 +4080,12 @@ class Identity {
     logins.expect(user);
     this.fallbackCheck = new FallbackUserCheck(user);
   }
-
+  /**
+   * useTokens lets the socket get its tokens from the application.
+   * @param {GetToken} getToken
+   * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
+   * @returns {import("./authenticator.js").Tokens}
+   */
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
@@ -3668,41 +4093,58 @@ class Identity {
         this.learnFrom(token);
         if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
-      onLoggedOut: () => this.loggedOutByBackend(options.report),
+      onLoggedOut: () => this.loggedOutByBackend(options.report)
     });
     return this.authenticator;
   }
-
+  /**
+   * useNames takes the function of identify, which is asked before each message and each connection.
+   * @type {(getUser: () => unknown) => void}
+   */
   useNames(getUser) {
     this.logins.useNames(getUser);
     this.askApp();
   }
-
+  /**
+   * needsDisconnectFor reports whether the argument of connect names another user than the running login has.
+   * A connection keeps its user, even a guest.
+   * @type {(name: string | null) => boolean}
+   */
   needsDisconnectFor(name) {
     const { current, expected, isActive } = this.logins;
     return isActive && expected === null && name !== null && name !== labelOf(current);
   }
-
+  /**
+   * nameNextLogin takes the argument of connect. It has no effect on a running login.
+   * @type {(name: string | null) => void}
+   */
   nameNextLogin(name) {
     this.logins.nameNext(name);
   }
-
+  /**
+   * begin begins a login, unless one is running.
+   * @returns {void}
+   */
   begin() {
-    // A token that was requested since the disconnect may be the previous user's.
     if (!this.logins.isActive) this.authenticator?.forget();
     this.logins.begin();
     guarded(this.owner.report, () => this.askApp());
     this.owner.identified();
   }
-
+  /**
+   * end ends the login and drops its token, because the next connect may be that of another user.
+   * @returns {void}
+   */
   end() {
     this.logins.end();
     this.admission.reset();
     this.authenticator?.forget();
   }
-
   // What happens to the connection.
-
+  /**
+   * prepare gets the credentials for an attempt to connect, and reports whether the attempt may begin.
+   * @returns {true | Promise<boolean>}
+   */
   prepare() {
     this.askApp();
     if (this.authenticator) return this.authenticator.prepare();
@@ -3710,104 +4152,153 @@ class Identity {
     this.learnFrom(this.credentials);
     return true;
   }
-
+  /**
+   * dialed notes the token of the handshake, and waits for a first frame again.
+   * @returns {void}
+   */
   dialed() {
     if (this.authenticator) this.credentials = this.authenticator.dialed();
     this.firstFrameArrived = false;
   }
-
+  /**
+   * tokenExpiredInHandshake reports whether the edge may have admitted the socket without its user.
+   * @returns {boolean}
+   */
   tokenExpiredInHandshake() {
     return this.authenticator?.expiredInHandshake() ?? false;
   }
-
+  /** @returns {void} */
   opened() {
     this.authenticator?.opened();
   }
-
+  /**
+   * receive learns the user from the first frame of a connection. It sees each frame before any channel does, and
+   * can end the connection.
+   * @type {(frame: { topic: string, event: string, payload: unknown }) => void}
+   */
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
-    const namesUser = topic === "phoenix" && event === userEvent;
-    if (this.firstFrameArrived && !namesUser) return;
-    const checkLogin = namesUser && Object(payload).check_login === true;
+    const namesUser2 = topic === "phoenix" && event === userEvent;
+    if (this.firstFrameArrived && !namesUser2) return;
+    const checkLogin = namesUser2 && Object(payload).check_login === true;
     if (!this.firstFrameArrived) this.authenticator?.admitted({ checkLogin });
     this.firstFrameArrived = true;
-    this.edgeNamesUsers = namesUser;
-    if (fallbackCheck && !namesUser) {
+    this.edgeNamesUsers = namesUser2;
+    if (fallbackCheck && !namesUser2) {
       const tokens = [credentials, this.authenticator?.currentToken ?? ""];
       fallbackCheck.warn(owner.report);
       if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
     }
-    // The state has been open since the handshake, so its listeners would not learn that the refusal has ended.
     if (this.admission.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
-    if (namesUser) fallbackCheck?.confirm(credentials);
+    if (namesUser2) fallbackCheck?.confirm(credentials);
     if (fallbackCheck) return owner.identified();
     const { user } = Object(payload);
-    // A mount that admits guests takes an expired token for none, so with tokens an empty name proves nothing.
-    const isReliable = namesUser && (user || !this.authenticator);
-    const facts = { ...(isReliable && { knownUser: String(user) }), ...(namesUser && { isGuest: !user }) };
+    const isReliable = namesUser2 && (user || !this.authenticator);
+    const facts = { ...isReliable && { knownUser: String(user) }, ...namesUser2 && { isGuest: !user } };
     this.logins.learn({ ...hintsOf(credentials), ...facts, isGreeted: true });
     owner.identified();
   }
-
+  /**
+   * channelUserNamed handles a join whose user is not that of the socket. On a guest's socket, a change of that user
+   * is the only sign of a new login.
+   * @type {(user: string, earlier: string | null) => void}
+   */
   channelUserNamed(user, earlier) {
     if ((earlier ?? user) === user || this.logins.current.knownUser) return this.reconnectIfTokenDiffers();
     this.logins.replace();
     this.reconnect();
     this.owner.identified();
   }
-
+  /**
+   * reconnectIfTokenDiffers lets a handshake show whose the latest token is, unless only its times have changed.
+   * @returns {void}
+   */
   reconnectIfTokenDiffers() {
     const token = this.authenticator?.currentToken;
     if (!this.edgeNamesUsers || !token) return;
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
   }
-
+  /**
+   * hurry shortens the pause and the time limit of a request for a token, because the network may be back.
+   * @returns {void}
+   */
   hurry() {
     this.authenticator?.hurry();
   }
-
+  /**
+   * pageLeft prepares for a logout on another page, while this one is in the cache of the back button.
+   * @returns {void}
+   */
   pageLeft() {
-    // If nobody is named, only the old token is sure to be the same user's.
     if (isNamed(this.logins.current)) this.authenticator?.forget();
     this.authenticator?.recheckLoginLater();
   }
-
+  /**
+   * sessionEnded drops the token, because a backend may have ended the login.
+   * @returns {void}
+   */
   sessionEnded() {
     this.authenticator?.forget();
   }
-
+  /**
+   * policyViolated asks for a new token before the next connection, because the old one may be the cause.
+   * @returns {void}
+   */
   policyViolated() {
     this.authenticator?.renewBeforeNextUse();
   }
-
+  /**
+   * edgeIsBusy keeps the token. A new one would not help, and costs the busy backend a request.
+   * @returns {void}
+   */
   edgeIsBusy() {
     this.authenticator?.keepForNextUse();
   }
-
+  /**
+   * connectionLost plans a check of the login, because the client now misses the disconnect of a logout.
+   * @returns {void}
+   */
   connectionLost() {
     this.authenticator?.recheckLoginLater();
   }
-
+  /**
+   * connectionMoved keeps the token. The next edge says whether the client has missed a disconnect.
+   * @returns {void}
+   */
   connectionMoved() {
     this.authenticator?.moved();
   }
-
+  /**
+   * attemptEnded forgets why an earlier attempt was refused. If this one was refused too, a call of refused follows.
+   * @returns {void}
+   */
   attemptEnded() {
     this.admission.clearRefusal();
   }
-
+  /**
+   * refused handles the edge's refusal of a connection.
+   * @type {(reason: string) => void}
+   */
   refused(reason) {
     this.fallbackCheck?.refused(reason);
     this.handleRefusal(reason);
   }
-
+  /**
+   * noteOffline marks the login as offline, unless the latest attempt was refused. It reports whether that is news,
+   * after which mayShow can allow further messages.
+   * @returns {boolean}
+   */
   noteOffline() {
     if (this.admission.refusal !== null || this.logins.current.wasOffline) return false;
     this.logins.learn({ wasOffline: true });
     return true;
   }
-
+  /**
+   * askApp asks the application for its user, and ends the connection if that is another one.
+   * @private
+   * @returns {void}
+   */
   askApp() {
     const { logins } = this;
     const facts = logins.newAppName();
@@ -3818,34 +4309,48 @@ class Identity {
     }
     this.owner.identified();
   }
-
+  /**
+   * learnFrom checks a new token, or the parameters of an attempt, for a change of the user.
+   * @private
+   * @type {(credentials: string) => void}
+   */
   learnFrom(credentials) {
     const { logins, fallbackCheck, owner } = this;
     const before = logins.current;
     this.askApp();
-    if (logins.current !== before) return; // the token may be older than the name
+    if (logins.current !== before) return;
     if (fallbackCheck) {
-      // The check must see each token. But the next edge may know better, so only an open connection ends.
       const isAllowed = fallbackCheck.allows(credentials);
       if (!isAllowed && owner.isOpen && this.firstFrameArrived && !this.edgeNamesUsers) this.refuseAnotherUser();
       return;
     }
-    // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
-    if (logins.isOver || (this.edgeNamesUsers && logins.current.knownUser)) return;
+    if (logins.isOver || this.edgeNamesUsers && logins.current.knownUser) return;
     if (logins.learn(hintsOf(credentials))) this.reconnect();
     owner.identified();
   }
-
+  /**
+   * A connection keeps its user, so the next user needs another one.
+   * @private
+   * @returns {void}
+   */
   reconnect() {
     this.owner.drop({ reason: "user changed" });
   }
-
+  /**
+   * refuseAnotherUser ends a connection that an edge without the check of the expected user has admitted.
+   * @private
+   * @returns {void}
+   */
   refuseAnotherUser() {
     this.reconnect();
     this.admission.revoke({ losesLogin: false });
     this.handleRefusal(anotherUser);
   }
-
+  /**
+   * handleRefusal asks for a new token, and tells the application unless that token may be all that is needed.
+   * @private
+   * @type {(reason: string) => void}
+   */
   handleRefusal(reason) {
     const { admission, authenticator } = this;
     const mayBeOutdated = authenticator && admission.hasAdmitted(this.credentials);
@@ -3854,7 +4359,11 @@ class Identity {
     else authenticator?.renewBeforeNextUse();
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }
-
+  /**
+   * loggedOutByBackend ends the connection, because the URL in getToken has refused to give a token.
+   * @private
+   * @type {(report: (error: unknown) => void) => void}
+   */
   loggedOutByBackend(report) {
     const { admission, owner } = this;
     if (owner.connector.state === "closed") return;
@@ -3863,70 +4372,58 @@ class Identity {
     admission.revoke({ losesLogin: true });
     admission.refuse(loggedOut, report);
   }
-}
+};
 
 // src/store/locks.js
-
-// Messages need no lock. Two things that tabs read, change and write do: the index, and the pages of older clients.
-
-const locked = new WeakSet();
-let visit = null;
-
-const currentVisit = () => visit;
-
+var locked = /* @__PURE__ */ new WeakSet();
+var visit = null;
+var currentVisit = () => visit;
 function lockWritesOf(store) {
-  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
+  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return;
   locked.add(store);
   if (visit) return;
   visit = new AbortController();
-  addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
+  addEventListener("pagehide", () => visit?.abort(), { capture: true });
   addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
 }
-
 async function withLock({ store, key, report }, task) {
   if (!locked.has(store) || visit?.signal.aborted) return task();
   const name = `skein ${key}`;
   const timer = setTimeout(() => {
     report(tooSlow("another tab's write to the store", usualTimeLimit));
-    // The lock passes on to the tabs that wait for it.
-    navigator.locks.request(name, { steal: true }, () => {}).catch(report);
+    navigator.locks.request(name, { steal: true }, () => {
+    }).catch(report);
   }, usualTimeLimit);
   let result;
   const run = () => {
     clearTimeout(timer);
-    return (result ??= task());
+    return result ??= task();
   };
-  // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
   return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
 }
 
 // src/store/item.js
-
-const latestTasks = new WeakMap();
-const bursts = new WeakMap();
-
+var latestTasks = /* @__PURE__ */ new WeakMap();
+var bursts = /* @__PURE__ */ new WeakMap();
 function checkStore(caller, store) {
   if (typeof store?.getItem !== "function") {
     throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
   }
 }
-
 function writesOf(store, start = "") {
   return Promise.all(Array.from(latestTasks.get(store) ?? [], ([key, task]) => key.startsWith(start) && task));
 }
-
 function watchWrite(report, write) {
   const burst = bursts.get(report) ?? [];
   if (burst.push(write) > 1) return;
   bursts.set(report, burst);
   void Promise.resolve().then(() => {
     bursts.delete(report);
-    return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {}))));
+    return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {
+    }))));
   });
 }
-
-const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
-
+var damaged = (key) => new Error(`the stored value "${key}" is damaged`);
 function parseStored(key, text) {
   try {
     return JSON.parse(text);
@@ -3934,25 +4431,37 @@ function parseStored(key, text) {
     throw damaged(key);
   }
 }
-
-class Item {
+var Item = class {
+  /**
+   * @param {Store} store
+   * @param {string} key
+   * @param {(error: unknown) => void} report
+   */
   constructor(store, key, report) {
     this.store = store;
     this.key = key;
     this.report = report;
-    this.next = (null);
+    this.next = /** @type {(() => unknown) | null} */
+    null;
   }
-
+  /**
+   * Whether a task for this key has yet to end.
+   * @returns {boolean}
+   */
   get isBusy() {
     return latestTasks.get(this.store)?.has(this.key) ?? false;
   }
-
+  /**
+   * read returns null if the item is missing or damaged. An error of the store rejects, so that no write replaces an
+   * unread value.
+   * @returns {Promise<unknown>}
+   */
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
-    const visit = currentVisit();
+    const visit2 = currentVisit();
     const text = await result;
-    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
+    if (visit2 !== currentVisit()) return this.read();
     try {
       return parseStored(this.key, text ?? "null");
     } catch (error) {
@@ -3960,7 +4469,10 @@ class Item {
       return null;
     }
   }
-
+  /**
+   * A value of null removes the item.
+   * @type {(value: unknown) => Promise<void>}
+   */
   async write(value) {
     const { key, report, store } = this;
     const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
@@ -3969,15 +4481,22 @@ class Item {
     watchWrite(report, written);
     await written;
   }
-
+  /**
+   * load reads the value after the writes that have begun, such as those of a channel that was just left. It returns
+   * undefined after an error.
+   * @returns {Promise<unknown>}
+   */
   load() {
     return this.inTurn(() => this.read());
   }
-
+  /** @type {(value: unknown) => void} */
   save(value) {
     this.plan(() => this.write(value));
   }
-
+  /**
+   * plan runs a task in turn, unless a later one replaces it while it waits.
+   * @type {(task: () => unknown) => void}
+   */
   plan(task) {
     if (!this.next) {
       void this.inTurn(async () => {
@@ -3988,54 +4507,60 @@ class Item {
     }
     this.next = task;
   }
-
+  /**
+   * inTurn is like run, but never begins at once, and reports errors.
+   * @type {<T>(task: () => Promise<T>) => Promise<T | void>}
+   */
   inTurn(task) {
     return this.run(() => Promise.resolve().then(task)).catch(this.report);
   }
-
+  /**
+   * run runs a task after the earlier ones of all channels for this key.
+   * @type {<T>(task: () => Promise<T>) => Promise<T>}
+   */
   run(task) {
     const { store, key } = this;
-    const tasks = latestTasks.get(store) ?? new Map();
+    const tasks = latestTasks.get(store) ?? /* @__PURE__ */ new Map();
     const result = tasks.get(key)?.then(task) ?? task();
     const end = () => tasks.get(key) === turn && tasks.delete(key);
     const turn = result.then(end, end);
     latestTasks.set(store, tasks.set(key, turn));
     return result;
   }
-}
+};
 
 // src/store/key-scan.js
-
-const slowScan = 100; // milliseconds from which a connection has only one scan
-const pauseFactor = 100; // the pause after a slow scan, as a multiple of its time
-const quietPeriod = 1000; // milliseconds without a join before a scan that may be slow
-const maxQuietWaits = 5; // such periods
-const longestSendDelay = 500; // milliseconds for which messages wait for a scan, to follow those that it finds
-
+var slowScan = 100;
+var pauseFactor = 100;
+var quietPeriod = 1e3;
+var maxQuietWaits = 5;
+var longestSendDelay = 500;
 function listerOf(store) {
   const { getAllKeys, keys, key } = Object(store);
   const byPosition = () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
-  const method = [getAllKeys, keys].find((method) => typeof method === "function");
-  return method?.bind(store) ?? (typeof key === "function" ? byPosition : undefined);
+  const method = [getAllKeys, keys].find((method2) => typeof method2 === "function");
+  return method?.bind(store) ?? (typeof key === "function" ? byPosition : void 0);
 }
-
-const keyScans = new WeakMap();
-
+var keyScans = /* @__PURE__ */ new WeakMap();
 function keyScanOf(connection, store, report) {
-  const scans = keyScans.get(connection) ?? new WeakMap();
+  const scans = keyScans.get(connection) ?? /* @__PURE__ */ new WeakMap();
   keyScans.set(connection, scans);
   const scan = scans.get(store) ?? new KeyScan(connection, store, report);
   scans.set(store, scan);
   return scan;
 }
-
-class KeyScan {
+var KeyScan = class {
+  /**
+   * @param {Connection} connection
+   * @param {Store} store
+   * @param {(error: unknown) => void} report
+   */
   constructor(connection, store, report) {
     this.connection = connection;
     this.store = store;
     this.report = report;
     this.keys = [];
-    this.reads = new Set();
+    this.reads = /* @__PURE__ */ new Set();
     this.joins = 0;
     this.readTime = 0;
     this.isFast = typeof Object(store).length === "number";
@@ -4045,9 +4570,12 @@ class KeyScan {
     this.overdue = Promise.resolve();
     this.hurry = null;
     this.sample = "";
-    this.listsKeys = undefined;
+    this.listsKeys = void 0;
   }
-
+  /**
+   * follow lets a read end before the next scan begins.
+   * @type {(read: Promise<unknown>) => void}
+   */
   follow(read) {
     const began = now();
     this.joins++;
@@ -4057,20 +4585,27 @@ class KeyScan {
       this.readTime += now() - began;
     });
   }
-
+  /**
+   * expect notes a key that the next scan must find. A wrapper can change the keys, and still list those of the store
+   * below it.
+   * @type {(key: string) => void}
+   */
   expect(key) {
     this.sample = key;
-    if (this.listsKeys === undefined) void this.update();
+    if (this.listsKeys === void 0) void this.update();
     this.hurry?.();
   }
-
+  /**
+   * update scans if a scan is due, and resolves when keys is up to date.
+   * @returns {Promise<void>}
+   */
   async update() {
     const { connection, slow } = this;
     const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
     if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
       [slow.opens, this.began] = [connection.opens, null];
       const wanted = this.waitForJoinsToStop();
-      const ended = wanted.then((yes) => (yes ? this.list() : undefined)).catch(this.report).then(() => {
+      const ended = wanted.then((yes) => yes ? this.list() : void 0).catch(this.report).then(() => {
         if (this.ended !== ended) return;
         const time = now() - (this.began ?? now());
         if (this.began !== null) this.isFast = time < slowScan;
@@ -4078,17 +4613,21 @@ class KeyScan {
         [this.began, this.ended] = [null, null];
       });
       this.ended = ended;
-      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {});
+      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {
+      });
     }
     await this.ended;
   }
-
+  /**
+   * waitForJoinsToStop waits until joins have stopped arriving, and is false if the client has closed.
+   * @returns {Promise<boolean>}
+   */
   async waitForJoinsToStop() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
     for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {
       joins = this.joins;
-      const hurried = new Promise((resolve) => (this.hurry = () => resolve(true)));
+      const hurried = new Promise((resolve) => this.hurry = () => resolve(true));
       const isUrgent = await within(quietPeriod, "", hurried).catch(() => false);
       this.hurry = null;
       if (isUrgent) break;
@@ -4096,7 +4635,7 @@ class KeyScan {
     }
     return true;
   }
-
+  /** @returns {Promise<void>} */
   async list() {
     while (this.reads.size > 0) await Promise.all(this.reads);
     const { report, sample, store } = this;
@@ -4106,56 +4645,64 @@ class KeyScan {
     this.keys = Array.from(all ?? [], String).filter((key) => key.includes(":m:"));
     if (this.keys.includes(sample)) this.listsKeys = true;
   }
-
+  /** @type {(isWanted: (key: string) => boolean) => string[]} */
   take(isWanted) {
     const taken = this.keys.filter(isWanted);
     this.keys = this.keys.filter((key) => !isWanted(key));
     return taken;
   }
-}
+};
 
 // src/store/old-pages.js
-
-const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
-const maxPages = 100_000; // a longer range is damaged
-
+var pageLength = 16;
+var maxPages = 1e5;
 async function oldTopics(item) {
   const list = await item.read();
   const entries = Array.isArray(list) ? list.filter((entry) => Array.isArray(entry) && entry[0]) : [];
   return new Map(entries.map(([topic, params]) => [String(topic), Object(params)]));
 }
-
-class OldPages {
+var OldPages = class {
+  /**
+   * @param {import("../../index.js").Store} store
+   * @param {string} prefix
+   * @param {string} topic
+   * @param {(error: unknown) => void} report
+   * @param {import("../login/identity.js").Identity} identity
+   */
   constructor(store, prefix, topic, report, identity) {
     this.topic = topic;
     this.identity = identity;
     this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, report);
     this.head = this.item("unsent");
     this.topics = new Item(store, `${prefix}:topics`, report);
-    this.pages = new Map();
-    this.edits = (new Set());
+    this.pages = /* @__PURE__ */ new Map();
+    this.edits = /** @type {Set<{ page: string, key: string, next: Author | null, replied?: boolean }>} */
+    /* @__PURE__ */ new Set();
     this.exists = false;
   }
-
+  /** @type {(page: string) => Promise<StoredMessage[]>} */
   async readPage(page) {
     const list = await this.item(page).read();
     return Array.isArray(list) ? list.filter(Boolean) : [];
   }
-
+  /** @returns {Promise<[string, StoredMessage[]][]>} */
   async readPages() {
     const { first, end } = Object(await this.item("pages").read());
     const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
     const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
     return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
   }
-
+  /**
+   * load returns the messages in their order, which is before that of all newer ones.
+   * @returns {Promise<Slot[]>}
+   */
   async load() {
     const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
     this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
     this.exists = topics.has(this.topic) || pages.length > 1 || pages[0][1].length > 0;
     return pages.flatMap(([page, list]) => this.slotsOf(page, list));
   }
-
+  /** @type {(page: string, list: StoredMessage[]) => Slot[]} */
   slotsOf(page, list) {
     let left = list.length;
     return list.map((stored) => ({
@@ -4163,32 +4710,36 @@ class OldPages {
       stored: { ...stored, time: -1 },
       change: (next, replied) => {
         this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
-        // A long page is rewritten only when a part of it has replies. A duplicate of these does no harm.
         if (!replied || --left < this.edits.size * pageLength) this.save();
-      },
+      }
     }));
   }
-
+  /** @returns {void} */
   save() {
     if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
   }
-
+  /**
+   * After an error, the next save repeats the work.
+   * @returns {Promise<void>}
+   */
   async applyEdits() {
-    for (const page of new Set([...this.edits].map(({ page }) => page))) {
+    for (const page of new Set([...this.edits].map(({ page: page2 }) => page2))) {
       const list = await this.readPage(page);
       const edits = [...this.edits].filter((edit) => edit.page === page);
-      // A tab with an old client is adding to this page, and a write could erase its next message.
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
       for (const { key, next } of edits) {
         const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
-        if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
+        if (i >= 0) list.splice(i, 1, ...next ? [{ ...list[i], ...next }] : []);
       }
       await this.item(page).write(list.length > 0 ? list : null);
       for (const edit of edits) this.edits.delete(edit);
     }
   }
-
+  /**
+   * tidy removes the remaining keys if no message is left.
+   * @returns {void}
+   */
   tidy() {
     const { head, topics } = this;
     if (!this.exists) return;
@@ -4203,42 +4754,37 @@ class OldPages {
       this.exists = false;
     }));
   }
-}
+};
 
 // src/login/stored-author.js
-
-// How a store names the user of a message or a cursor. The field names are part of the stored format.
-
-const nobody = {};
-
+var nobody = {};
 function authorOfLogin(login) {
   if (isBlank(login)) return null;
   const user = labelOf(login) ?? null;
-  return { user, known: login.knownUser || (login.isGuest && user === null ? "" : undefined) };
+  return { user, known: login.knownUser || (login.isGuest && user === null ? "" : void 0) };
 }
-
 function loginOfAuthor({ user, known }) {
-  if (known === undefined && typeof user !== "string" && user !== false) return null;
+  if (known === void 0 && typeof user !== "string" && user !== false) return null;
   if (user === null && known === "") return storedGuest;
-  return user === false ? nobody : { appName: user ?? undefined, knownUser: known };
+  return user === false ? nobody : { appName: user ?? void 0, knownUser: known };
 }
 
 // src/store/key-index.js
-
-const runLength = 36 ** 2;
-const step = 8; // the index lists a few keys in advance, so that most messages do not change it
-const checks = 3; // of the index, after the latest message
-const checkInterval = 500; // milliseconds, on average
-
-const unindexedRuns = new WeakMap();
-
-const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
-
-const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
-
-const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
-
-class KeyIndex {
+var runLength = 36 ** 2;
+var step = 8;
+var checks = 3;
+var checkInterval = 500;
+var unindexedRuns = /* @__PURE__ */ new WeakMap();
+var keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
+var topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
+var keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
+var KeyIndex = class {
+  /**
+   * @param {Store} store
+   * @param {string} prefix
+   * @param {(error: unknown) => void} report
+   * @param {import("./key-scan.js").KeyScan} [keyScan]
+   */
   constructor(store, prefix, report, keyScan) {
     this.keyScan = keyScan;
     this.store = store;
@@ -4246,19 +4792,23 @@ class KeyIndex {
     this.start = `${prefix}:m:`;
     this.index = new Item(store, `${prefix}:runs`, report);
     this.latest = new Item(store, `${prefix}:run`, report);
-    this.unindexed = unindexedRuns.get(store) ?? new Map();
+    this.unindexed = unindexedRuns.get(store) ?? /* @__PURE__ */ new Map();
     unindexedRuns.set(store, this.unindexed);
     this.added = [];
-    this.nextChange = (null);
+    this.nextChange = /** @type {Promise<void> | null} */
+    null;
     this.indexed = false;
-    this.recent = new Map();
+    this.recent = /* @__PURE__ */ new Map();
     this.entry = "";
     this.checksLeft = 0;
-    this.timer = undefined;
+    this.timer = void 0;
   }
-
+  /**
+   * read returns the indexed keys with a given beginning. Some of them have no value.
+   * @type {(start: string, after?: unknown) => Promise<string[]>}
+   */
   async read(start, after) {
-    const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
+    const [latest] = await Promise.all([this.runsIn(this.latest), after]);
     const indexed = await this.runsIn(this.index);
     const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
     if (missing.length > 0) this.record(missing).catch(this.report);
@@ -4266,26 +4816,28 @@ class KeyIndex {
     this.indexed ||= runs.length > 0;
     return runs.flatMap(keysOfRun);
   }
-
+  /** @type {(item: Item) => Promise<Runs>} */
   async runsIn(item) {
     const runs = await item.read();
     return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
   }
-
+  /**
+   * add writes a key, and ends when other pages find it. Short-lived messages need not reach the index.
+   * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
+   */
   async add(run, number, write) {
     const { keyScan, store, unindexed } = this;
-    const [key, length] = [keyOf(run, number), number - (number % step) + step];
+    const [key, length] = [keyOf(run, number), number - number % step + step];
     const isNew = number % step === 0 && !listerOf(store);
     const entry = `${run} ${length}`;
-    // Another tab can remove an entry at any time. Where a scan finds the message, the index only saves time.
-    const needsIndex = !listerOf(store) || (!keyScan?.listsKeys && entry !== this.entry);
+    const needsIndex = !listerOf(store) || !keyScan?.listsKeys && entry !== this.entry;
     this.recent.set(key, [run, length]);
     this.checksLeft = checks;
     this.planCheck();
     keyScan?.expect(key);
-    // This comes first, so that the page can end after either write. The index must not depend on its success.
     const announced = isNew ? this.writeLatest(run, length) : null;
-    announced?.catch(() => {}); // reported below, unless the message fails too
+    announced?.catch(() => {
+    });
     try {
       await write();
       if (needsIndex) await this.record([[run, length]]);
@@ -4298,45 +4850,56 @@ class KeyIndex {
       if (isNew && unindexed.get(run) === length) unindexed.delete(run);
     }
   }
-
+  /**
+   * The time is random, because tabs that write at the same moment erase each other's entries.
+   * @returns {void}
+   */
   planCheck() {
     this.timer ??= setTimeout(() => {
-      this.timer = undefined;
+      this.timer = void 0;
       this.check(--this.checksLeft === 0);
     }, checkInterval * (0.5 + Math.random()));
   }
-
+  /**
+   * check gives the index the recent messages that it lacks.
+   * @type {(isLast: boolean) => void}
+   */
   check(isLast) {
     if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
     if (!isLast) return this.planCheck();
     this.recent.clear();
     clearTimeout(this.timer);
-    this.timer = undefined;
+    this.timer = void 0;
   }
-
+  /**
+   * writeLatest keeps the runs of other topics that the index lacks.
+   * @type {(run: string, length: number) => Promise<void>}
+   */
   writeLatest(run, length) {
     const runs = [...this.unindexed.set(run, length)];
     this.indexed = true;
     return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
   }
-
+  /** @type {(runs: Runs) => Promise<void>} */
   record(runs) {
     this.added.push(...runs);
     this.indexed = true;
-    return (this.nextChange ??= this.change(async (lengths) => {
+    return this.nextChange ??= this.change(async (lengths) => {
       this.nextChange = null;
       for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
-    }));
+    });
   }
-
+  /**
+   * tidy removes the empty runs with this beginning. A later message adds its run again.
+   * @type {(start: string) => void}
+   */
   tidy(start) {
     const { latest, store } = this;
     const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
     const isEmpty = async (run) => {
       if (!run[0].startsWith(start)) return false;
       const keys = keysOfRun(run);
-      // Messages leave in their order, so the last keys of a run usually decide.
-      return !(await hasAny(keys.slice(-step))) && !(await hasAny(keys.slice(0, -step)));
+      return !await hasAny(keys.slice(-step)) && !await hasAny(keys.slice(0, -step));
     };
     const removeEmpty = () => this.change(async (lengths) => {
       for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
@@ -4353,7 +4916,7 @@ class KeyIndex {
       if (this.indexed) await removeEmpty();
     });
   }
-
+  /** @type {(edit: (lengths: Map<string, number>) => Promise<void>) => Promise<void>} */
   change(edit) {
     const { index } = this;
     return index.run(() => withLock(index, async () => {
@@ -4367,11 +4930,18 @@ class KeyIndex {
       if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
     }));
   }
-}
+};
 
 // src/store/stored-messages.js
-
-class StoredMessages {
+var StoredMessages = class {
+  /**
+   * @param {import("../../index.js").Store} store
+   * @param {string} prefix
+   * @param {string} topic
+   * @param {(error: unknown) => void} report
+   * @param {string | null} user of all messages, if the prefix names one
+   * @param {import("./key-scan.js").KeyScan} [keyScan]
+   */
   constructor(store, prefix, topic, report, user, keyScan) {
     this.store = store;
     this.user = user;
@@ -4384,23 +4954,31 @@ class StoredMessages {
     this.length = 0;
     this.found = [];
     this.reads = 0;
-    this.failed = new Map();
+    this.failed = /* @__PURE__ */ new Map();
   }
-
+  /**
+   * Whether the next message begins another run.
+   * @returns {boolean}
+   */
   get isFull() {
     return this.length === runLength;
   }
-
+  /**
+   * isOfOthers reports whether another writer has a message of the topic under this key.
+   * @type {(key: string) => boolean}
+   */
   isOfOthers(key) {
     const { keyIndex, start, topic, writer } = this;
     return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyIndex.start, key) === topic;
   }
-
+  /**
+   * load returns the messages of other writers, each writer's in order.
+   * @type {(listed?: string[]) => Promise<Slot[]>}
+   */
   async load(listed = []) {
     const { keyIndex, start, store } = this;
-    const indexed = await keyIndex.read(start, writesOf(store, start)); // an earlier channel may still be writing
-    const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
-    // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
+    const indexed = await keyIndex.read(start, writesOf(store, start));
+    const keys = [.../* @__PURE__ */ new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
     keys.sort().reverse();
     const texts = await this.readTogether(keys);
     const all = await Promise.all(keys.map((key) => this.bulkSlot(key, texts?.get(key)) ?? this.readSlot(key)));
@@ -4408,33 +4986,38 @@ class StoredMessages {
     this.found = slots.map(({ id }) => id);
     return slots;
   }
-
+  /**
+   * readTogether returns nothing unless multiGet works.
+   * @type {(keys: string[]) => Promise<Map<string, Text> | undefined>}
+   */
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
-    if (typeof multiGet !== "function" || keys.length < 2) return undefined;
+    if (typeof multiGet !== "function" || keys.length < 2) return void 0;
     try {
       const texts = new Map(await multiGet.call(this.store, keys));
-      // A wrapper can change keys or values, and still inherit this method from the store below it.
       const sample = keys.find((key) => texts.get(key));
-      if (sample && texts.get(sample) === (await this.read(sample))) return texts;
+      if (sample && texts.get(sample) === await this.read(sample)) return texts;
     } catch (error) {
       this.report(error);
     }
-    return undefined;
+    return void 0;
   }
-
+  /** @type {(key: string) => Promise<Text>} */
   async read(key) {
     const text = await this.store.getItem(key);
     this.reads++;
-    // Such a message would be removed as damaged.
     if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
     return text;
   }
-
+  /**
+   * Only getItem can show that a message is damaged.
+   * @type {(key: string, text: Text) => Slot | undefined}
+   */
   bulkSlot(key, text) {
-    const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
+    const decode = (text2) => guarded(() => {
+    }, () => decodeMessage(key, text2 ?? "", this.user));
     const stored = decode(text);
-    if (!stored) return undefined;
+    if (!stored) return void 0;
     const verify = async () => {
       const current = await this.read(key);
       if (!current || contentOf(decode(current)) === contentOf(stored)) return;
@@ -4442,22 +5025,32 @@ class StoredMessages {
     };
     return { id: key, stored, change: (next) => this.change(key, next, verify) };
   }
-
+  /**
+   * readSlot reads one message, and removes it if it is damaged.
+   * @type {(key: string) => Promise<Slot | null>}
+   */
   async readSlot(key) {
     const text = await this.read(key);
-    if (text === null || text === undefined) return null;
+    if (text === null || text === void 0) return null;
     const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
     if (!stored) this.change(key, null);
     return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
   }
-
+  /**
+   * add begins the write of a message before it returns, because the page may be about to end.
+   * @param {StoredMessage} stored
+   * @param {Promise<unknown>} ready the result also covers the changes of the slot until then
+   * @returns {{ slot: Slot, written: Promise<void> }}
+   */
   add(stored, ready) {
     if (this.isFull) this.tidy();
     const [run, number] = [this.writer + this.run.toString(36), this.length++];
     const item = new Item(this.store, keyOf(run, number), this.report);
-    let latest = (stored);
+    let latest = (
+      /** @type {StoredMessage | null} */
+      stored
+    );
     const written = this.attempt(item, async () => {
-      // Until the store's last user is read, a message may have no author, and another tab would remove it.
       if (latest?.user === false) await ready;
       const first = latest;
       if (!first) return;
@@ -4468,22 +5061,25 @@ class StoredMessages {
     const change = (next, replied) => {
       latest = next;
       if (!next) this.keyIndex.recent.delete(item.key);
-      // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
-      if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
+      if (!next && !replied && item.isBusy) item.write(null).catch(() => {
+      });
       this.change(item.key, next);
     };
     return { slot: { id: item.key, stored, change }, written };
   }
-
+  /**
+   * change replaces a message, or removes it with null, unless verify rejects.
+   * @type {(key: string, stored: StoredMessage | null, verify?: () => Promise<void>) => void}
+   */
   change(key, stored, verify) {
     const item = new Item(this.store, key, this.report);
     void this.attempt(item, async () => {
       if (verify) await verify();
-      const isGone = stored && !(await item.read()); // another tab has sent or cancelled it
+      const isGone = stored && !await item.read();
       if (!isGone) await item.write(stored && encodeMessage(stored));
     });
   }
-
+  /** @type {(item: Item, write: () => Promise<void>) => Promise<void>} */
   attempt(item, write) {
     const result = item.run(write);
     result.then(() => this.retry(item.key), (error) => {
@@ -4492,7 +5088,10 @@ class StoredMessages {
     });
     return result;
   }
-
+  /**
+   * retry gives each failed write one more attempt, after another write has succeeded.
+   * @type {(written: string) => void}
+   */
   retry(written) {
     this.failed.delete(written);
     const [oldest] = this.failed;
@@ -4501,73 +5100,81 @@ class StoredMessages {
     this.failed.delete(key);
     new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
   }
-
+  /**
+   * tidy ends the current run, and lets the index forget the runs without messages.
+   * @returns {void}
+   */
   tidy() {
     if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
     this.keyIndex.tidy(this.start);
   }
-}
-
+};
 function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
   const fields = [time.toString(36), key, event, payload, user, known, params, bytes];
   while ((fields[fields.length - 1] ?? null) === null) fields.pop();
   return fields;
 }
-
-const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
-
+var contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
 function decodeMessage(name, text, owner) {
   if (!/^\["[0-9a-z]{1,10}",/.test(text)) throw damaged(name);
   const [time, key, event, payload = null, user = null, known, params, bytes] = parseStored(name, text);
-  return { time: parseInt(time, 36), key, event, payload, user, known: owner ?? known ?? undefined, params, bytes };
+  return { time: parseInt(time, 36), key, event, payload, user, known: owner ?? known ?? void 0, params, bytes };
 }
-
 async function storedTopics(store, prefix, report, listed) {
   const keyIndex = new KeyIndex(store, prefix, report);
-  const latest = (new Map()); // by run
-  const keys = [...(await keyIndex.read(keyIndex.start)), ...listed.filter((key) => key.startsWith(keyIndex.start))];
+  const latest = (
+    /** @type {Map<string, { topic: string, time: number, params?: object }>} */
+    /* @__PURE__ */ new Map()
+  );
+  const keys = [...await keyIndex.read(keyIndex.start), ...listed.filter((key) => key.startsWith(keyIndex.start))];
   for (const key of [...new Set(keys)].sort().reverse()) {
     const [run, topic] = [key.slice(0, -2), topicOf(keyIndex.start, key)];
     if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
-    const text = (await store.getItem(key)) ?? "";
-    // The channel of the topic reports a damaged message, and removes what is left of an empty run.
-    latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
+    const text = await store.getItem(key) ?? "";
+    latest.set(run, { topic, time: -1, ...guarded(() => {
+    }, () => decodeMessage(key, text, null)) });
   }
   const runs = [...latest.values()].sort((a, b) => a.time - b.time);
   return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }
 
 // src/store/tabs.js
-
-class Tabs {
+var Tabs = class {
+  /**
+   * @param {string} name
+   * @param {(error: unknown) => void} report
+   * @param {(ending: Ending) => void} onEnding
+   */
   constructor(name, report, onEnding) {
     this.report = report;
     try {
       this.channel = new globalThis.BroadcastChannel(`skein ${name}`);
     } catch {
-      return; // React Native and Safari before 15.4 lack it, and Firefox refuses it where storage is blocked
+      return;
     }
     this.channel.onmessage = ({ data }) => onEnding(Object(data));
-    Object(this.channel).unref?.(); // otherwise it keeps Node running
+    Object(this.channel).unref?.();
   }
-
+  /** @type {(ending: Ending) => void} */
   tell(ending) {
     guarded(this.report, () => this.channel?.postMessage(ending));
   }
-
+  /** @returns {void} */
   close() {
     this.channel?.close();
-    this.channel = undefined;
+    this.channel = void 0;
   }
-}
+};
 
 // src/store/store.js
-
-const storesOfLogins = new WeakMap();
-
-const prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
-
-class ChannelStore {
+var storesOfLogins = /* @__PURE__ */ new WeakMap();
+var prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
+var ChannelStore = class {
+  /**
+   * @param {import("../channel/channel.js").ChannelState} owner
+   * @param {import("../../index.js").Store} store
+   * @param {StoreOptions} options
+   */
   constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
     this.owner = owner;
     this.identity = owner.connection.identity;
@@ -4575,7 +5182,6 @@ class ChannelStore {
     this.onOrphan = onOrphan;
     const expected = this.identity.expectedUser;
     const { topic } = owner.wire;
-    // A client with an expected user also reads the keys that all users of other clients share.
     const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
     this.keyScan = keyScanOf(owner.connection, store, report);
     this.messageSets = prefixes.map((start, i) => {
@@ -4587,43 +5193,55 @@ class ChannelStore {
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
     this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
     this.sharedCursor = null;
-    this.slots = (new Map());
-    this.seen = new Set();
+    this.slots = /** @type {Map<Outgoing, Slot>} */
+    /* @__PURE__ */ new Map();
+    this.seen = /* @__PURE__ */ new Set();
     this.time = 0;
     this.ready = false;
-    this.reading = (null);
+    this.reading = /** @type {Promise<void> | null} */
+    null;
     this.blockingTasks = 0;
     this.closed = false;
     this.discarded = false;
     this.discardTime = -Infinity;
     this.lastUser = false;
     this.replaced = null;
-    this.laterUser = undefined;
-    this.cursor = (null);
+    this.laterUser = void 0;
+    this.cursor = /** @type {StoredCursor | null} */
+    null;
     this.cursorUsed = false;
     this.loading = this.read(() => this.load());
     void this.blockSendingDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
   }
-
+  /** @returns {boolean} */
   get blocksSending() {
     return this.blockingTasks > 0;
   }
-
+  /**
+   * Whether the channel must stay open for the messages that are being read.
+   * @returns {boolean}
+   */
   get mayAdd() {
     return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
   }
-
+  /**
+   * Whether further messages would neither be sent nor discarded.
+   * @returns {boolean}
+   */
   get isOver() {
     return this.owner.ended && this.discardTime < 0;
   }
-
+  /** @returns {Promise<void>} */
   async load() {
     const { cursorItems, identity, sources, userItem } = this;
     const login = identity.current;
     const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
-    const reads = ([userItem?.load(), loadAll(sources), loadAll(cursorItems)]);
-    const [user, lists, cursors = []] = (await this.inTime(Promise.all(reads))) ?? [];
+    const reads = (
+      /** @type {const} */
+      [userItem?.load(), loadAll(sources), loadAll(cursorItems)]
+    );
+    const [user, lists, cursors = []] = await this.inTime(Promise.all(reads)) ?? [];
     const found = lists?.flat() ?? [];
     this.lastUser = typeof user === "string" || user === null ? user : false;
     if (wasLast && login === identity.current && typeof user === "string" && user !== labelOf(login)) {
@@ -4631,19 +5249,24 @@ class ChannelStore {
     }
     this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.identity.mayTake(stored)) ?? null;
     if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
-    // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
     const next = timeAfter(found);
     for (const [message, slot] of this.slots) this.correct(message, slot, next);
     this.time = Math.max(this.time, next);
     this.ready = true;
     this.adopt(found);
   }
-
+  /**
+   * reload reads what other tabs have done to the store since the latest read.
+   * @returns {void}
+   */
   reload() {
     if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
     void this.blockSendingDuring(this.search());
   }
-
+  /**
+   * search looks for messages that the index lacks. With a slow scan, it resolves earlier.
+   * @returns {Promise<void>}
+   */
   async search() {
     await this.reading;
     if (this.isOver) return;
@@ -4652,7 +5275,7 @@ class ChannelStore {
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
-
+  /** @returns {Promise<void>} */
   async readListed() {
     if (this.isOver) return;
     const listed = this.keyScan.take((key) => this.messageSets.some((messages) => messages.isOfOthers(key)));
@@ -4661,35 +5284,37 @@ class ChannelStore {
     await this.read(async () => {
       const found = (await this.inTime(Promise.all(this.sources.map((source) => source.load(listed)))))?.flat();
       const next = timeAfter(found ?? []);
-      // The messages of this page follow them. Other tabs may be reading those, so their stored times stay.
       for (const slot of this.slots.values()) {
         if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
       }
       this.time = Math.max(this.time, next);
-      if (this.isOver) this.keyScan.keys.push(...listed); // for the next channel of the topic
+      if (this.isOver) this.keyScan.keys.push(...listed);
       this.adopt(found, this.discardTime);
     });
   }
-
+  /** @type {(task: () => Promise<void>) => Promise<void>} */
   read(task) {
     this.discarded = false;
-    const reading = task().finally(() => (this.reading = null));
+    const reading = task().finally(() => this.reading = null);
     this.reading = reading;
     this.keyScan.follow(reading);
     void this.blockSendingDuring(reading);
     return reading;
   }
-
+  /** @type {(task: Promise<void>) => Promise<void>} */
   async blockSendingDuring(task) {
     this.blockingTasks++;
     await task.catch(this.report);
     this.blockingTasks--;
     if (!this.owner.ended) this.owner.restored();
   }
-
+  /**
+   * inTime waits for as long as reads succeed. After a timeout, the unread messages stay in the store.
+   * @type {<T>(read: Promise<T>) => Promise<T | void>}
+   */
   async inTime(read) {
     const progress = () => this.messageSets.reduce((sum, { reads }) => sum + reads, 0);
-    for (;;) {
+    for (; ; ) {
       const before = progress();
       try {
         return await within(this.owner.connection.wire.timing.timeout, "persist: the store", read);
@@ -4698,7 +5323,10 @@ class ChannelStore {
       }
     }
   }
-
+  /**
+   * adopt queues the messages that a read has found, but removes those up to discardTime.
+   * @type {(found?: Slot[], discardTime?: number) => void}
+   */
   adopt(found, discardTime = -Infinity) {
     const { owner, seen, slots } = this;
     const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
@@ -4708,21 +5336,20 @@ class ChannelStore {
     if (owner.ended) return this.tidy();
     if (found) this.seen = new Set(found.map(({ id }) => id));
     for (const [message, { id }] of slots) {
-      // Another tab has sent or cancelled it. If the app waits for its reply, only a duplicate can get that.
       if (seen.has(id) && !this.seen.has(id) && !message.announced) owner.outbox.remove(message, { replied: true });
     }
     const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
     owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
     if (slots.size === 0) this.tidy();
-    if (news.some(({ stored }) => stored.known === undefined && !this.identity.mayTake(stored))) {
+    if (news.some(({ stored }) => stored.known === void 0 && !this.identity.mayTake(stored))) {
       const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
       this.report(new Error(text));
     }
   }
-
+  /** @type {(slot: Slot) => Outgoing[]} */
   restore(slot) {
     const { key, event, payload, bytes } = slot.stored;
-    const decode = () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
+    const decode = () => checkedMessage(event, key, bytes === void 0 ? payload : fromBase64(bytes));
     const content = guarded(this.report, decode);
     if (!content) {
       slot.change(null);
@@ -4733,44 +5360,53 @@ class ChannelStore {
     message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
     return [message];
   }
-
+  /**
+   * failedUnseen reports the end of a stored message for which nobody waits.
+   * @type {(message: Outgoing, error: SendError) => void}
+   */
   failedUnseen({ login, event, key, reply }, error) {
     const { onOrphan, report } = this;
-    const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {} };
+    const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {
+    } };
     if (login === nobody && onOrphan) callListener(report, () => onOrphan(orphan));
     else if (error.reason === "user changed") report(new SendError(null, error.reason));
     else if (!this.closed) report(error);
   }
-
+  /**
+   * discard tells other tabs that the messages are cancelled, and removes those that have yet to be read.
+   * @returns {void}
+   */
   discard() {
     [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
     this.keyScan.hurry?.();
     for (const message of this.slots.keys()) this.tellCancelled(message);
   }
-
+  /** @type {(message: Outgoing) => void} */
   tellCancelled(message) {
     const slot = this.slots.get(message);
     if (slot) this.tabs.tell({ id: slot.id, sent: false });
   }
-
+  /**
+   * tellSent gives the response of a restored message to the tab that wrote it, which may be waiting.
+   * @type {(message: Outgoing, response: unknown) => void}
+   */
   tellSent(message, response) {
     const slot = this.slots.get(message);
     if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
   }
-
+  /** @type {(ending: import("../channel/persistence.js").Ending) => void} */
   endedElsewhere(ending) {
-    if (this.reading) this.seen.add(ending.id); // the read may have found it
+    if (this.reading) this.seen.add(ending.id);
     for (const [message, { id }] of this.slots) {
       if (id !== ending.id) continue;
-      if (ending.sent) this.slots.delete(message); // the sender removes it
+      if (ending.sent) this.slots.delete(message);
       return this.owner.outbox.endedElsewhere(message, ending);
     }
   }
-
+  /** @type {(message: Outgoing) => void} */
   add(message) {
     const { event, key, login, payload, stored } = message;
     const [messages] = this.messageSets;
-    // Messages of the same time are sorted by their keys, which have an order only within a run.
     this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
     const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
@@ -4778,13 +5414,19 @@ class ChannelStore {
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
   }
-
+  /**
+   * joinParams returns what a page without a screen of the topic needs to join it.
+   * @returns {object | undefined}
+   */
   joinParams() {
     const params = Object.entries(guarded(this.report, () => this.owner.wire.params()) ?? {});
     const kept = params.filter(([name]) => name !== "token" && name !== "access_token");
-    return kept.length > 0 ? Object.fromEntries(kept) : undefined;
+    return kept.length > 0 ? Object.fromEntries(kept) : void 0;
   }
-
+  /**
+   * correct stores a message again if its author has become known, or its time is too early.
+   * @type {(message: Outgoing, slot: Slot, earliest?: number) => void}
+   */
   correct({ login }, slot, earliest = -1) {
     const { stored } = slot;
     const { user, known } = this.userItem ? this.authorOf(login) : stored;
@@ -4792,70 +5434,80 @@ class ChannelStore {
     slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
     slot.change(slot.stored);
   }
-
+  /** @type {(message: Outgoing, replied: boolean) => void} */
   remove(message, replied) {
     if (this.closed) return;
     this.slots.get(message)?.change(null, replied);
     this.slots.delete(message);
     if (this.slots.size === 0) this.tidy();
   }
-
+  /** @returns {void} */
   tidy() {
     for (const source of this.sources) source.tidy();
   }
-
+  /**
+   * close leaves the messages in the store.
+   * @returns {void}
+   */
   close() {
     this.closed = true;
     this.tidy();
   }
-
+  /** @returns {void} */
   channelClosed() {
     this.tabs.close();
   }
-
+  /** @type {(stored: Author) => boolean} */
   isOfLaterUser({ user }) {
     return this.replaced !== null && user === this.laterUser;
   }
-
+  /** @type {(stored: Author) => Login} */
   loginOf(stored) {
     return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
   }
-
+  /**
+   * authorOf lets the store's last user stand in for a blank login, but not after a disconnect, which may be a logout.
+   * @type {(login: Login) => Author}
+   */
   authorOf(login) {
     return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
   }
-
+  /** @returns {void} */
   identified() {
     if (!this.ready || !this.userItem) return;
     if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
     for (const [message, slot] of this.slots) this.correct(message, slot);
   }
-
+  /** @type {(login: Login, userItem: Item) => void} */
   saveUser(login, userItem) {
     const { key, store } = userItem;
     const { user } = this.authorOf(login);
     if (user !== this.lastUser) userItem.save(user);
     this.lastUser = user;
-    if (labelOf(login) === undefined || storesOfLogins.get(login)?.has(key)) return;
-    // The write can fail, so only a read shows that the store has the user.
+    if (labelOf(login) === void 0 || storesOfLogins.get(login)?.has(key)) return;
     void userItem.load().then((last) => {
-      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? new Map()).set(key, store));
+      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? /* @__PURE__ */ new Map()).set(key, store));
     });
   }
-
+  /**
+   * rewind lets the next join begin at the stored cursor again.
+   * @returns {void}
+   */
   rewind() {
     this.cursorUsed = false;
   }
-
+  /**
+   * restoreCursor gives the stored cursor to the first reader, and reports whether the channel can join.
+   * @returns {boolean}
+   */
   restoreCursor() {
     const { connection, cursor, readers: [reader] } = this.owner;
     const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
-    // The reads of this channel may be waiting behind a scan, so the join waits only if it needs the cursor.
     if (!this.ready) return this.keyScan.began !== null && !(reader?.stored && this.cursorItems.length > 0);
     if (stored && !connection.isOpen) return false;
     const verdict = stored && this.identity.compare(this.loginOf(stored));
     if (verdict === "undecided") {
-      connection.probe(); // the first frame decides, and an older edge sends none by itself
+      connection.probe();
       return false;
     }
     this.cursorUsed = true;
@@ -4868,7 +5520,10 @@ class ChannelStore {
     }
     return true;
   }
-
+  /**
+   * saveCursor writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js.
+   * @returns {void}
+   */
   saveCursor() {
     const { cursor, login, readers } = this.owner;
     const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
@@ -4883,35 +5538,35 @@ class ChannelStore {
     this.sharedCursor?.save(null);
     this.sharedCursor = null;
   }
-}
-
-const loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
-
-const timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
-
+};
+var loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
+var timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
 function isStoredCursor(value) {
   const { cursor, connections } = Object(value);
   return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
 }
 
 // src/connection/connector.js
-
-class Connector {
+var Connector = class {
+  /** @param {Connectable} target */
   constructor(target) {
     this.target = target;
-    this.state = ("closed");
-    this.listeners = (new Set());
+    this.state = /** @type {ConnectionState} */
+    "closed";
+    this.listeners = /** @type {Set<(state: ConnectionState) => void>} */
+    /* @__PURE__ */ new Set();
     this.transitions = 0;
     this.failures = 0;
     this.retryAfter = new RetryAfter();
-    this.timer = undefined;
-    this.unwatch = () => {};
+    this.timer = void 0;
+    this.unwatch = () => {
+    };
   }
-
+  /** @returns {boolean} */
   get busy() {
     return this.state === "connecting" || this.state === "open";
   }
-
+  /** @type {(state: ConnectionState) => void} */
   enter(state) {
     clearTimeout(this.timer);
     this.transitions++;
@@ -4921,34 +5576,43 @@ class Connector {
     this.state = state;
     this.announce();
   }
-
+  /**
+   * announce calls the listeners after the transition, because they may connect or disconnect.
+   * @returns {void}
+   */
   announce() {
     const { state } = this;
     for (const listener of this.listeners) {
       void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
     }
   }
-
+  /**
+   * after replaces the timer of the current state.
+   * @type {(milliseconds: number, action: () => void) => void}
+   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
     this.timer = setTimeout(action, milliseconds);
   }
-
+  /** @returns {Promise<void>} */
   async start() {
     if (this.state === "closed") await this.attempt();
   }
-
+  /** @returns {void} */
   stop() {
     this.failures = 0;
     this.enter("closed");
   }
-
+  /**
+   * attempt dials before it returns, if the target needs no token.
+   * @returns {Promise<void>}
+   */
   async attempt() {
     this.enter("connecting");
     const { target, transitions } = this;
     try {
       const preparing = target.prepare();
-      const ready = preparing === true || (await preparing);
+      const ready = preparing === true || await preparing;
       if (transitions !== this.transitions) return;
       if (ready) target.dial();
       else this.fail();
@@ -4957,44 +5621,48 @@ class Connector {
       target.report(withoutSecrets(error));
     }
   }
-
+  /**
+   * fail plans the next attempt after the end of an attempt or a connection.
+   * @returns {void}
+   */
   fail() {
     if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
-
+  /** @type {(pause: number) => void} */
   wait(pause) {
     this.enter("waiting");
     this.after(this.retryAfter.extend(pause), () => {
-      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
+      this.wait(longestPause);
       this.target.redial();
     });
   }
-
+  /** @type {(networkChanged: boolean) => void} */
   wake(networkChanged) {
     if (networkChanged) this.failures = 0;
     if (this.state === "waiting") this.wait(0);
     if (this.busy) this.target.probe(networkChanged);
   }
-
+  /** @returns {void} */
   offline() {
     this.target.offline?.();
   }
-
+  /**
+   * A page in the cache of the back button runs no timers, so the pause lasts until wake.
+   * @returns {void}
+   */
   suspend() {
     if (this.state === "closed") return;
     this.wait(longestPause);
     this.target.suspend();
   }
-}
+};
 
 // src/connection/heartbeats.js
-
-// An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
-const longReplay = 64 * 2 ** 10; // bytes or characters
-const replayPause = 250;
-const maxRounds = 8; // a busy connection always looks like a long replay
-
-class Heartbeats {
+var longReplay = 64 * 2 ** 10;
+var replayPause = 250;
+var maxRounds = 8;
+var Heartbeats = class {
+  /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
     this.sentRef = 0;
@@ -5002,31 +5670,37 @@ class Heartbeats {
     this.proofAfterRef = -1;
     this.size = 0;
     this.rounds = 0;
-    this.timer = undefined;
-    this.listeners = (new Set());
+    this.timer = void 0;
+    this.listeners = /** @type {Set<() => void>} */
+    /* @__PURE__ */ new Set();
   }
-
+  /**
+   * Whether the connection may be dead, although it is open.
+   * @returns {boolean}
+   */
   get awaitsProof() {
     return this.repliedRef <= this.proofAfterRef;
   }
-
+  /** @returns {void} */
   opened() {
     clearTimeout(this.timer);
     [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
   }
-
+  /** @type {(ref: string) => void} */
   sent(ref) {
     this.sentRef = Number(ref);
   }
-
+  /**
+   * requireProof treats the connection as possibly dead until a later heartbeat has its reply.
+   * @returns {void}
+   */
   requireProof() {
     this.proofAfterRef = this.sentRef;
     this.announce();
   }
-
+  /** @type {(frame: import("./wire.js").Frame, size: number) => void} */
   receive({ topic, event, ref }, size) {
     this.size += size;
-    // Ping of phoenix.js sends heartbeats too.
     const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
     if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
     const mayContinue = this.rounds > 0 && this.size >= longReplay;
@@ -5038,53 +5712,69 @@ class Heartbeats {
       this.announce();
     }
   }
-
+  /**
+   * request asks for a later heartbeat, which channels that resume together share.
+   * @type {(mark: number) => void}
+   */
   request(mark) {
     if (!this.owner.isOpen || this.repliedRef > mark) return;
-    if (this.repliedRef < this.sentRef) return; // the listeners ask again after that reply
+    if (this.repliedRef < this.sentRef) return;
     this.rounds = maxRounds;
     this.owner.sendHeartbeat();
   }
-
+  /** @returns {void} */
   announce() {
     for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
   }
-}
+};
 
 // src/connection/read-timeout.js
-
-class ReadTimeout {
+var ReadTimeout = class {
+  /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
     this.timeLimit = new TimeLimit();
     this.openedAt = 0;
     this.checkRef = null;
   }
-
+  /** @returns {void} */
   opened() {
     [this.openedAt, this.checkRef] = [now(), null];
   }
-
+  /**
+   * cancelCheck gives up the heartbeat that was to show that the connection has caught up, because the next one is due.
+   * @returns {void}
+   */
   cancelCheck() {
     this.checkRef = null;
   }
-
+  /** @returns {void} */
   timedOut() {
     if (this.timeLimit.timedOut()) this.report();
   }
-
+  /**
+   * broken counts a connection that has broken late. Edges and proxies have time limits too, and their close frame
+   * cannot pass a large message.
+   * @returns {void}
+   */
   broken() {
     if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
   }
-
+  /**
+   * report calls the application after the end of the connection, because it may disconnect.
+   * @returns {void}
+   */
   report() {
     void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
   }
-
+  /** @type {(frame: import("./wire.js").Frame) => void} */
   receive({ ref }) {
     if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
   }
-
+  /**
+   * handled checks whether the connection has caught up, after a frame and the pushes that it has caused.
+   * @type {(ref: string | null) => void}
+   */
   handled(ref) {
     const { owner } = this;
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
@@ -5093,41 +5783,40 @@ class ReadTimeout {
       this.checkRef = owner.sendHeartbeat();
     } else if (this.checkRef === ref) {
       this.timeLimit.succeeded();
-      if (owner.wire.polls) owner.sendHeartbeat(); // its reply ends the poll that still has the longer limit
+      if (owner.wire.polls) owner.sendHeartbeat();
     }
   }
-}
+};
 
 // src/connection/size-guard.js
-
-// A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
-const suspicionLimit = 4;
-const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
-
-class SizeGuard {
+var suspicionLimit = 4;
+var minProxyLimit = 64 * 2 ** 10;
+var SizeGuard = class {
+  /** @param {Set<ChannelState>} channels */
   constructor(channels) {
     this.channels = channels;
-    this.suspects = (new Set());
+    this.suspects = /** @type {Set<Outgoing>} */
+    /* @__PURE__ */ new Set();
     this.largest = { ref: "", size: 0 };
   }
-
+  /** @returns {void} */
   reset() {
     this.largest = { ref: "", size: 0 };
   }
-
+  /** @type {(ref: string | null, data: string | ArrayBuffer) => void} */
   written(ref, data) {
     const size = typeof data === "string" ? data.length : data.byteLength;
     if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
   }
-
+  /** @returns {void} */
   refused() {
     this.blame(2);
   }
-
+  /** @returns {void} */
   perhapsRefused() {
     if (this.largest.size > minProxyLimit) this.blame(1);
   }
-
+  /** @type {(weight: number) => void} */
   blame(weight) {
     const { ref } = this.largest;
     this.reset();
@@ -5139,45 +5828,52 @@ class SizeGuard {
       if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
     }
   }
-
+  /**
+   * admits reports whether a message may be written now.
+   * @type {(message: Outgoing) => boolean}
+   */
   admits(message) {
     if (this.suspects.size === 0) return true;
     const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
     if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
     return !outboxes.some(({ next }) => next && this.suspects.has(next));
   }
-
+  /**
+   * passed clears a suspect whose attempt has ended, and continues the channels that have waited for it.
+   * @type {(message?: Outgoing) => void}
+   */
   passed(message) {
     if (this.suspects.size === 0) return;
     if (message && this.suspects.delete(message)) message.suspicion = 0;
     for (const { outbox } of this.channels) outbox.flushSoon();
   }
-}
+};
 
 // src/connection/connection.js
-
-const closeNormal = 1000;
-const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
-const closeKicked = 1001;
-const closePolicy = 1008;
-const closeTooLarge = 1009;
-const closeRestart = 1012; // the edge moves the client
-const closeForbidden = 4403; // the reason is JSON that says why
-const closeRefused = 4429; // the reason is JSON with the time to wait
-const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
-
-class Connection {
+var closeNormal = 1e3;
+var closeSessionGone = 3410;
+var closeKicked = 1001;
+var closePolicy = 1008;
+var closeTooLarge = 1009;
+var closeRestart = 1012;
+var closeForbidden = 4403;
+var closeRefused = 4429;
+var brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
+var Connection = class {
+  /** @param {import("./wire.js").Wire} wire */
   constructor(wire) {
     this.wire = wire;
     this.connector = new Connector(this);
-    this.channels = (new Set());
+    this.channels = /** @type {Set<ChannelState>} */
+    /* @__PURE__ */ new Set();
     this.identity = new Identity(this);
     this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
     this.sizes = new SizeGuard(this.channels);
-    this.userListeners = new Set();
+    this.userListeners = /* @__PURE__ */ new Set();
     this.opens = 0;
-    this.report = reporter(undefined);
-    this.onOpen = () => {};
+    this.report = reporter(void 0);
+    this.onOpen = () => {
+    };
     this.whileHidden = false;
     this.handshakeLimit = new TimeLimit(longestRequest);
     this.readTimeout = new ReadTimeout(this);
@@ -5185,57 +5881,65 @@ class Connection {
     this.heartbeatDue = Infinity;
     this.replyDue = Infinity;
   }
-
+  /** @returns {boolean} */
   get isOpen() {
     return this.connector.state === "open";
   }
-
+  /**
+   * Whether the timer of the heartbeat is long overdue.
+   * @returns {boolean}
+   */
   get hasSlept() {
     return now() > this.heartbeatDue + usualTimeLimit;
   }
-
+  /** @returns {Promise<void>} */
   connect() {
     this.identity.begin();
     return this.connector.start();
   }
-
+  /** @type {(closing?: Closing) => void} */
   disconnect(closing) {
     this.connector.stop();
     this.identity.end();
     this.wire.hangUp(closing);
   }
-
+  /** @returns {true | Promise<boolean>} */
   prepare() {
     this.replyDue = Infinity;
     return this.identity.prepare();
   }
-
+  /** @returns {void} */
   dial() {
     this.expectOpen();
     this.wire.dial();
   }
-
+  /** @returns {void} */
   redial() {
     guarded(this.report, () => this.wire.redial());
   }
-
+  /** @type {(failures: number) => number} */
   pauseAfter(failures) {
     const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
     return pause ?? backoff.reconnectAfterMs(failures);
   }
-
+  /**
+   * expectOpen starts the time limit of a handshake.
+   * @returns {void}
+   */
   expectOpen() {
     this.identity.dialed();
     this.connector.enter("connecting");
     this.replyDue = Infinity;
     this.expectReply(Math.max(this.handshakeLimit.limit(), this.wire.timing.timeout));
   }
-
+  /**
+   * expectReply drops the connection unless the edge responds within the limit. An earlier limit stays.
+   * @type {(limit: number) => void}
+   */
   expectReply(limit) {
     this.replyDue = Math.min(this.replyDue, now() + limit);
     const left = Math.max(this.replyDue - now(), 0);
     const interval = this.wire.timing.heartbeatIntervalMs;
-    // Heartbeats continue during a long download, or the edge would take the client for idle.
     if (this.isOpen && left > interval) {
       return this.connector.after(interval, () => this.checkConnection(left - interval));
     }
@@ -5244,7 +5948,11 @@ class Connection {
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
-
+  /**
+   * opened starts the heartbeats, calls announce, and lets the channels join. It drops a connection whose token has
+   * just expired.
+   * @type {(announce?: () => void) => void}
+   */
   opened(announce) {
     if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
@@ -5259,19 +5967,22 @@ class Connection {
     announce?.();
     for (const channel of this.channels) channel.opened();
   }
-
+  /**
+   * receive notes a frame, and reports whether the wire may pass it on to a channel.
+   * @type {(frame: import("./wire.js").Frame, data: string | ArrayBuffer) => boolean}
+   */
   receive(frame, data) {
     if (!this.isOpen) return true;
     this.identity.receive(frame);
     if (!this.isOpen) return false;
-    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    this.connector.failures = 0;
     this.connector.retryAfter.release();
     if (this.replyDue < Infinity) this.planHeartbeat();
     this.readTimeout.receive(frame);
     this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
     return true;
   }
-
+  /** @returns {void} */
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
@@ -5280,177 +5991,213 @@ class Connection {
       if (!this.wire.polls) this.checkConnection(this.readTimeout.timeLimit.limit(heartbeatIntervalMs));
     });
   }
-
+  /** @type {(limit: number) => void} */
   checkConnection(limit) {
     this.expectReply(limit);
     this.readTimeout.cancelCheck();
     this.sendHeartbeat();
   }
-
+  /**
+   * sendHeartbeat returns the ref of the heartbeat.
+   * @returns {string}
+   */
   sendHeartbeat() {
     const ref = this.wire.makeRef();
     this.heartbeats.sent(ref);
     this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
     return ref;
   }
-
+  /**
+   * A connection to localhost outlasts the network, so only the next heartbeat decides.
+   * @returns {void}
+   */
   offline() {
     this.heartbeats.requireProof();
   }
-
+  /** @returns {void} */
   probe() {
     if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
     this.identity.hurry();
     if (this.isOpen) this.checkConnection(usualTimeLimit);
     else this.expectReply(usualTimeLimit);
   }
-
+  /**
+   * probeIfSlept notices a sleep that no event has reported. The connection may have died in it, and the user may have
+   * changed.
+   * @returns {void}
+   */
   probeIfSlept() {
     if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
   }
-
+  /** @returns {void} */
   suspend() {
     this.identity.pageLeft();
     this.wire.hangUp();
   }
-
+  /**
+   * drop gives up the current connection or attempt, after which the next one is due.
+   * @type {(closing: Closing) => void}
+   */
   drop(closing) {
     this.closed(closing);
     this.wire.hangUp(closing);
   }
-
+  /** @type {(closing: Closing) => void} */
   closed({ code, reason = "" }) {
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
-    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
     if (this.isOpen && isPlanned) this.identity.connectionMoved();
     if (this.isOpen && !isPlanned) this.identity.connectionLost();
     if (this.connector.busy) this.identity.attemptEnded();
     this.connector.fail();
     if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
-
+  /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */
   refused(refusal) {
     this.connector.retryAfter.refused(refusal);
     this.identity.edgeIsBusy();
   }
-
+  /**
+   * noteOffline shows the stored messages that have only waited for an edge to name the user.
+   * @returns {void}
+   */
   noteOffline() {
     if (!this.identity.noteOffline()) return;
     for (const { outbox } of this.channels) outbox.announce();
   }
-
+  /**
+   * pushToken gives the latest token to all channels, and waits for their replies.
+   * @returns {Promise<unknown>}
+   */
   pushToken() {
     return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.refresh()));
   }
-
+  /**
+   * identified lets the channels and queries react to news about the user.
+   * @returns {void}
+   */
   identified() {
     for (const channel of this.channels) channel.identified();
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
-}
-
+};
 function parseRefusal(reason) {
   try {
     return JSON.parse(reason);
   } catch {
-    return null; // a proxy has changed the reason, so the usual backoff applies
+    return null;
   }
 }
 
 // src/channel/token-renewal.js
-
-const tokenExpired = "token expired";
-const unauthorized = "unauthorized"; // the default reason of handlers
-// Another token can help after these errors of a join.
-const tokenReasons = [
-  tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized,
-  "login required", anotherUser,
+var tokenExpired = "token expired";
+var unauthorized = "unauthorized";
+var tokenReasons = [
+  tokenExpired,
+  "token invalid",
+  "token required",
+  "not allowed by token",
+  "not allowed for this user",
+  unauthorized,
+  "login required",
+  anotherUser
 ];
-
-class TokenRenewal {
+var TokenRenewal = class {
+  /** @param {import("./channel.js").ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
     this.inherits = false;
     this.buffered = false;
     this.pace = new TokenPace();
-    this.pushes = new Map();
+    this.pushes = /* @__PURE__ */ new Map();
     this.waiting = false;
     this.freshToken = "not needed";
-    this.timer = (undefined);
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */
+    void 0;
   }
-
+  /**
+   * It is null without getToken, and if the application renews the token of this channel itself.
+   * @returns {Tokens | null}
+   */
   get tokens() {
     const { connection, wire } = this.owner;
     const { tokens } = connection.identity;
     const params = tokens && guarded(connection.report, () => wire.params());
     return params?.token || params?.access_token ? null : tokens;
   }
-
+  /** @returns {object} */
   params() {
     const { tokens } = this;
-    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
+    this.buffered = !this.owner.connection.isOpen;
     if (!tokens || this.inherits || this.buffered) return {};
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
   }
-
+  /** @returns {void} */
   requireFreshToken() {
     if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
   }
-
+  /**
+   * requestFreshToken continues a join that needs one. A failed request counts as a failed join, with its pause.
+   * @returns {Promise<void>}
+   */
   async requestFreshToken() {
     const { owner } = this;
     if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
-
     this.freshToken = "requested";
     const isRenewed = await owner.connection.identity.tokens?.renew();
     this.freshToken = isRenewed ? "not needed" : "needed";
     if (owner.ended) return;
-
     if (isRenewed) owner.joinNow();
     else owner.pause();
     owner.onChange();
   }
-
+  /** @returns {boolean} */
   joinLacksToken() {
     return this.buffered && "token" in this.params();
   }
-
+  /** @returns {void} */
   joined() {
     if (!this.inherits) this.pace = new TokenPace();
   }
-
+  /** @returns {void} */
   expired() {
     void this.renew(true);
   }
-
+  /** @type {(reason: unknown) => void} */
   joinRejected(reason) {
     if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
     this.inherits = reason === "token invalid";
     this.renewIfDue(reason);
   }
-
+  /** @type {(reason: unknown) => void} */
   channelFailed(reason) {
     this.cancel();
     if (reason === tokenExpired) this.renewIfDue(reason);
   }
-
+  /**
+   * replied checks the reply to any push for a reason to renew the token.
+   * @type {(reply: import("../../phoenix.js").Reply, ref: string | null) => void}
+   */
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
     const own = this.pushes.get(ref);
     own?.();
     if (own && status === "ok") clearTimeout(this.timer);
-    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
+    if (reason === tokenExpired || reason === unauthorized || own && isTemporary(reason)) this.renewWhenDue(reason);
   }
-
+  /** @type {(reason: unknown) => void} */
   renewIfDue(reason) {
     if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
   }
-
+  /**
+   * renewWhenDue waits for the end of the pause, because the edge may not report the need of a joined channel again.
+   * @type {(reason: unknown) => void}
+   */
   renewWhenDue(reason) {
     if (!this.tokens || this.waiting || !this.owner.isJoined) return;
     const wait = this.pace.notBefore - now();
@@ -5458,25 +6205,31 @@ class TokenRenewal {
     if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
     else this.renewIfDue(reason);
   }
-
+  /**
+   * cancel ends the timer and the waits of a join that is over.
+   * @returns {void}
+   */
   cancel() {
     clearTimeout(this.timer);
     for (const end of this.pushes.values()) end();
   }
-
+  /** @type {(expired: boolean) => Promise<void>} */
   async renew(expired) {
     const { tokens } = this;
     if (!tokens || this.waiting) return;
     this.waiting = true;
-    const obtained = await tokens.obtain(expired).finally(() => (this.waiting = false));
+    const obtained = await tokens.obtain(expired).finally(() => this.waiting = false);
     if (obtained) await this.push();
   }
-
+  /** @returns {Promise<void>} */
   async refresh() {
     if (this.tokens) this.owner.joinNow();
     await this.push();
   }
-
+  /**
+   * push sends the token, and waits for the reply or for the end of the channel.
+   * @returns {Promise<void>}
+   */
   async push() {
     const { owner, pushes } = this;
     const { wire } = owner.connection;
@@ -5490,15 +6243,16 @@ class TokenRenewal {
     });
     pushes.delete(ref);
   }
-}
+};
 
 // src/channel/channel.js
-
-const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
-
-const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
-
-class ChannelState {
+var isMessage = (frame) => positionOf(frame) !== void 0 || !/^(phx|chan_reply)_/.test(frame.event);
+var namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
+var ChannelState = class {
+  /**
+   * @param {import("../connection/connection.js").Connection} connection
+   * @param {ChannelWire} wire
+   */
   constructor(connection, wire) {
     this.connection = connection;
     this.wire = wire;
@@ -5506,13 +6260,16 @@ class ChannelState {
     this.user = null;
     this.outbox = new Outbox(this);
     this.renewal = new TokenRenewal(this);
-    this.readers = (new Set());
+    this.readers = /** @type {Set<Reader>} */
+    /* @__PURE__ */ new Set();
     this.cursor = null;
-    this.store = (null);
-    this.presence = (null);
-    this.onChange = () => {};
+    this.store = /** @type {import("./persistence.js").Persistence | null} */
+    null;
+    this.presence = /** @type {import("./presence.js").PresenceList | null} */
+    null;
+    this.onChange = () => {
+    };
     this.reporterOf = () => connection.report;
-
     this.wanted = false;
     this.deferred = false;
     this.isReturning = false;
@@ -5521,74 +6278,95 @@ class ChannelState {
     this.failures = 0;
     this.timeLimit = new TimeLimit();
     this.retryAfter = new RetryAfter();
-    this.timer = undefined;
+    this.timer = void 0;
     this.response = null;
     this.replayMark = -1;
     this.error = null;
-
     if (!this.ended) connection.channels.add(this);
   }
-
+  /**
+   * Whether the channel never joins again.
+   * @returns {boolean}
+   */
   get ended() {
     return this.wire.status === "closed";
   }
-
+  /** @returns {boolean} */
   get isJoined() {
     return this.wire.status === "joined" && this.connection.isOpen;
   }
-
+  /**
+   * Whether the join has no reply yet, or a message that has waited for the join has none.
+   * @returns {boolean}
+   */
   get isBehind() {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
-
+  /**
+   * Whether a join has failed, and the next one has yet to begin.
+   * @returns {boolean}
+   */
   get isPausing() {
     return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
   }
-
+  /** @type {(event: string, payload: unknown, ref?: string) => void} */
   write(event, payload, ref = this.connection.wire.makeRef()) {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
-
+  /**
+   * after replaces the timer.
+   * @type {(milliseconds: number, action: () => void) => void}
+   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
-    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
+    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : void 0;
   }
-
+  /**
+   * If the function for the parameters throws, the join times out and is repeated.
+   * @returns {void}
+   */
   join() {
     guarded(this.connection.report, () => this.wire.join());
     this.onChange();
   }
-
+  /**
+   * joinNow skips the rest of the pause after a failed join.
+   * @returns {void}
+   */
   joinNow() {
     if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
   }
-
+  /**
+   * askToReturn lets a returning channel join with a new token, and without a pause. The old token can still have
+   * the rights that the user has lost, or lack those that the user has regained.
+   * @returns {void}
+   */
   askToReturn() {
-    const edgeIsBusy = this.error?.retry_after_ms !== undefined;
+    const edgeIsBusy = this.error?.retry_after_ms !== void 0;
     if (!this.isReturning || edgeIsBusy) return;
-
     this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
     if (this.owesAttempt) return;
-
     this.renewal.requireFreshToken();
     this.joinNow();
   }
-
+  /**
+   * beginJoin reports whether the wire may write the join now.
+   * @returns {boolean}
+   */
   beginJoin() {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
+    this.deferred = !this.connection.identity.mayJoin() || this.store !== null && !this.store.restoreCursor();
     if (this.deferred) return false;
-
     void this.renewal.requestFreshToken();
     return this.renewal.freshToken === "not needed";
   }
-
+  /** @returns {object} */
   joinParams() {
     return { ...this.renewal.params(), ...this.cursor?.params() };
   }
-
+  /** @type {(reply: JoinReply | null) => void} */
   joined(reply) {
     const { cursor } = this;
     clearTimeout(this.timer);
@@ -5599,28 +6377,40 @@ class ChannelState {
     this.timeLimit.succeeded();
     this.renewal.joined();
     this.presence?.expectState();
-    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null;
     this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
     this.outbox.joined();
   }
-
+  /**
+   * joinTimedOut extends the time limit. It sets no error, because applications take that for a rejection.
+   * @returns {void}
+   */
   joinTimedOut() {
     const { connection, timeLimit, wire } = this;
     if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
-
+  /**
+   * pause plans the next join.
+   * @returns {void}
+   */
   pause() {
     const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
     this.after(this.retryAfter.extend(pause), () => this.joinNow());
   }
-
+  /**
+   * abandon gives up the current join if there is one, after which the next one is due.
+   * @type {(reason: string) => void}
+   */
   abandon(reason) {
     const { status } = this.wire;
-    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
+    if (this.connection.isOpen) this.outbox.interrupt();
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
-
+  /**
+   * receive reports whether the application may get the frame.
+   * @type {(frame: Frame) => boolean}
+   */
   receive(frame) {
     const { event, payload, ref } = frame;
     if (namesUser(frame)) this.userNamed(String(Object(payload).user));
@@ -5633,13 +6423,16 @@ class ChannelState {
     for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
     return true;
   }
-
+  /**
+   * userNamed notes the user of a join, which is not that of the socket.
+   * @type {(user: string) => void}
+   */
   userNamed(user) {
     const earlier = this.user;
     this.user = user;
     this.connection.identity.channelUserNamed(user, earlier);
   }
-
+  /** @type {(reply: Reply, ref: string | null) => void} */
   replied(reply, ref) {
     if (ref !== this.wire.joinRef) {
       this.renewal.replied(reply, ref);
@@ -5652,36 +6445,44 @@ class ChannelState {
       this.connection.identity.reconnectIfTokenDiffers();
     }
   }
-
+  /** @type {(response: Params) => void} */
   joinRejected(response) {
     const { inherits } = this.renewal;
     this.error = response;
     this.retryAfter.refused(response);
     this.renewal.joinRejected(response.reason);
-
     const triesWithoutToken = this.renewal.inherits && !inherits;
-    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === undefined;
+    this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === void 0;
   }
-
+  /** @type {(reason: unknown) => void} */
   failed(reason) {
     const { connector, isOpen } = this.connection;
     this.error = null;
     if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
-    else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
+    else this.outbox.interrupt(connector.state === "closed" ? void 0 : "connection lost");
     this.renewal.channelFailed(reason);
   }
-
+  /**
+   * opened joins on a new connection, without waiting for the pause.
+   * @returns {void}
+   */
   opened() {
     this.failures = 0;
     if (this.renewal.joinLacksToken()) this.abandon("token missing");
     this.joinNow();
   }
-
+  /**
+   * restored continues with the messages and the cursor that the store has read.
+   * @returns {void}
+   */
   restored() {
     this.identified();
     this.onChange();
   }
-
+  /**
+   * identified drops what belongs to another user, and continues what has waited for the user to be known.
+   * @returns {void}
+   */
   identified() {
     if (this.connection.identity.mustForget(this.login)) this.forgetUser();
     this.outbox.identified();
@@ -5689,10 +6490,9 @@ class ChannelState {
     for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
     if (this.deferred) this.joinNow();
   }
-
+  /** @returns {void} */
   forgetUser() {
     const { identity } = this.connection;
-    // If it may be the same user after all, the position stays, so that the missed messages still arrive.
     const certain = identity.isCertainlyOther(this.login);
     this.cursor?.forget({ position: certain });
     [this.login, this.user, this.response] = [identity.current, null, null];
@@ -5701,25 +6501,28 @@ class ChannelState {
       if (certain) reader.forget();
       else reader.loadAtNextJoin();
     }
-    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
+    if (this.cursor) this.abandon("user changed");
     this.onChange();
   }
-
+  /** @type {(payload: unknown) => void} */
   closed(payload) {
     if (!this.connection.channels.delete(this)) return;
     clearTimeout(this.timer);
-    this.error = { ...(typeof payload === "object" ? payload : null) };
+    this.error = { ...typeof payload === "object" ? payload : null };
     this.renewal.cancel();
     this.presence?.clear();
     for (const reader of this.readers) reader.finish();
     this.outbox.clear("channel closed");
     this.store?.channelClosed();
   }
-}
+};
 
 // src/transport/phoenix-channel.js
-
-class PhoenixChannel {
+var PhoenixChannel = class {
+  /**
+   * @param {import("../connection/connection.js").Connection} connection
+   * @param {Channel} channel
+   */
   constructor(connection, channel) {
     this.channel = channel;
     this.wasClosed = false;
@@ -5730,21 +6533,21 @@ class PhoenixChannel {
     this.hookJoins();
     this.hookFrames();
   }
-
+  /** @returns {string} */
   get topic() {
     return this.channel.topic;
   }
-
+  /** @returns {string | null} */
   get joinRef() {
     return this.channel.joinRef();
   }
-
+  /** @returns {import("../../index.js").ChannelStatus} */
   get status() {
     const { state, joinedOnce } = this.channel;
-    if (this.wasClosed || (joinedOnce && (state === "closed" || state === "leaving"))) return "closed";
+    if (this.wasClosed || joinedOnce && (state === "closed" || state === "leaving")) return "closed";
     return state === "joined" || state === "joining" ? state : "waiting";
   }
-
+  /** @returns {void} */
   hookJoins() {
     const { channel, state } = this;
     const { joinPush, rejoin } = channel;
@@ -5755,31 +6558,28 @@ class PhoenixChannel {
     joinPush.receive("timeout", () => state.joinTimedOut());
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
     channel.rejoin = (timeout = channel.timeout) => {
-      channel.rejoinTimer.reset(); // it can run from before the takeover
+      channel.rejoinTimer.reset();
       if (state.beginJoin()) rejoin.call(channel, state.timeLimit.limit(timeout));
-      else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
+      else if (!this.wasClosed) channel.state = "errored";
     };
-    channel.onClose((payload) => {
+    channel.onClose((payload2) => {
       this.wasClosed = true;
-      state.closed(payload);
+      state.closed(payload2);
     });
   }
-
+  /** @returns {void} */
   hookFrames() {
     const { channel, state } = this;
     const { on, push } = channel;
-    const trigger = this.guard(channel.trigger.bind(channel)); // it calls onMessage of the application
+    const trigger = this.guard(channel.trigger.bind(channel));
     for (const binding of channel.bindings) binding.callback = this.guard(binding.callback);
     channel.on = (event, listener) => on.call(channel, event, this.guard(listener));
     channel.push = (...args) => {
       state.cursor?.expectJump();
       return push.apply(channel, args);
     };
-    // Not onMessage, so that the application can replace it.
     channel.trigger = (event, payload, ref = null, joinRef = null) => {
-      // phoenix.js keeps the timer of an interrupted join, but forgets the name of the event that it will trigger.
       if (event === null) return;
-
       const { reader, exceptions } = this;
       const before = reader?.cursor ?? null;
       const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
@@ -5789,7 +6589,10 @@ class PhoenixChannel {
       state.onChange();
     };
   }
-
+  /**
+   * After a listener that throws, phoenix.js would skip the others, and its own work.
+   * @type {(listener: Listener) => Listener}
+   */
   guard(listener) {
     const report = (error) => {
       this.exceptions++;
@@ -5797,32 +6600,27 @@ class PhoenixChannel {
     };
     return (...args) => guarded(report, () => listener(...args));
   }
-
+  /** @returns {Params} */
   params() {
     return this.channel.params();
   }
-
+  /** @returns {void} */
   join() {
     if (this.channel.joinedOnce) this.channel.rejoin();
     else this.channel.join();
   }
-
+  /** @type {(reason: string) => void} */
   abandon(reason) {
     this.channel.trigger("phx_error", { reason });
   }
-
+  /** @returns {void} */
   leave() {
     this.channel.leave();
   }
-}
+};
 
 // src/transport/frame.js
-
-// The frames of version 2 of the Phoenix protocol.
-
-// The first byte of a binary frame from the edge selects its fields: a push, a reply or a broadcast.
-const binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
-
+var binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
 function encodeFrame({ join_ref, ref, topic, event, payload }) {
   if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
   const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
@@ -5835,11 +6633,10 @@ function encodeFrame({ join_ref, ref, topic, event, payload }) {
   bytes.set(new Uint8Array(payload), header.length);
   return bytes.buffer;
 }
-
 function decodeFrame(data) {
   if (typeof data === "string") {
-    const [join_ref, ref, topic, event, payload] = JSON.parse(data);
-    return { join_ref, ref, topic, event, payload };
+    const [join_ref2, ref2, topic2, event2, payload] = JSON.parse(data);
+    return { join_ref: join_ref2, ref: ref2, topic: topic2, event: event2, payload };
   }
   const bytes = new Uint8Array(data);
   const names = binaryFields[bytes[0]];
@@ -5852,18 +6649,21 @@ function decodeFrame(data) {
   }
   const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
   const body = data.slice(start);
-  return { join_ref, ref, topic, event, payload: status === undefined ? body : { status, response: body } };
+  return { join_ref, ref, topic, event, payload: status === void 0 ? body : { status, response: body } };
 }
 
 // src/transport/websocket.js
-
 function closeQuietly(conn, code, reason) {
-  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
+  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {
+  };
   conn.close(code, reason);
 }
-
-class WebSocketWire {
-  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
+var WebSocketWire = class {
+  /**
+   * @param {string} url
+   * @param {import("../../index.js").ClientOptions} options
+   */
+  constructor(url, { params, transport, heartbeatIntervalMs = 3e4 }) {
     if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
       const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
       throw new TypeError(`SkeinClient: ${rule}; put a query into params`);
@@ -5871,26 +6671,29 @@ class WebSocketWire {
     if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
     this.url = url;
     this.params = () => currentParams(params);
-    this.protocols = (() => undefined);
+    this.protocols = /** @type {() => string[] | undefined} */
+    (() => void 0);
     this.transport = transport;
     this.timing = { ...backoff, timeout: usualTimeLimit, heartbeatIntervalMs };
     this.polls = false;
-    this.conn = (null);
+    this.conn = /** @type {Transport | null} */
+    null;
     this.refs = 0;
-    this.channels = (new Map());
+    this.channels = /** @type {Map<string, WebSocketChannel>} */
+    /* @__PURE__ */ new Map();
     this.connection = new Connection(this);
   }
-
+  /** @returns {string} */
   credentials() {
     return credentialsIn(this.params());
   }
-
+  /** @type {(current: () => string, param?: string) => void} */
   useToken(current, param) {
     const { params } = this;
     if (param) this.params = () => ({ ...params(), [param]: current() });
     else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
   }
-
+  /** @returns {void} */
   dial() {
     const { connection, url, transport = globalThis.WebSocket } = this;
     if (!transport) {
@@ -5900,65 +6703,73 @@ class WebSocketWire {
     const absolute = url.startsWith("/") ? new URL(url, location.href).href : url;
     const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
     const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
-    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
+    const conn = (
+      /** @type {Transport} */
+      new transport(`${mount}/websocket?${query}`, this.protocols())
+    );
     this.conn = conn;
     conn.binaryType = "arraybuffer";
     conn.onopen = () => connection.opened();
     conn.onclose = (event) => connection.drop(event);
-    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
+    conn.onerror = () => connection.isOpen || connection.drop({});
     conn.onmessage = ({ data }) => {
       const frame = guarded(connection.report, () => decodeFrame(data));
       if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
     };
   }
-
+  /** @returns {void} */
   redial() {
     void this.connection.connector.attempt();
   }
-
+  /** @returns {void} */
   hangUp() {
     if (this.conn) closeQuietly(this.conn, closeNormal, "");
     this.conn = null;
     for (const { state } of this.channels.values()) state.abandon("connection lost");
   }
-
+  /** @returns {string} */
   makeRef() {
     return String(++this.refs);
   }
-
+  /** @type {(frame: Frame) => void} */
   write(frame) {
     if (!this.connection.isOpen) return;
     const data = encodeFrame(frame);
     this.connection.sizes.written(frame.ref, data);
     this.conn?.send(data);
   }
-
+  /** @type {(topic: string, params: () => Params) => ChannelState} */
   channel(topic, params) {
     const channel = new WebSocketChannel(this, topic, params);
     this.channels.set(topic, channel);
     return channel.state;
   }
-}
-
+};
 function queryOf(params, parent) {
   return Object.entries(params).flatMap(([key, value]) => {
     const name = parent ? `${parent}[${key}]` : key;
-    if (value === undefined || value === null) return [];
+    if (value === void 0 || value === null) return [];
     if (typeof value === "object") return queryOf(value, name);
     return `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
   });
 }
-
-class WebSocketChannel {
+var WebSocketChannel = class {
+  /**
+   * @param {WebSocketWire} socket
+   * @param {string} topic
+   * @param {() => Params} params
+   */
   constructor(socket, topic, params) {
     this.socket = socket;
     this.topic = topic;
     this.params = params;
-    this.status = ("waiting");
-    this.joinRef = (null);
+    this.status = /** @type {import("../../index.js").ChannelStatus} */
+    "waiting";
+    this.joinRef = /** @type {string | null} */
+    null;
     this.state = new ChannelState(socket.connection, this);
   }
-
+  /** @returns {void} */
   join() {
     const { socket, state } = this;
     if (!state.beginJoin() || !socket.connection.isOpen) return;
@@ -5971,7 +6782,7 @@ class WebSocketChannel {
     });
     state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
   }
-
+  /** @type {(frame: Frame) => void} */
   receive(frame) {
     const { state } = this;
     const { event, payload, ref, join_ref } = frame;
@@ -5989,30 +6800,28 @@ class WebSocketChannel {
     }
     state.onChange();
   }
-
+  /** @type {(reason: string) => void} */
   abandon(reason) {
-    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
+    if (this.status === "joining") this.joinRef = null;
     this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
   }
-
+  /** @returns {void} */
   leave() {
     if (this.joinRef) this.state.write("phx_leave", {});
     this.close(null);
   }
-
+  /** @type {(payload: unknown) => void} */
   close(payload) {
     this.status = "closed";
     this.socket.channels.delete(this.topic);
     this.state.closed(payload);
     this.state.onChange();
   }
-}
+};
 
 // src/transport/phoenix-socket.js
-
-const closingTime = 3000; // for which phoenix.js lets the callback of disconnect wait
-const timerPrecision = 0.99; // a timeout can end a little earlier than the clock says
-
+var closingTime = 3e3;
+var timerPrecision = 0.99;
 function wireOf(object, create) {
   if (object.skeinWire) return object.skeinWire();
   if (object.__v_raw) return wireOf(object.__v_raw, create);
@@ -6020,12 +6829,10 @@ function wireOf(object, create) {
   object.skeinWire = () => wire;
   return wire;
 }
-
-const adoptSocket = (socket) => wireOf(socket, (original) => new PhoenixSocket(original));
-
-const adoptChannel = (channel) => adoptSocket(channel.socket).adopt(channel);
-
-class PhoenixSocket {
+var adoptSocket = (socket) => wireOf(socket, (original) => new PhoenixSocket(original));
+var adoptChannel = (channel) => adoptSocket(channel.socket).adopt(channel);
+var PhoenixSocket = class {
+  /** @param {Socket} socket */
   constructor(socket) {
     const { connect, onConnClose, replaceTransport } = socket;
     this.socket = socket;
@@ -6035,17 +6842,19 @@ class PhoenixSocket {
     this.watched = null;
     this.announced = null;
     this.connection = new Connection(this);
-
     this.hookCommands();
     this.hookEvents();
     this.guardListeners();
     this.takeOver();
   }
-
+  /** @returns {boolean} */
   get polls() {
     return Boolean(this.socket.conn?.skipHeartbeat);
   }
-
+  /**
+   * takeOver continues what the socket has begun on its own.
+   * @returns {void}
+   */
   takeOver() {
     const { socket, connection } = this;
     const { identity } = connection;
@@ -6054,7 +6863,7 @@ class PhoenixSocket {
     this.watchPolls(socket.conn);
     if (used) {
       identity.begin();
-      void identity.prepare(); // without getToken, it only reads the credentials of the socket
+      void identity.prepare();
     }
     if (socket.connectClock > 1 && !socket.closeWasClean) {
       connection.expectOpen();
@@ -6064,7 +6873,7 @@ class PhoenixSocket {
     }
     for (const channel of socket.channels) this.adopt(channel);
   }
-
+  /** @returns {void} */
   hookCommands() {
     const { socket, connection, stock } = this;
     const { connector } = connection;
@@ -6075,8 +6884,8 @@ class PhoenixSocket {
     };
     socket.disconnect = (callback, code, reason) => {
       const { conn } = socket;
-      socket.connectClock++; // otherwise phoenix.js could connect at pageshow
-      if (conn && pageIsHiding()) connector.suspend(); // the call of phoenix.js, which is no logout
+      socket.connectClock++;
+      if (conn && pageIsHiding()) connector.suspend();
       else connection.disconnect({ code, reason });
       if (callback) whenClosed(conn, callback);
     };
@@ -6092,19 +6901,21 @@ class PhoenixSocket {
     socket.remove = (closed) => {
       const others = socket.channels.filter((each) => each !== closed);
       remove.call(socket, closed);
-      socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
+      socket.channels = others;
     };
-    socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
+    socket.push = socket.push.bind(socket);
     socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.identity.handshakeParams())].join("&");
-    socket.reconnectTimer.scheduleTimeout = () => {};
-    socket.resetHeartbeat = () => {};
+    socket.reconnectTimer.scheduleTimeout = () => {
+    };
+    socket.resetHeartbeat = () => {
+    };
   }
-
+  /** @returns {void} */
   hookEvents() {
     const { socket, connection } = this;
     const { decode, encode, onConnOpen, transportConnect } = socket;
     socket.transportConnect = () => {
-      if (connection.connector.state === "closed") return; // a fallback to long-poll has outlasted a disconnect
+      if (connection.connector.state === "closed") return;
       connection.expectOpen();
       transportConnect.call(socket);
       this.watchPolls(socket.conn);
@@ -6114,13 +6925,12 @@ class PhoenixSocket {
       return decode.call(socket, data, (frame) => connection.receive(frame, data) && callback(frame));
     };
     socket.onConnClose = (event) => {
-      // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
       if (event?.code === closeForbidden) {
         for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
       }
       this.announced = socket.conn;
-      socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
-      clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
+      socket.closeWasClean = true;
+      clearTimeout(socket.fallbackTimer);
       connection.closed(event ?? {});
       this.stock.onConnClose.call(socket, event);
     };
@@ -6129,87 +6939,97 @@ class PhoenixSocket {
       return callback(data);
     });
   }
-
+  /**
+   * After a listener that throws, phoenix.js would skip the others, and its own work.
+   * @returns {void}
+   */
   guardListeners() {
     const { socket, connection } = this;
     const guard = (listener) => (...args) => guarded(connection.report, () => listener(...args));
     for (const entry of Object.values(socket.stateChangeCallbacks).flat()) entry[1] = guard(entry[1]);
-    for (const name of (["onOpen", "onClose", "onError", "onMessage"])) {
+    for (
+      const name of
+      /** @type {const} */
+      ["onOpen", "onClose", "onError", "onMessage"]
+    ) {
       const add = socket[name];
       socket[name] = (listener) => add.call(socket, guard(listener));
     }
   }
-
+  /** @type {(channel: Channel) => PhoenixChannel} */
   adopt(channel) {
     return wireOf(channel, (original) => new PhoenixChannel(this.connection, original));
   }
-
+  /** @type {(topic: string, params: () => Params) => import("../channel/channel.js").ChannelState} */
   channel(topic, params) {
     return this.adopt(this.socket.channel(topic, params)).state;
   }
-
+  /** @returns {string} */
   credentials() {
     const { authToken } = this.socket;
     return String((typeof authToken === "function" ? authToken() : authToken) || credentialsIn(this.socket.params()));
   }
-
+  /** @type {(current: () => string, param?: string) => void} */
   useToken(current, param) {
     const { socket } = this;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
     if (!param && "authToken" in socket) {
-      // The first versions of 1.8 expect a string, later ones a function.
       socket.authToken = Object.assign(() => current(), { toString: current });
     } else {
       this.addParams(() => ({ [param ?? "token"]: current() }));
     }
   }
-
+  /** @type {(further: () => Params) => void} */
   addParams(further) {
     const { socket } = this;
     const { params } = socket;
     if (socket.conn) throw new Error("SkeinClient: the Socket is connected already, so params would have no effect");
     socket.params = () => ({ ...params(), ...further() });
   }
-
+  /** @returns {void} */
   dial() {
     const { socket } = this;
     this.hangUp();
-    // After a moment without a network, phoenix.js would stay with long-poll for good.
     if (socket.primaryPassedHealthCheck) socket.transport = this.primary;
     this.stock.connect.call(socket);
-    this.watchPolls(socket.conn); // the first versions of 1.7 have no transportConnect
+    this.watchPolls(socket.conn);
   }
-
+  /**
+   * redial calls connect as phoenix.js does, because applications wrap that method.
+   * @returns {void}
+   */
   redial() {
     const { socket } = this;
     this.hangUp();
     if (!socket.pageHidden || this.connection.whileHidden || socket.reconnectWhenHidden) socket.connect();
   }
-
+  /** @type {(closing?: Closing) => void} */
   hangUp({ code = closeNormal, reason = "" } = {}) {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
     if (conn) closeQuietly(conn, code, reason);
-    // This forgets the connection and its timers at once, in every version.
     stock.replaceTransport.call(socket, socket.transport);
-    socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait
+    socket.sendBuffer = sendBuffer;
     if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
   }
-
+  /** @returns {string} */
   makeRef() {
     return this.socket.makeRef();
   }
-
+  /** @type {(frame: Frame) => void} */
   write(frame) {
     const { socket } = this;
-    if (!socket.isConnected()) return; // from the buffer of phoenix.js, the frame would reach the next connection
+    if (!socket.isConnected()) return;
     if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) {
       socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
     } else {
       socket.push(frame);
     }
   }
-
+  /**
+   * watchPolls reads the parts of long-poll responses that phoenix.js drops.
+   * @type {(conn: Transport | null) => void}
+   */
   watchPolls(conn) {
     const ajax = conn?.ajax;
     if (!conn || !ajax || conn === this.watched) return;
@@ -6228,66 +7048,60 @@ class PhoenixSocket {
         if (!current()) return;
         if (this.connection.isOpen) readTimeout.timedOut();
         onTimeout();
-        // Older versions never send again after the timeout of a POST.
         if (current()) this.connection.drop({ reason: "timeout" });
       };
       const responded = (response) => {
-        // XMLHttpRequest first reports a timeout as an empty response.
         if (!response && now() >= due) return timedOut();
         if (current()) this.polled(method, response);
         if (!current()) return;
-        // phoenix.js throws for JSON that it does not know, such as a gateway's error, and would never poll again.
         guarded(giveUp, () => callback(response));
-        // phoenix.js has closed the connection, and keeps the reason to itself.
         if (response?.status === 403 && response.reason) this.connection.identity.refused(response.reason);
       };
       try {
         ajax.call(conn, method, headers, body, timedOut, responded);
       } catch (error) {
-        // Its text quotes the URL or the header with the token.
         const text = `long-poll: ${Object(error).name}; check the URL and the token for invalid characters`;
         this.connection.report(new TypeError(text));
         if (current()) this.connection.drop({ reason: "invalid request" });
       }
     };
   }
-
+  /** @type {(method: string, response: PollResponse | null) => void} */
   polled(method, response) {
     const { connection } = this;
-    const postponed = method === "GET" && response?.retry_after_ms !== undefined;
+    const postponed = method === "GET" && response?.retry_after_ms !== void 0;
     if (postponed) connection.refused(response);
     if (method === "POST" && response?.status === 413) connection.sizes.refused();
-    // A response without a status is the error page of a proxy, or means that there is no network.
-    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused();
-    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the
-    // old token.
+    if (method === "POST" && response?.status === void 0) connection.sizes.perhapsRefused();
     const handshake = postponed || response?.status === 410 || response?.status === 403;
     if (handshake && connection.isOpen) connection.drop({ code: closeSessionGone, reason: "session_gone" });
   }
-}
-
+};
 function writesUTF8(socket) {
   const size = (ref) => {
     const frame = { join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) };
     return socket.defaultEncoder(frame, (data) => data.byteLength);
   };
-  return size("\u00e9") > size("e");
+  return size("\xE9") > size("e");
 }
-
 function whenClosed(conn, callback) {
   const closing = 2;
   if (conn?.readyState !== closing) return void callback();
   const timer = setTimeout(() => conn.onclose({}), closingTime);
   conn.onclose = () => {
     clearTimeout(timer);
-    conn.onclose = () => {};
+    conn.onclose = () => {
+    };
     callback();
   };
 }
 
 // src/client.js
-
-export class SkeinClient {
+var SkeinClient = class {
+  /**
+   * @param {string | Socket} url
+   * @param {api.ClientOptions} options
+   */
   constructor(url, options = {}) {
     const client = new Client(url, options);
     const { connection } = client;
@@ -6306,9 +7120,12 @@ export class SkeinClient {
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
   }
-}
-
-class Client {
+};
+var Client = class {
+  /**
+   * @param {string | Socket} url
+   * @param {api.ClientOptions} options
+   */
   constructor(url, options) {
     const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
     warnOfUnknown("SkeinClient", options);
@@ -6317,16 +7134,16 @@ class Client {
     this.connection = wireFor(url, options).connection;
     this.store = store;
     this.prefix = prefix;
-    this.topics = (new Map());
+    this.topics = /** @type {Map<string, SharedTopic>} */
+    /* @__PURE__ */ new Map();
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
-    if (getToken !== undefined && getToken !== null) {
+    if (getToken !== void 0 && getToken !== null) {
       this.connection.identity.useTokens(getToken, { caller: "SkeinClient", param, report: this.connection.report });
     }
-    // An undefined value is refused too, because it would silently turn the check off.
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
   }
-
+  /** @type {(user: string) => void} */
   expect(user) {
     const { connection, prefix, store } = this;
     connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
@@ -6336,14 +7153,18 @@ class Client {
     connection.onOpen = async () => {
       for (const channel of connection.channels) channel.store?.reload();
       const sending = this.sendStored(store, own, []).catch(connection.report);
-      const indexed = within(usualTimeLimit, "", sending).catch(() => {});
+      const indexed = within(usualTimeLimit, "", sending).catch(() => {
+      });
       keyScan.follow(indexed);
       await indexed;
       await keyScan.update();
       if (keyScan.keys.length > 0) await this.sendStored(store, own, keyScan.keys).catch(connection.report);
     };
   }
-
+  /**
+   * sendStored opens each topic that has messages under a prefix. It stays open until they have replies.
+   * @type {(store: api.Store, prefix: string, listed: string[]) => Promise<void>}
+   */
   async sendStored(store, prefix, listed) {
     const { report } = this.connection;
     const oldList = new Item(store, `${prefix}:topics`, report);
@@ -6353,7 +7174,7 @@ class Client {
       if (!this.closed && !this.topics.has(name)) this.join(name, { params }).leave();
     }
   }
-
+  /** @type {(user?: string | number | null) => void} */
   connect(user = null) {
     const { identity } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
@@ -6366,11 +7187,11 @@ class Client {
     this.connection.whileHidden = true;
     void this.connection.connect();
   }
-
+  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
   join(name, options, hook) {
     return handleOf(this.addScreen(name, options, hook));
   }
-
+  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => Screen} */
   addScreen(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
@@ -6380,42 +7201,43 @@ class Client {
     }
     checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
     checkJSON([name, params], `join "${name}": the topic or a parameter`);
-
     const topic = this.topics.get(name) ?? this.open(name);
     const report = reporter((error) => (options.onError ?? this.connection.report)(error));
     this.addStore(topic, hook?.store ?? this.store, hook?.store ? report : this.connection.report);
     const screen = new Screen(topic, options, report, hook);
     screen.reopen = () => this.reopen(name, screen);
     topic.add(screen);
-    if (this.closed) topic.close(); // a component can mount during a logout
+    if (this.closed) topic.close();
     return screen;
   }
-
+  /** @type {(topic: SharedTopic, store: api.Store | undefined, report: (error: unknown) => void) => void} */
   addStore({ channel }, store, report) {
     if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
   }
-
+  /** @type {(name: string, screen: Screen) => void} */
   reopen(name, screen) {
     if (this.closed || !screen.channel.ended) return;
-
     const existing = this.topics.get(name);
     const topic = existing && !existing.channel.ended ? existing : this.open(name);
     this.addStore(topic, this.store, this.connection.report);
     topic.takeOver(screen);
   }
-
+  /**
+   * watchUser guards the data of a hidden hook. Unlike a visible one, it can reappear in front of the next user, so
+   * a doubt is enough to drop it.
+   * @type {(login: import("./login/logins.js").Login | null, forget: () => void) => (() => void) | null}
+   */
   watchUser(login, forget) {
     const { connector, identity, userListeners } = this.connection;
     const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
     if (!isSameUser()) return null;
-
     const check = () => {
       if (!isSameUser()) forget();
     };
     const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
     return () => subscriptions.forEach((end) => end());
   }
-
+  /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
@@ -6429,11 +7251,11 @@ class Client {
         checkLoadOptions(`list "${name}"`, options, "the items");
         list.optionsChanged();
       },
-      watchUser: (forget) => this.watchUser(list.loginOfData, forget),
+      watchUser: (forget) => this.watchUser(list.loginOfData, forget)
     });
     return handleOfList(list);
   }
-
+  /** @type {(topics: api.Topics, options: api.QueryOptions, hook?: Hook) => api.SkeinQuery} */
   query(topics, options, hook) {
     const names = checkedTopics(topics);
     warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
@@ -6449,18 +7271,18 @@ class Client {
         query.updateSoon();
       },
       change: (changes) => query.change(changes),
-      watchUser: (forget) => this.watchUser(query.loginOfData, forget),
+      watchUser: (forget) => this.watchUser(query.loginOfData, forget)
     });
     return handleOfQuery(query);
   }
-
+  /** @type {(name: string) => SharedTopic} */
   open(name) {
     const { topics } = this;
     const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
     topics.set(name, topic);
     return topic;
   }
-
+  /** @returns {Promise<void>} */
   async close() {
     const { connection, store } = this;
     this.closed = true;
@@ -6468,8 +7290,7 @@ class Client {
     connection.disconnect();
     if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);
   }
-}
-
+};
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
   if (options.transport || options.heartbeatIntervalMs) {
@@ -6481,8 +7302,15 @@ function wireFor(url, options) {
 }
 
 // src/sse/stream-topic.js
-
-class StreamTopic {
+var StreamTopic = class {
+  /**
+   * @param {string} name
+   * @param {object} callbacks
+   * @param {(topic: string) => unknown} [callbacks.onLoad]
+   * @param {(event: StreamEvent) => unknown} [callbacks.onGap]
+   * @param {(error: unknown) => void} callbacks.onError
+   * @param {() => boolean} hasLostLogin a load would carry the credentials of another user
+   */
   constructor(name, { onLoad, onGap, onError }, hasLostLogin) {
     this.name = name;
     this.key = topicKey(name);
@@ -6490,54 +7318,53 @@ class StreamTopic {
     this.rejection = 0;
     const app = {
       onLoad: onLoad && (() => onLoad(name)),
-      onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })),
+      onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} }))
     };
     this.reader = new Reader(name, app, { report: onError, hasLostLogin });
   }
-
+  /** @type {(entries: Map<string, string>) => void} */
   continueAt(entries) {
     this.position = entries.get(this.key) ?? "";
     this.reader.continueAt(this.position);
     this.reader.placed = true;
   }
-
+  /**
+   * advance takes the position from a block of the stream. The event is set if it belongs to this topic.
+   * @type {(entries: Map<string, string> | null, event?: string) => void}
+   */
   advance(entries, event) {
     const { reader } = this;
     if (entries) this.position = entries.get(this.key) ?? "";
     reader.started ||= event === "skein:gap";
-    if (event === "skein:gap" || (event === "skein:joined" && !reader.placed)) reader.place(null, this.position);
+    if (event === "skein:gap" || event === "skein:joined" && !reader.placed) reader.place(null, this.position);
     else reader.receive({ position: this.position });
   }
-
+  /**
+   * forget drops the position of the previous user.
+   * @returns {void}
+   */
   forget() {
     this.position = "";
     this.reader.forget();
   }
-}
-
+};
 function entriesOf(id) {
   const entries = id.split(",").filter((entry) => entry.split(":").length === 3);
   return new Map(entries.map((entry) => [entry.split(":")[0], entry]));
 }
-
 function topicKey(topic) {
   let sum = -1;
   for (const byte of new TextEncoder().encode(topic)) {
     sum ^= byte;
-    for (let bit = 0; bit < 8; bit++) sum = (sum >>> 1) ^ (sum & 1 ? 0xedb88320 : 0);
+    for (let bit = 0; bit < 8; bit++) sum = sum >>> 1 ^ (sum & 1 ? 3988292384 : 0);
   }
   return (~sum >>> 0).toString(36);
 }
 
 // src/sse/stream.js
-
-// One request for server-sent events. It uses fetch, because EventSource hides the status, the
-// reason of a rejection and the heartbeats.
-
-const streamType = "text/event-stream";
-const streamHeartbeat = 15_000; // the interval of the edge
-const silenceLimit = 3 * streamHeartbeat;
-
+var streamType = "text/event-stream";
+var streamHeartbeat = 15e3;
+var silenceLimit = 3 * streamHeartbeat;
 async function readStream(url, options, signal, receive, onData) {
   const request = new AbortController();
   const abort = () => request.abort();
@@ -6552,7 +7379,10 @@ async function readStream(url, options, signal, receive, onData) {
   try {
     if (signal.aborted) return lostConnection();
     watch();
-    const cache = ("no-store");
+    const cache = (
+      /** @type {const} */
+      "no-store"
+    );
     const init = { headers: { accept: streamType }, cache, credentials: options.credentials, signal: request.signal };
     const response = await (options.fetch ?? fetch)(url, init);
     if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) {
@@ -6561,7 +7391,6 @@ async function readStream(url, options, signal, receive, onData) {
     for await (const fields of blocksOf(response.body, watch)) {
       if (signal.aborted) break;
       const event = fields.data ? JSON.parse(fields.data) : null;
-      // A backend can publish this name too. A stored message would end each stream that replays it.
       const stored = "id" in fields && !("retry" in fields);
       if (event?.event === "skein:disconnected" && !stored) return disconnection(event, fields);
       receive(event, fields);
@@ -6575,26 +7404,21 @@ async function readStream(url, options, signal, receive, onData) {
     abort();
   }
 }
-
-const lostConnection = (error) => ({ kind: "interrupted", topic: null, payload: { reason: "connection lost", error } });
-
+var lostConnection = (error) => ({ kind: "interrupted", topic: null, payload: { reason: "connection lost", error } });
 function disconnection({ topic, payload }, fields) {
-  // Planned moves and temporary refusals have the field retry.
   const temporary = "retry" in fields || payload.reason === "unavailable";
   return { kind: temporary ? "interrupted" : "dismissed", topic, payload };
 }
-
 async function refusalIn(response) {
   const { status, headers } = response;
-  const body = Object(await response.json().catch(() => null)); // a proxy has its own error page
+  const body = Object(await response.json().catch(() => null));
   const temporary = status >= 500 || status === 429 || status === 408;
   const reason = String(body.reason ?? (status === 200 ? "the response is no stream" : `status ${status}`));
-  const wait = body.retry_after_ms ?? 1000 * Number(headers.get("retry-after"));
-  const topic = status === 400 ? null : body.topic ?? null; // with too many topics, the named one is not at fault
-  const payload = { reason, status, ...(wait > 0 && { retry_after_ms: wait }) };
+  const wait = body.retry_after_ms ?? 1e3 * Number(headers.get("retry-after"));
+  const topic = status === 400 ? null : body.topic ?? null;
+  const payload = { reason, status, ...wait > 0 && { retry_after_ms: wait } };
   return { kind: temporary ? "interrupted" : "rejected", topic, payload };
 }
-
 async function* blocksOf(body, onData) {
   const [reader, decoder] = [body.getReader(), new TextDecoder()];
   let fields = {};
@@ -6615,11 +7439,9 @@ async function* blocksOf(body, onData) {
 }
 
 // src/sse/follow.js
-
-export function follow(url, getToken, listeners, options = {}) {
+function follow(url, getToken, listeners, options = {}) {
   const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
-  // The caller has its result before any of its functions is called.
-  void Promise.resolve().then(() => (follower.closed ? undefined : follower.connector.start()));
+  void Promise.resolve().then(() => follower.closed ? void 0 : follower.connector.start());
   return {
     get cursor() {
       return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
@@ -6631,11 +7453,16 @@ export function follow(url, getToken, listeners, options = {}) {
       return follower.topics.find(({ reader }) => reader.loadError !== null)?.reader.loadError ?? null;
     },
     refresh: () => follower.refresh(),
-    close: () => follower.close(),
+    close: () => follower.close()
   };
 }
-
-class Follower {
+var Follower = class {
+  /**
+   * @param {FollowArguments[0]} url
+   * @param {FollowArguments[1]} getToken
+   * @param {FollowArguments[2]} listeners
+   * @param {api.FollowOptions} options
+   */
   constructor(url, getToken, listeners, options) {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
@@ -6654,7 +7481,7 @@ class Follower {
     this.tokenHasWorked = false;
     this.seemsOpen = false;
     this.pace = new TokenPace();
-    this.user = undefined;
+    this.user = void 0;
     const expected = "expectedUser" in options ? checkedUser("follow", options.expectedUser) : null;
     this.fallbackCheck = expected === null ? null : new FallbackUserCheck(expected);
     if (this.fallbackCheck) query.set("_skein_user", this.fallbackCheck.expected);
@@ -6668,17 +7495,17 @@ class Follower {
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
   }
-
+  /** @type {(since: string | null) => void} */
   continueAt(since) {
     if (!since) return;
     const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
     const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
     for (const topic of this.topics) topic.continueAt(entries);
   }
-
+  /** @type {(getToken: api.GetToken) => Token} */
   tokenOf(getToken) {
     const { report, options: { credentials } } = this;
-    const onRequest = () => (this.tokenHasWorked = false);
+    const onRequest = () => this.tokenHasWorked = false;
     const onLoggedOut = (status) => {
       this.suspend();
       this.hasLostLogin = true;
@@ -6687,7 +7514,7 @@ class Follower {
     const options = { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => usualTimeLimit };
     return new Token(new TokenSource(getToken, options));
   }
-
+  /** @returns {true | Promise<boolean>} */
   prepare() {
     return this.token?.prepare().then((ready) => {
       const mustTell = this.seemsOpen && !ready && !this.hasLostLogin;
@@ -6696,35 +7523,41 @@ class Follower {
       return ready;
     }) ?? true;
   }
-
+  /** @returns {Promise<void>} */
   async dial() {
-    const user = this.fallbackCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
-    if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
+    const user = this.fallbackCheck ? void 0 : hintsOf(this.token?.text ?? "").subject;
+    if (this.user !== void 0 && user !== this.user) for (const topic of this.topics) topic.forget();
     this.user = user;
     const connection = new AbortController();
     this.connection = connection;
     const pause = await this.read(connection);
     if (connection === this.connection && this.connector.busy) this.connector.wait(pause);
   }
-
+  /** @returns {void} */
   redial() {
     void this.connector.attempt();
   }
-
+  /** @type {(failures: number) => number} */
   pauseAfter(failures) {
     return backoff.rejoinAfterMs(failures);
   }
-
+  /**
+   * A stream cannot send a heartbeat, so probe replaces it if it may be dead.
+   * @type {(networkChanged: boolean) => void}
+   */
   probe(networkChanged) {
     this.token?.source.timeLimit.shorten();
     if (networkChanged || now() - this.lastDataAt > streamHeartbeat + usualTimeLimit) this.connection.abort();
   }
-
+  /** @returns {void} */
   suspend() {
-    this.token?.forget(); // the user may log out on another page
+    this.token?.forget();
     this.connection.abort();
   }
-
+  /**
+   * read runs one request, and returns the pause after its end.
+   * @type {(connection: AbortController) => Promise<number>}
+   */
   async read(connection) {
     if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
     const topics = this.topics.filter(({ rejection }) => !rejection);
@@ -6733,23 +7566,21 @@ class Follower {
     let [open, renewing, isAnotherUser] = [false, false, false];
     const url = this.urlOf(topics, idOf(topics));
     const ending = await readStream(url, this.options, connection.signal, (event, fields) => {
-      const namesUser = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
-      const told = namesUser && this.fallbackCheck !== null;
+      const namesUser2 = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
+      const told = namesUser2 && this.fallbackCheck !== null;
       if (told) this.fallbackCheck?.confirm(used ?? "");
       isAnotherUser = !open && !told && !this.allows(used ?? "");
       if (isAnotherUser) return connection.abort();
-      // If the token has expired in the handshake, the edge may have admitted the stream without a user.
-      const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
-      const checkLogin = namesUser && Object(event.payload).check_login === true;
+      const expired = event?.event === "skein:token_expired" || !open && wasValid && Boolean(token?.expired);
+      const checkLogin = namesUser2 && Object(event.payload).check_login === true;
       if (!open) this.opened(connection, { checkLogin });
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       if (!told && !checkLogin) this.receive(topics, event, fields);
-    }, () => (this.lastDataAt = now()));
+    }, () => this.lastDataAt = now());
     if (isAnotherUser) {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     }
-    // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
     const isLost = ending.payload.reason === "connection lost";
     if (open && isLost && token?.text === used) token?.recheckLoginLater();
     if (open && !isLost && ending.kind === "interrupted") token?.moved();
@@ -6758,7 +7589,7 @@ class Follower {
     connection.abort();
     if (ending.kind === "rejected") this.fallbackCheck?.refused(ending.payload.reason);
     if (ending.kind === "rejected") return this.rejected(topics, ending);
-    if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
+    if (ending.kind === "dismissed" && ending.topic === null) token?.forget();
     else if (ending.kind === "dismissed") this.renewAfter(ending.payload.reason);
     connector.retryAfter.refused(ending.payload);
     const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
@@ -6768,17 +7599,23 @@ class Follower {
     }
     return backoff.reconnectAfterMs(connector.failures);
   }
-
+  /**
+   * allows judges the token of a stream whose edge has not named its user.
+   * @type {(token: string) => boolean}
+   */
   allows(token) {
     this.fallbackCheck?.warn(this.report);
     return this.fallbackCheck?.allows(token) ?? true;
   }
-
+  /**
+   * renewAfter asks for a new token before the next request.
+   * @type {(reason: unknown) => void}
+   */
   renewAfter(reason) {
     this.token?.renewBeforeNextUse();
     if (reason === "token expired") this.token?.expire();
   }
-
+  /** @type {(topics: StreamTopic[], id: string) => string} */
   urlOf(topics, id) {
     const url = new URL(this.url);
     for (const { name } of topics) url.searchParams.append("topic", name);
@@ -6787,7 +7624,7 @@ class Follower {
     for (const [name, value] of Object.entries(this.token?.moveParams() ?? {})) url.searchParams.set(name, value);
     return url.href;
   }
-
+  /** @type {(connection: AbortController, advice: { checkLogin: boolean }) => void} */
   opened(connection, advice) {
     this.hasLostLogin = false;
     this.connector.enter("open");
@@ -6797,12 +7634,12 @@ class Follower {
     if (this.token?.loginNeedsCheck) void this.confirmLogin(connection, this.token);
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
-
+  /** @type {(topics: StreamTopic[], event: api.StreamEvent | null, fields: Record<string, string>) => void} */
   receive(topics, event, fields) {
     const entries = fields.id ? entriesOf(fields.id) : null;
     const topic = topics.find(({ name }) => name === event?.topic);
     const before = topic?.reader.cursor ?? null;
-    for (const each of topics) each.advance(entries, each === topic ? event?.event : undefined);
+    for (const each of topics) each.advance(entries, each === topic ? event?.event : void 0);
     if (!event || event.event === "skein:gap") return;
     this.emit(event, fields.event, () => event.event.startsWith("skein:") || topic?.reader.failed(before));
     if (event.event !== "skein:closed" || !topic) return;
@@ -6811,11 +7648,14 @@ class Follower {
     if (this.topics.length === 0) this.close();
     if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
   }
-
+  /**
+   * rejected handles the rejection of a stream or a topic, and returns the pause before the next request.
+   * @type {(topics: StreamTopic[], ending: Ending) => number}
+   */
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
     this.hasLostLogin ||= reason === anotherUser;
-    if (isAboutRights(status) && this.tokenHasWorked) { // a new token may be all that is needed
+    if (isAboutRights(status) && this.tokenHasWorked) {
       this.renewAfter(reason);
       return 0;
     }
@@ -6829,65 +7669,80 @@ class Follower {
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
   }
-
+  /** @type {(topic: string | null, payload: Ending["payload"]) => void} */
   tellRejection(topic, payload) {
     if (this.emit({ topic, event: "skein:rejected", payload })) return;
     const subject = topic === null ? "the stream" : `topic "${topic}"`;
     this.report(new Error(`follow: ${subject} was rejected: ${payload.reason}`, { cause: payload }));
   }
-
+  /**
+   * takeTurns lets the next rejected topic try, after all were rejected.
+   * @type {(last: StreamTopic, status: number) => void}
+   */
   takeTurns(last, status) {
     last.rejection = status;
     this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
   }
-
+  /**
+   * tryRejected tries one rejected topic at a time, and reconnects if it is allowed.
+   * @type {(connection: AbortController) => Promise<void>}
+   */
   async tryRejected(connection) {
     const { signal } = connection;
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
       const waiting = this.topics.filter(({ rejection }) => rejection);
       const topic = waiting[tries % waiting.length];
       if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.renewBeforeNextUse();
-      if (!(await this.prepare())) continue;
+      if (!await this.prepare()) continue;
       const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
-        this.includeAll(); // they may have had the same cause
+        this.includeAll();
         connection.abort();
       });
       wait = retryTime(payload);
     }
   }
-
+  /**
+   * renew reconnects with a new token. The stream continues until there is one.
+   * @type {(connection: AbortController, used?: string) => Promise<void>}
+   */
   async renew(connection, used) {
     const { token } = this;
     if (!token) return;
     if (token.text === used) token.expire();
     for (let tries = 1; !connection.signal.aborted; tries++) {
-      if ((await token.prepare()) && token.text !== used) return connection.abort();
-      if (token.text === used) token.expire(); // the backend has returned the same token
+      if (await token.prepare() && token.text !== used) return connection.abort();
+      if (token.text === used) token.expire();
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
   }
-
+  /**
+   * confirmLogin requests a token until the backend responds. It reconnects if the user or the rights have changed.
+   * @type {(connection: AbortController, token: Token) => Promise<void>}
+   */
   async confirmLogin(connection, token) {
     const used = token.text;
-    for (let tries = 1; !(await token.renew()); tries++) {
-      if (!(await sleep(backoff.rejoinAfterMs(tries), connection.signal))) return;
+    for (let tries = 1; !await token.renew(); tries++) {
+      if (!await sleep(backoff.rejoinAfterMs(tries), connection.signal)) return;
     }
     if (hintsOf(token.text).fingerprint !== hintsOf(used).fingerprint) connection.abort();
   }
-
+  /** @returns {Promise<boolean>} */
   async refresh() {
     const { token } = this;
-    await token?.renewal; // it may have begun before the change that the caller knows of
-    if (this.closed || (token && !(await token.renew()))) return false;
+    await token?.renewal;
+    if (this.closed || token && !await token.renew()) return false;
     this.includeAll();
     this.connection.abort();
     return true;
   }
-
+  /** @returns {void} */
   includeAll() {
     for (const topic of this.topics) topic.rejection = 0;
   }
-
+  /**
+   * emit calls the listener of an event, and reports whether there is one.
+   * @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean}
+   */
   emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
     const found = names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name));
@@ -6900,7 +7755,7 @@ class Follower {
     if (!this.closed) callListener(fail, () => listener(event));
     return true;
   }
-
+  /** @returns {void} */
   close() {
     this.closed = true;
     this.connector.stop();
@@ -6908,24 +7763,19 @@ class Follower {
     this.connection.abort();
     for (const topic of this.topics) topic.reader.finish();
   }
-}
-
+};
 function absoluteURL(url) {
   try {
     return new URL(url, globalThis.document?.baseURI ?? globalThis.location?.href);
   } catch {
-    // The platform's error quotes the URL, which can have a token.
     throw new TypeError("follow: the URL is invalid; outside a page, it must begin with http:// or https://");
   }
 }
-
-const isAboutRights = (status) => status === 401 || status === 403;
-
+var isAboutRights = (status) => status === 401 || status === 403;
 function idOf(topics) {
   const positions = topics.map(({ position }) => position).filter(Boolean);
   return positions.join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
 }
-
 function sleep(milliseconds, signal) {
   return new Promise((resolve) => {
     const end = () => {
@@ -6939,11 +7789,7 @@ function sleep(milliseconds, signal) {
 }
 
 // src/index.js
-
-// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient
-// has.
-
-export function resume(channel, options = {}) {
+function resume(channel, options = {}) {
   const { since = null, onLoad, onGap, onError } = options;
   warnOfUnknown("resume", options);
   if (channel.joinedOnce) {
@@ -6951,14 +7797,14 @@ export function resume(channel, options = {}) {
   }
   const wire = adoptChannel(channel);
   const { state } = wire;
-  const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) }; // they get no signal
+  const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) };
   const reader = new Reader(channel.topic, app, {
     report: reporter(onError),
     stored: true,
-    onProgress: () => state.store?.saveCursor(),
+    onProgress: () => state.store?.saveCursor()
   });
   wire.reader = reader;
-  state.readers = new Set([reader]);
+  state.readers = /* @__PURE__ */ new Set([reader]);
   state.cursor = new Cursor(state, since);
   if (onError) state.reporterOf = () => reader.report;
   return {
@@ -6970,11 +7816,10 @@ export function resume(channel, options = {}) {
     },
     get loadError() {
       return reader.loadError;
-    },
+    }
   };
 }
-
-export function send(channel, event, payload, options = {}) {
+function send(channel, event, payload, options = {}) {
   const { key = randomKey(), signal } = options;
   warnOfUnknown("send", options);
   return new Promise((resolve, reject) => {
@@ -6984,8 +7829,7 @@ export function send(channel, event, payload, options = {}) {
     outbox.add(message, signal);
   });
 }
-
-export function persist(channel, store, options = {}) {
+function persist(channel, store, options = {}) {
   const { cursor, prefix, onRestore, onError } = options;
   warnOfUnknown("persist", options);
   if (channel.joinedOnce) {
@@ -6999,15 +7843,24 @@ export function persist(channel, store, options = {}) {
   if (onError) state.reporterOf = () => report;
   if (onRestore) state.outbox.watch(onRestore, report, { queued: false });
 }
-
-export function authenticate(socket, getToken, options = {}) {
+function authenticate(socket, getToken, options = {}) {
   const { param, onError } = options;
   warnOfUnknown("authenticate", options);
   const { identity } = adoptSocket(socket).connection;
   const tokens = identity.useTokens(getToken, { caller: "authenticate", param, report: reporter(onError) });
   return { refresh: () => tokens.refresh() };
 }
-
-export function identify(socket, getUser) {
+function identify(socket, getUser) {
   adoptSocket(socket).connection.identity.useNames(getUser);
 }
+export {
+  SendError,
+  SkeinClient,
+  authenticate,
+  backoff,
+  follow,
+  identify,
+  persist,
+  resume,
+  send
+};

@@ -24,7 +24,7 @@ const faults = {
     scenario: "a failed request is repeated", complaint: /must repeat a failed request/,
   },
   "the client connects and joins although its token has expired": {
-    replace: ["(await renewed) || !this.expired;", "(await renewed) || Boolean((this.expires = Infinity));"],
+    replace: ["await renewed || !this.expired;", "await renewed || Boolean((this.expires = Infinity));"],
     scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
   },
   "a connection whose token has expired in the handshake is used": {
