@@ -95,6 +95,12 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_EDGE_COUNT=0 scale", true, "at least one edge", blue},
 		{"SKEIN_EDGE_COUNT=2 SKEIN_LOG_LEVEL=loud scale --add green", true, "is not debug", blue},
 		{"SKEIN_EDGE_TAG=v2 scale --build --add green", false, "group green: 1", both},
+		{"SKEIN_GROUP=green SKEIN_EDGE_COUNT=2 scale", true, "skein-edge:v2.*\n.*Set SKEIN_EDGE_TAG", both},
+		{"SKEIN_ROUTER_COUNT=2 SKEIN_ROUTER_TAG=v2 scale", true, "Set SKEIN_ROUTER_TAG", both},
+		{
+			`printf 'FROM skein-edge:local\nLABEL built=again' | docker build -t skein-edge:v2 -
+			SKEIN_GROUP=green SKEIN_EDGE_TAG=v2 SKEIN_EDGE_COUNT=2 scale`, true, "built or pulled again", both,
+		},
 		{"SKEIN_EDGE_COUNT=2 scale", false, "started .* in the group blue", "2 blue local 1 green v2"},
 		{"scale", false, "removing .* in the group blue", both},
 		{"SKEIN_GROUP= scale", true, "running groups are: blue green", both},
