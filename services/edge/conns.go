@@ -2,6 +2,7 @@ package edge
 
 import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -19,6 +20,7 @@ func (c conn) session() *session.Session {
 func (c conn) Info() transport.Info {
 	i, s := c.Conn.Info(), c.session()
 	i.NoPending = i.NoPending && s != nil && s.NoPending()
+	i.AlwaysReturns = s != nil && admit.AlwaysReturns(s)
 	return i
 }
 

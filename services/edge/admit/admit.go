@@ -102,7 +102,7 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 	g.counts.add(v.outcome)
 	switch {
 	case v.outcome == admitted:
-		client.Admission = g.admission(r)
+		client.Admission = g.admission(r, identifies)
 		g.deps.Refusals.admitted(r.Remote.Addr())
 		if g.deps.Log.Enabled(ctx, slog.LevelDebug) {
 			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", client.SocketUser()))

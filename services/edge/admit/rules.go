@@ -37,7 +37,7 @@ func (g *Authorizer) NewRules(c Config, supabase *Supabase) (*Rules, error) {
 // Call it before the first request.
 func (g *Authorizer) Follow(rules live.Value[Rules]) { g.rules = rules }
 
-// admission is what later rules need to know about an admitted request. Most clients have the same,
+// admission is what later rules and moves need to know about an admitted request. Most clients have the same,
 // so they share its memory.
 type admission struct {
 	origin, scheme, host string // empty without the header Origin
@@ -45,6 +45,8 @@ type admission struct {
 	apiKey               string // of a Supabase client
 
 	byHandler, originByHandler bool
+
+	alwaysReturns bool
 }
 
 // Limits of the texts in an admission, in bytes. No longer one is allowed by a list.
@@ -54,7 +56,7 @@ const (
 )
 
 // admission returns the value for [session.Client.Admission].
-func (r *Rules) admission(req *handshake.Request) any {
+func (r *Rules) admission(req *handshake.Request, identifies bool) any {
 	bounded := func(text string, limit int) string {
 		if len(text) > limit {
 			return ""
@@ -67,6 +69,7 @@ func (r *Rules) admission(req *handshake.Request) any {
 		a.scheme, a.host = req.URL.Scheme, bounded(req.URL.Host, maxOrigin)
 	}
 	a.apiKey = bounded(apiKeyOf(req), maxAPIKey)
+	a.alwaysReturns = alwaysReturns(req, identifies)
 	return unique.Make(a)
 }
 

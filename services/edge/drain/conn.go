@@ -20,21 +20,23 @@ type Conn interface {
 	Move(reason string) bool
 }
 
-// idle is the time without messages after which a client may be a hidden tab. phoenix.js
-// sends a heartbeat every 30 s.
+// idle is the time without messages after which a client has missed a heartbeat. phoenix.js
+// sends one every 30 s, unless the browser delays it in a hidden tab.
 const idle = 35 * time.Second
 
-// rank returns the order in which connections are closed. Sockets are first, because they
-// reconnect within a round trip. Hidden tabs are last, because phoenix.js does not
-// reconnect before the tab is visible again.
+// rank returns the order in which connections are closed. Any client that is not known to return
+// may be a hidden tab, in which phoenix.js does not reconnect. Among these, sockets are first,
+// because they reconnect within a round trip, and silent ones are last.
 func rank(i transport.Info) int {
 	switch {
-	case i.IdleTime > idle:
-		return 2
-	case traits.Of(i.Transport).SlowToReturn:
-		return 1
-	default:
+	case i.AlwaysReturns:
 		return 0
+	case i.IdleTime > idle:
+		return 3
+	case traits.Of(i.Transport).SlowToReturn:
+		return 2
+	default:
+		return 1
 	}
 }
 

@@ -22,6 +22,7 @@ type conn struct {
 
 	mu           sync.Mutex // guards the fields below
 	busy         bool
+	returns      bool
 	lastMsg      time.Time
 	closed       time.Time // zero while it is open
 	reason       string
@@ -38,6 +39,7 @@ func (c *conn) Info() transport.Info {
 	}
 	return transport.Info{
 		ID: c.id, Transport: over, Closing: closing, NoPending: !closing && !c.busy, Age: now.Sub(c.born), IdleTime: now.Sub(c.lastMsg),
+		AlwaysReturns: c.returns,
 	}
 }
 

@@ -110,6 +110,25 @@ func TestOrderOfMoves(t *testing.T) {
 	})
 }
 
+func TestClientsThatAlwaysReturnSpareOlderOnes(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, e *edge) {
+		conns := e.add(6)
+		conns[3].set(func(c *conn) { c.returns = true })
+		conns[5].set(func(c *conn) { c.returns = true })
+
+		e.hint(3, 2)
+		advance(10 * time.Second)
+
+		var order []uint64
+		for _, c := range e.ends() {
+			order = append(order, c.id)
+		}
+		if want := []uint64{4, 6, 1}; !slices.Equal(order, want) {
+			t.Errorf("moved %d, want %d", order, want)
+		}
+	})
+}
+
 func TestOldConnectionsAreClosed(t *testing.T) {
 	inBubble(t, Config{MaxLifetime: time.Hour}, func(t *testing.T, e *edge) {
 		const n = 2000

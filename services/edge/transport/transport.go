@@ -73,6 +73,9 @@ type Info struct {
 	Age       time.Duration
 	IdleTime  time.Duration // time since the last frame of the client; over long-poll, since the last poll ended
 	Queued    int           // bytes in the send queue
+
+	// AlwaysReturns is true if the client is known to reconnect after a move, unlike a hidden tab of phoenix.js.
+	AlwaysReturns bool
 }
 
 // Handler receives the messages of one client. Only one goroutine at a time calls its
