@@ -34,6 +34,8 @@ data:
     	maxconn "${MAXCONN}"        # each client needs two descriptors: ulimit -n must be more than twice this
     .endif
     	hard-stop-after 1h          # time that the old worker keeps its connections after a reload
+    	max-spread-checks 1ms       # reads all weights at the start, instead of one by one within a second
+    	set-var proc.started date(0,ms)
     	h2-workaround-bogus-websocket-clients   # with HTTP/2, each WebSocket still has its own connection
     	tune.bufsize 36864          # max-header-size of the edges (32 KiB), and room to add headers
     
@@ -56,7 +58,7 @@ data:
     
     	# If an edge is unreachable or stops, HAProxy tries another one, so that no client is
     	# rejected.
-    	retries 5                   # in the first second after a start, stopped servers count as up
+    	retries 5                   # a stopped edge counts as up until its checks have failed
     	option redispatch 1
     	retry-on conn-failure empty-response 503
     
@@ -64,6 +66,14 @@ data:
     	bind "${LISTEN}"
     	# Without HTTP/2, a browser can have only six streams of server-sent events in all its tabs.
     	# bind :443 ssl crt /etc/haproxy/certs/ alpn h2,http/1.1
+    
+    	# With EDGES, the first checks come before the addresses are known. Clients wait for the second
+    	# ones, because until then even an edge that waits for a rollout has the full weight.
+    .if defined(EDGES)
+    	acl starting date(0,ms),sub(proc.started) -m int 0:2000
+    	tcp-request inspect-delay 1200ms
+    	tcp-request content accept if !starting || WAIT_END
+    .endif
     
     	# Only a trusted proxy can report the address and the scheme of a client.
     .if strneq("${TRUSTED_PROXIES}","")
@@ -181,7 +191,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "af34c070ce197b4c"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "b3b0449a6cf3ff12"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
