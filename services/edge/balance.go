@@ -22,8 +22,25 @@ func (e *Edge) handleReportResponse(from string, r *meshv1.ReportResponse) {
 	if r.GetPolled() {
 		e.discovered.Store(&now)
 	}
+	e.followHints()
+}
+
+// followHints starts or ends the drain and the moves that the latest hints and overrides want.
+func (e *Edge) followHints() {
 	e.drain.Set(drain.Order, e.hints.Drained())
 	e.drain.Wake()
+}
+
+// relayedOverrides implements [uplink.Overrides].
+type relayedOverrides struct{ edge *Edge }
+
+// Overrides implements [uplink.Overrides].
+func (r relayedOverrides) Overrides() *fleetv1.Overrides { return r.edge.hints.Overrides() }
+
+// Learn implements [uplink.Overrides].
+func (r relayedOverrides) Learn(o *fleetv1.Overrides, now time.Time) {
+	r.edge.hints.Learn(o, now)
+	r.edge.followHints()
 }
 
 // moveTarget returns how many connections hints want to move in total, and the rate.

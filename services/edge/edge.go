@@ -249,6 +249,8 @@ func (e *Edge) newParts() error {
 		Limits: e.rejected, Probe: e.deps.Probe, Resolve: e.deps.Resolve, FailureTimeout: e.timeout, Pauses: tel.Pauses,
 		Behind: func() bool { return e.clients.sockets.Behind() },
 		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
+
+		Overrides: relayedOverrides{e},
 	})
 	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces())
 	e.conflict = &monitor.Conflict{Edge: cfg.ID, Current: e.uplink.Conflict, Held: e.clients.closeUnready, Log: tel.Log}

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -52,6 +53,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 // use puts settings into effect, and adjusts the state that depends on them.
 func (e *Edge) use(s *settings) {
 	e.settings.Store(s)
+	e.hints.SetGroup(s.Group, time.Now())
 	e.node.Share("topics with a history", s.names.HistoryTopics())
 	e.node.Share("supabase", strconv.FormatBool(s.Supabase))
 	for _, m := range s.mounts {

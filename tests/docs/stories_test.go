@@ -36,7 +36,7 @@ var stories = []story{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario roll --edges 6"},
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario roll-in-place"},
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario kill"},
-		{"docs/rebalancing.md", "skein rebalance simulate --scenario blue-green"},
+		{"docs/blue-green.md", "skein rebalance simulate --scenario blue-green"},
 		{"docs/rebalancing.md", "skein rebalance simulate --clients 50000"},
 	}, pasteAll},
 }

@@ -10,7 +10,8 @@
 //
 // # No planner
 //
-// Without a valid hint, the edge publishes the normal weight and moves no connections.
+// Without a valid hint, and while rebalancing is paused, the edge moves no connections. It
+// publishes the normal weight, or the lowest one if its group waits for a rollout.
 //
 // The package does no I/O, and the caller passes the time.
 package hints
@@ -22,6 +23,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -58,6 +60,7 @@ type Hints struct {
 
 	// mu guards the fields below.
 	mu        sync.Mutex
+	group     string
 	given     map[string]lease // by id of the instance
 	overrides *fleetv1.Overrides
 	advice    Advice // result of the last call of follow
@@ -83,15 +86,33 @@ func (h *Hints) Take(from string, r *meshv1.ReportResponse, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.expire(now)
-	if later(r.GetOverrides(), h.overrides) {
-		h.overrides = r.GetOverrides()
-	}
+	h.overrides = choice.Later(h.overrides, r.GetOverrides())
 	if hint := r.GetHint(); hint != nil && from != "" {
 		lasts := min(cmp.Or(time.Duration(r.GetLeaseMs())*time.Millisecond, defaultLease), maxLease)
 		h.given[from] = lease{hint, now.Add(lasts)}
 	} else {
 		delete(h.given, from)
 	}
+	h.follow(now)
+}
+
+// Learn processes overrides that another edge has passed on. o is not changed.
+func (h *Hints) Learn(o *fleetv1.Overrides, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	h.expire(now)
+	h.overrides = choice.Later(h.overrides, o)
+	h.follow(now)
+}
+
+// SetGroup sets the group of the edge.
+func (h *Hints) SetGroup(group string, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	h.expire(now)
+	h.group = group
 	h.follow(now)
 }
 
@@ -161,6 +182,8 @@ func (h *Hints) follow(now time.Time) {
 	if hint != nil && !h.overrides.GetPaused() {
 		next.Weight = min(max(hint.GetWeight(), MinWeight), MaxWeight)
 		next.MovedUntil, next.Rate = hint.GetMovedUntil(), rate(hint.GetRate())
+	} else if choice.Waits(h.overrides, h.group) {
+		next.Weight = MinWeight // if the chosen group fails, equal weights still bring all clients here
 	}
 	if next.Weight != h.advice.Weight && now.After(next.Since) {
 		next.Since = now
@@ -174,12 +197,4 @@ func rate(r float64) float64 {
 		return 0
 	}
 	return min(r, maxRate)
-}
-
-// later reports whether o is newer than the other overrides. Nil is the oldest.
-func later(o, than *fleetv1.Overrides) bool {
-	if o == nil || than == nil {
-		return o != nil
-	}
-	return cmp.Or(cmp.Compare(o.GetSeq(), than.GetSeq()), cmp.Compare(o.GetInstance(), than.GetInstance())) > 0
 }

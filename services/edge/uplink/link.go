@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -125,13 +126,14 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	watch := l.uplink.deps.Watchdog.Add("delivers broadcasts")
 	defer l.uplink.deps.Watchdog.Remove(watch)
 
+	newOverrides := choice.Changes(l.uplink.overrides)
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)},
 		Queue: stream.out,
 		Size:  func(it item) int { return it.size },
 		Pack:  stream.pack,
 		Heartbeat: func() *meshv1.AttachRequest {
-			return &meshv1.AttachRequest{Heartbeat: true, Received: stream.received.Load()}
+			return &meshv1.AttachRequest{Heartbeat: true, Received: stream.received.Load(), Overrides: newOverrides()}
 		},
 		Handle: func(m *meshv1.AttachResponse) error {
 			watch.Begin()
@@ -168,7 +170,7 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		r.stream.heartbeats.Add(1)
 	}
 
-	// The restriction precedes the view, so that the guard knows a rule before the edge can become ready.
+	// The restriction and the overrides precede the view, so that the edge knows them before it can become ready.
 	if hello := m.GetHello(); hello != nil {
 		if err := r.greet(hello); err != nil {
 			return err
@@ -176,6 +178,9 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	}
 	if restriction := m.GetRestriction(); restriction != nil {
 		c.handleRestriction(r.stream, restriction.GetRule(), &r.fx)
+	}
+	if o := m.GetOverrides(); o != nil && u.deps.Overrides != nil {
+		u.deps.Overrides.Learn(o, time.Now())
 	}
 	if v := m.GetView(); v != nil {
 		if r.stream.view == nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/latency"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -75,6 +76,16 @@ type Deps struct {
 
 	FailureTimeout *failure.Timeout // nil for the default
 	Pauses         *proc.Pauses     // learns the effects of a pause; may be nil
+
+	Overrides Overrides // may be nil
+}
+
+// Overrides stores the decisions of operators, which edges pass to each other through the routers.
+type Overrides interface {
+	// Overrides returns the latest ones, or nil.
+	Overrides() *fleetv1.Overrides
+	// Learn receives those of a router.
+	Learn(o *fleetv1.Overrides, now time.Time)
 }
 
 // Local receives the results of an uplink. Its methods must not block.
@@ -249,6 +260,14 @@ func (u *Uplink) apply(fx *effects, local Local) {
 	fx.confirmed = fx.confirmed[:0]
 	fx.lost = nil
 	fx.whyLost = nil
+}
+
+// overrides returns what the edge knows of the operators' decisions, or nil.
+func (u *Uplink) overrides() *fleetv1.Overrides {
+	if u.deps.Overrides == nil {
+		return nil
+	}
+	return u.deps.Overrides.Overrides()
 }
 
 // hello returns the first message to a router. router is "" for a bootstrap stream.

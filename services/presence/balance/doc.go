@@ -16,6 +16,7 @@
 //	gate.go       finds the reasons to wait with moves
 //	edge_load.go  lowers the share of edges that need more CPU or memory
 //	plan_run.go   starts, ends and records rebalance runs
+//	absence.go    counts the clients of recent runs that did not reconnect
 //	planner.go    combines the results into hints for the edges
 //
 // # Minimum number of moves

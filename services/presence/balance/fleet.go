@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -69,16 +70,15 @@ type fleet struct {
 	pools   []*pool
 	rollout *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
 	paused  bool
-	gone    string // group whose absence has ended the last rollout, or ""
+
+	overrides     *fleetv1.Overrides
+	choice        *fleetv1.Choice // of the group that gets the new clients; may be empty
+	chosenUnheard bool            // see [Sample.ChosenUnheard]
 }
 
 // rollingFor is the time after the start of an edge during which a pool with several
 // releases counts as a rolling restart to the release of this edge.
 const rollingFor = 10 * time.Minute
-
-// idleShare is the share of the largest group below which a group does not serve clients.
-// Such a group waits for a rollout.
-const idleShare = 0.05
 
 // maxCount limits reported numbers, so that sums do not overflow.
 const maxCount = 1 << 31
@@ -86,7 +86,7 @@ const maxCount = 1 << 31
 // newFleet prepares a sample. factor returns the factor for the share of an edge.
 func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 	f := &fleet{at: s.At, paused: s.Overrides.GetPaused(), rollout: s.Overrides.GetRollout()}
-	f.gone = s.Overrides.GetEndedRollout().GetGone()
+	f.overrides, f.choice, f.chosenUnheard = s.Overrides, choice.Of(s.Overrides), s.ChosenUnheard
 	for _, e := range s.Edges {
 		n := &node{
 			Edge: e, count: int(min(e.GetConnections(), maxCount)),
@@ -152,29 +152,33 @@ func (f *fleet) findPools() {
 	for _, p := range f.pools {
 		highest = max(highest, p.count)
 	}
-	for _, p := range f.pools {
-		unused := float64(p.count) < idleShare*float64(highest) || highest == 0 && f.hasReturned(p)
-		if len(f.pools) > 1 && unused {
+	for group, p := range pools {
+		if f.rests(group, p.count, highest) {
 			p.idle()
 		}
 	}
 	if f.rollout != nil {
-		pools[f.rollout.GetTo()].handOver(f.rollout)
+		pools[f.rollout.GetTo()].handOver(f.rollout, choice.Waits(f.overrides, f.rollout.GetFrom()))
 	}
 	for _, p := range f.pools {
 		p.roll()
 	}
 }
 
-// hasReturned reports whether a pool is the group that had gone, and has started again beside older
-// edges. In a fleet without clients, nothing else shows that it waits for a rollout.
-func (f *fleet) hasReturned(p *pool) bool {
-	if f.gone == "" || p.nodes[0].GetGroup() != f.gone {
+// rests reports whether the pool of a group should get no new clients. Only outside of a deployment does that depend on
+// its clients, compared with those of the largest pool.
+func (f *fleet) rests(group string, clients, largest int) bool {
+	switch {
+	case group != "" && group == f.choice.GetChosen():
 		return false
+	case group != "" && group == f.choice.GetWaiting():
+		chosenServes := slices.ContainsFunc(f.nodes, func(n *node) bool {
+			return n.serving && choice.Includes(f.choice.GetChosen(), n.GetGroup())
+		})
+		return choice.Waits(f.overrides, group) && (chosenServes || f.chosenUnheard)
+	default:
+		return choice.Unused(clients, largest)
 	}
-
-	oldest := slices.MaxFunc(f.serving(), func(a, b *node) int { return cmp.Compare(a.GetUptimeMs(), b.GetUptimeMs()) })
-	return oldest.GetGroup() != f.gone
 }
 
 // idle stops moves of a pool, and lowers its weights to the minimum.
@@ -185,17 +189,21 @@ func (p *pool) idle() {
 }
 
 // handOver moves all connections from one group to the other. If the rollout is paused,
-// both groups keep their connections.
-func (p *pool) handOver(r *fleetv1.Rollout) {
+// both groups keep their connections, and get new ones in the same proportion unless the source waits.
+func (p *pool) handOver(r *fleetv1.Rollout, sourceWaits bool) {
 	p.handing, p.from = true, r.GetFrom()
 	highest := 1
 	for _, n := range p.nodes {
 		highest = max(highest, n.count)
 	}
 	for _, n := range p.nodes {
+		if r.GetPaused() {
+			n.gives, n.takes = false, false
+		}
+
 		switch {
-		case r.GetPaused():
-			n.share, n.gives, n.takes = ceiling*float64(n.count)/float64(highest), false, false
+		case !sourceWaits:
+			n.share = ceiling * float64(n.count) / float64(highest)
 		case n.GetGroup() == p.from:
 			n.share, n.takes = 0, false
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/load"
 )
 
 // flow tracks recent moves and new connections. It estimates how many moved clients have
@@ -88,6 +89,20 @@ func (f *flow) arriving() int {
 		total += n
 	}
 	return total
+}
+
+// leaving returns by how many connections the edges have shrunk while their oldest valid report was under way. When
+// many clients leave together, edges seem to differ by up to this number, because they report at different times.
+func (f *flow) leaving() int {
+	latest := f.ticks[len(f.ticks)-1]
+	before := f.ticks[max(0, len(f.ticks)-1-int(load.Lease/StepInterval))]
+
+	fall := 0
+	for id, now := range latest.connections {
+		fall += before.connections[id] - now
+	}
+
+	return max(fall, 0)
 }
 
 // away returns how many moved connections of a pool have not reconnected. They count as gone

@@ -36,7 +36,9 @@ const keepRecords = 100
 // needed reports whether the plan has enough moves to start.
 func (p *Planner) needed(f *fleet) bool {
 	moves := movesOf(f.nodes)
-	return moves > 0 && (moves > p.worth(f)+p.flow.arriving() || p.applied || f.emptying() || p.inherits(f))
+	uncertain := p.flow.arriving() + p.flow.leaving()
+
+	return moves > 0 && (moves > p.worth(f)+uncertain || p.applied || f.emptying() || p.inherits(f))
 }
 
 // inherits reports whether a previous planner has left a run unfinished. Edges know that from their
@@ -108,6 +110,7 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	record.Ended, record.Outcome, record.After = timestamppb.New(f.at), outcome, shares(f)
 	p.history = append(p.history, record)
 	p.history = p.history[max(0, len(p.history)-keepRecords):]
+	p.recordAbsence(f.at)
 	p.plan = nil
 	p.setWeights(f)
 }

@@ -19,6 +19,9 @@ type Sample struct {
 	Edges     []*fleetv1.Edge    // the last report of each edge with a valid lease; they must not change
 	Overrides *fleetv1.Overrides // the latest overrides of operators; nil if there are none
 	Drained   time.Time          // when an edge last reported a drain; a new planner continues that cooldown
+
+	// ChosenUnheard is set if an edge of the chosen group may be serving clients without reporting.
+	ChosenUnheard bool
 }
 
 // Decision is the result of a step.
@@ -41,6 +44,7 @@ type Planner struct {
 	decided  bool // the planner has returned hints
 	plan     *planRun
 	history  []*fleetv1.Record // latest last
+	absences []absence         // of the latest runs, the latest last
 }
 
 // New returns a planner for the instance with the given id. Settings must be valid.
@@ -246,6 +250,7 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 	status := &fleetv1.Status{
 		Planner: p.self, Phase: p.phase(f, gates), Plan: plan, Gates: gates, Overrides: overrides, Warnings: p.warnings(f),
 	}
+	status.StayedAway, status.RecentMoves = p.stayedAway(f.at)
 	if p.plan != nil {
 		status.Current = p.plan.record()
 	}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -58,9 +59,7 @@ func wrong(kind Kind, format string, args ...any) error {
 
 // Compare is negative if a is older than b, positive if it is newer, and 0 if both are
 // the same version. Empty overrides are the oldest.
-func Compare(a, b *fleetv1.Overrides) int {
-	return cmp.Or(cmp.Compare(a.GetSeq(), b.GetSeq()), cmp.Compare(a.GetInstance(), b.GetInstance()))
-}
+func Compare(a, b *fleetv1.Overrides) int { return choice.Compare(a, b) }
 
 // Check validates overrides from the network. Empty overrides are valid.
 func Check(o *fleetv1.Overrides) error {
@@ -90,6 +89,11 @@ func Check(o *fleetv1.Overrides) error {
 	if ended := o.GetEndedRollout(); ended != nil {
 		if err := cmp.Or(checkRollout(ended.GetRollout()), cluster.CheckID(ended.GetGone())); err != nil {
 			return fmt.Errorf("overrides: ended rollout: %w", err)
+		}
+	}
+	if c := o.GetChoice(); c.GetChosen() != "" || c.GetWaiting() != "" {
+		if err := cmp.Or(cluster.CheckID(c.GetChosen()), cluster.CheckID(c.GetWaiting())); err != nil {
+			return fmt.Errorf("overrides: choice: %w", err)
 		}
 	}
 	if o.GetRollout() == nil {
@@ -131,15 +135,16 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	next := &fleetv1.Overrides{
 		Seq: latest.GetSeq() + 1, Instance: by.Instance, Author: strings.ToValidUTF8(by.Author[:min(len(by.Author), maxAuthor)], ""), Changed: timestamppb.New(by.At),
 		Paused: latest.GetPaused(), Rollout: latest.GetRollout(), Drains: current(latest.GetDrains(), edges),
-		EndedRollout: latest.GetEndedRollout(),
+		EndedRollout: latest.GetEndedRollout(), Choice: latest.GetChoice(),
 	}
+	chosen := choice.Stored(latest)
 	f := fleet{edges, next}
 	var err error
 	switch c := req.GetChange().(type) {
 	case *fleetv1.OverrideRequest_Paused:
 		next.Paused = c.Paused
 	case *fleetv1.OverrideRequest_Rollout:
-		err = f.rollout(c.Rollout)
+		chosen, err = f.rollout(c.Rollout, choice.Of(latest), by.At)
 	case *fleetv1.OverrideRequest_Drain:
 		err = f.drain(c.Drain)
 	case *fleetv1.OverrideRequest_Undrain:
@@ -150,9 +155,10 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	switch {
 	case err != nil:
 		return nil, err
-	case unchanged(next, latest):
+	case unchanged(next, latest): // the choice changes only together with the rollout
 		return latest, nil
 	}
+	choice.Store(next, chosen)
 	if next.GetPaused() {
 		next.PausedBy, next.PausedSince = latest.GetPausedBy(), latest.GetPausedSince()
 		if !latest.GetPaused() {
@@ -197,31 +203,6 @@ func current(drains []*fleetv1.Drain, edges []*fleetv1.Edge) []*fleetv1.Drain {
 type fleet struct {
 	edges     []*fleetv1.Edge
 	overrides *fleetv1.Overrides
-}
-
-func (f fleet) rollout(r *fleetv1.Rollout) error {
-	if err := checkRollout(r); err != nil {
-		return &Error{Invalid, err.Error()}
-	}
-	before := f.overrides.GetRollout()
-	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
-		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
-	}
-	f.overrides.Rollout = r
-	f.overrides.EndedRollout = nil
-	known := func(group string) bool {
-		return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
-	}
-	switch same := before.GetFrom() == r.GetFrom() && before.GetTo() == r.GetTo(); {
-	case same && (r.GetPaused() || known(r.GetTo())): // the emptied edges may have stopped already
-	case !known(r.GetFrom()):
-		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
-	case !known(r.GetTo()):
-		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetTo())
-	case !slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == r.GetTo() && f.serves(e) }):
-		return wrong(Refused, "no edge in group %q is ready to accept the connections", r.GetTo())
-	}
-	return nil
 }
 
 func (f fleet) drain(id string) error {

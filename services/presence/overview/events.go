@@ -165,6 +165,10 @@ func (e *events) commands(s Sample) {
 	if ended := now.GetEndedRollout(); ended != nil && before.GetRollout() != nil {
 		e.add(at, "rollout", "fleet", "The rollout ended, because group "+ended.GetGone()+" has gone", "")
 	}
+	chosen := now.GetChoice().GetChosen()
+	if earlier := before.GetChoice().GetChosen(); now.GetRollout() == nil && earlier != "" && chosen != "" && chosen != earlier {
+		e.add(at, "rollout", "fleet", "Group "+chosen+" gets the new clients, because group "+earlier+" has gone", "")
+	}
 }
 
 // rolloutChange describes the difference between two rollouts; "" if there is none.

@@ -46,6 +46,7 @@ type line struct {
 	recent [seconds]float32 // by second
 	hour   [tens]float32    // by ten seconds
 	last   int64            // time of the last value, in seconds
+	group  string           // of the edge, in a line of connections
 }
 
 // history contains the last 60 minutes.
@@ -130,6 +131,9 @@ func (h *history) edges(all []doctor.Edge) {
 			continue
 		}
 		h.set(lineName{lineConnections, e.ID}, float64(e.Report.GetConnections()))
+		if l := h.lines[lineName{lineConnections, e.ID}]; l != nil {
+			l.group = e.Report.GetGroup()
+		}
 		if a := e.Report.GetActivity(); a.GetDeliveryP99Ms() > 0 {
 			h.set(lineName{lineP50, e.ID}, a.GetDeliveryP50Ms())
 			h.set(lineName{lineP99, e.ID}, a.GetDeliveryP99Ms())
@@ -181,7 +185,7 @@ func (h *history) fill(s *fleetv1.Series, values func(*line) []float32) {
 	for name, l := range h.lines {
 		switch name.kind {
 		case lineConnections:
-			e := &fleetv1.EdgeSeries{Edge: name.detail, Connections: values(l)}
+			e := &fleetv1.EdgeSeries{Edge: name.detail, Connections: values(l), Group: l.group}
 			if delays := h.lines[lineName{lineP50, name.detail}]; delays != nil {
 				e.DeliveryP50Ms = values(delays)
 			}
@@ -233,6 +237,9 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 	}
 	for _, e := range s.GetEdges() {
 		add(lineConnections, e.GetEdge(), e.GetConnections())
+		if l := h.lines[lineName{lineConnections, e.GetEdge()}]; l != nil {
+			l.group = cmp.Or(l.group, e.GetGroup())
+		}
 		add(lineP50, e.GetEdge(), e.GetDeliveryP50Ms())
 		add(lineP99, e.GetEdge(), e.GetDeliveryP99Ms())
 	}

@@ -7,12 +7,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/overrides"
 )
 
-// noOperator stands for the instance in overrides that only end a rollout. It is the lowest valid
-// id, so a command that another instance accepts at the same time wins.
+// noOperator stands for the instance in overrides that the fleet has changed by itself. It is the lowest
+// valid id, so a command that another instance accepts at the same time wins.
 const noOperator = "-"
 
 // override applies a request of an operator, and returns the new overrides.
@@ -27,7 +28,7 @@ func (b *fleetState) override(req *fleetv1.OverrideRequest, author string) (*fle
 	}
 
 	// A new version vouches for the groups of its rollout, so it must not inherit a doubtful one.
-	latest, _ := b.inEffect(edges, now)
+	latest, _ := b.inEffect(b.attendance.fleet(edges, now), now)
 	next, err := overrides.Next(req, latest, edges, overrides.Change{Instance: b.self, Author: author, At: now})
 	if err == nil && next != b.overrides {
 		b.setOverrides(next, now)
@@ -46,7 +47,7 @@ func (b *fleetState) endRollout(now time.Time) *fleetv1.EndedRollout {
 		return nil
 	}
 
-	next, ended := b.inEffect(b.reports.Edges(now), now)
+	next, ended := b.inEffect(b.attendance.fleet(b.reports.Edges(now), now), now)
 	if !ended {
 		return nil
 	}
@@ -55,23 +56,68 @@ func (b *fleetState) endRollout(now time.Time) *fleetv1.EndedRollout {
 	return next.GetEndedRollout()
 }
 
+// choose stores the choice that follows from the edges that run, and returns it if it has changed. Every instance does
+// so, like [fleetState.endRollout].
+func (b *fleetState) choose(now time.Time) *fleetv1.Choice {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	chosen := b.watch.Step(b.overrides, b.attendance.fleet(b.reports.Edges(now), now), now)
+	if chosen == nil {
+		return nil
+	}
+
+	next := revised(b.overrides, chosen, now)
+	if overrides.Check(next) != nil { // seq has a maximum
+		return nil
+	}
+	b.setOverrides(next, now)
+
+	return chosen
+}
+
+// adopt stores later overrides that an edge has reported. If an instance of an earlier release has dropped the choice
+// from them, it puts the choice back. The caller holds mu.
+func (b *fleetState) adopt(o *fleetv1.Overrides, now time.Time) {
+	changed := b.rollout.changedAt(o, now)
+	if chosen := choice.Restored(b.overrides, o); chosen != nil {
+		restored := revised(o, chosen, changed)
+		restored.Author = o.GetAuthor() // the dashboard may see only this version of the operator's change
+		if overrides.Check(restored) == nil {
+			o = restored
+		}
+	}
+
+	b.setOverrides(o, changed)
+}
+
 // inEffect returns the latest overrides, but without a rollout whose group seems to have gone.
 // ended reports that this is certain. The caller holds mu.
-func (b *fleetState) inEffect(edges []*fleetv1.Edge, now time.Time) (o *fleetv1.Overrides, ended bool) {
-	group, certain := b.rollout.judge(edges, now)
+func (b *fleetState) inEffect(f choice.Fleet, now time.Time) (o *fleetv1.Overrides, ended bool) {
+	group, certain := b.rollout.judge(f, now)
 	if group == "" {
 		return b.overrides, false
 	}
 
-	o = proto.CloneOf(b.overrides)
-	o.Seq++
-	o.Instance = noOperator
-	o.Author = ""
-	o.Changed = timestamppb.New(now)
+	chosen := choice.End(choice.Of(b.overrides), group, b.rollout.sourceReady(f, now), now)
+	o = revised(b.overrides, chosen, now)
 	o.EndedRollout = &fleetv1.EndedRollout{Rollout: o.GetRollout(), Gone: group}
 	o.Rollout = nil
 
 	return o, certain && overrides.Check(o) == nil // seq has a maximum
+}
+
+// revised returns the next version of overrides, which may be nil, for a change that no operator has made.
+func revised(o *fleetv1.Overrides, chosen *fleetv1.Choice, now time.Time) *fleetv1.Overrides {
+	next := &fleetv1.Overrides{}
+	proto.Merge(next, o)
+	next.Seq++
+	next.Instance = noOperator
+	next.Author = ""
+	next.Changed = timestamppb.New(now)
+	choice.Store(next, chosen)
+
+	return next
 }
 
 // latest returns the latest overrides.
@@ -82,13 +128,14 @@ func (b *fleetState) latest() *fleetv1.Overrides {
 	return b.overrides
 }
 
-// shownOverrides returns the latest overrides without the drains that a restart of their edge has ended.
+// shownOverrides returns the latest overrides with the choice that applies, and without the drains that a restart of
+// their edge has ended.
 func (b *fleetState) shownOverrides() *fleetv1.Overrides {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if len(b.overrides.GetDrains()) == 0 {
-		return b.overrides
+	if b.overrides == nil {
+		return nil
 	}
 
 	running := map[string]uint64{}
@@ -97,6 +144,7 @@ func (b *fleetState) shownOverrides() *fleetv1.Overrides {
 	}
 
 	shown := proto.CloneOf(b.overrides)
+	choice.Store(shown, choice.Of(b.overrides))
 	shown.Drains = slices.DeleteFunc(shown.GetDrains(), func(d *fleetv1.Drain) bool {
 		incarnation, runs := running[d.GetEdge()]
 		return runs && incarnation != d.GetIncarnation()

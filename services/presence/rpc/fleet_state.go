@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/pkg/queue"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -27,11 +28,13 @@ type fleetState struct {
 	mu         sync.Mutex
 	reports    load.Reports
 	planner    string
-	term       uint64               // number of planners so far
-	hints      map[string]hint      // by edge id, of this term
-	hinted     time.Time            // time of the planner's step
-	overrides  *fleetv1.Overrides   // the latest overrides, or nil; immutable
-	rollout    rolloutWatch         // of the overrides
+	term       uint64             // number of planners so far
+	hints      map[string]hint    // by edge id, of this term
+	hinted     time.Time          // time of the planner's step
+	overrides  *fleetv1.Overrides // the latest overrides, or nil; immutable
+	rollout    rolloutWatch       // of the overrides
+	attendance attendance
+	watch      choice.Watch
 	drained    time.Time            // of the last report of a draining edge with clients
 	responders map[uint64]responder // by number of the stream
 	version    uint64               // of the reports, at the last change
@@ -87,11 +90,22 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
 		b.drained = time.Now()
 	}
+	if b.rollout.heard.IsZero() {
+		b.watch.Successor = e.Rebalancing != nil || e.GetPlanner() != ""
+	}
+	b.attendance.hear(e, time.Now())
 	b.rollout.hear(e, time.Now())
 	if later > 0 {
-		b.setOverrides(e.GetOverrides(), b.rollout.changedAt(e.GetOverrides(), time.Now()))
+		b.adopt(e.GetOverrides(), time.Now())
 	}
 	return nil
+}
+
+// list stores the edges that were attached to a router at the given time.
+func (b *fleetState) list(ids []string, requested time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.attendance.list(ids, requested)
 }
 
 // ended removes a stream. With left, it also removes the edge, because the edge has
@@ -150,9 +164,13 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 	if b.planner != b.self {
 		return balance.Sample{}, b.term, false
 	}
-	edges := b.reports.Edges(now)
-	inEffect, _ := b.inEffect(edges, now)
-	return balance.Sample{At: now, Edges: edges, Overrides: inEffect, Drained: b.drained}, b.term, true
+
+	f := b.attendance.fleet(b.reports.Edges(now), now)
+	inEffect, _ := b.inEffect(f, now)
+	s = balance.Sample{At: now, Edges: f.Edges, Overrides: inEffect, Drained: b.drained}
+	s.ChosenUnheard = f.Unheard(choice.Of(inEffect).GetChosen())
+
+	return s, b.term, true
 }
 
 // decide stores the hints that a planner computed from a sample, unless its term has

@@ -67,6 +67,9 @@ func (p *planning) step(ctx context.Context, now time.Time) {
 		p.log.InfoContext(ctx, "rollout ended because a group has gone",
 			"from", e.GetRollout().GetFrom(), "to", e.GetRollout().GetTo(), "gone", e.GetGone())
 	}
+	if c := p.fleetState.choose(now); c != nil {
+		p.log.InfoContext(ctx, "chosen group changed without a rollout", "chosen", c.GetChosen(), "waiting", c.GetWaiting())
+	}
 
 	sample, term, leads := p.fleetState.sample(now)
 	if !leads {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/load"
 )
@@ -13,10 +14,6 @@ const (
 	reportSlack = 2 * time.Second
 	// allHeard is the time in which every running edge reports to an instance that it can reach.
 	allHeard = load.Lease
-	// longestAbsence limits the wait for edges that are stalled, unreachable or drained.
-	longestAbsence = time.Minute
-	// usedShare is the share of the other group's clients from which a group counts as being in use.
-	usedShare = 0.05
 )
 
 // rolloutWatch finds out when a group of the stored rollout has gone.
@@ -89,8 +86,9 @@ func (w *rolloutWatch) hear(e *fleetv1.Edge, now time.Time) {
 
 // judge returns the name of a group that seems to have gone, or "". It is certain of that when
 // every edge has had time to prove the opposite.
-func (w *rolloutWatch) judge(edges []*fleetv1.Edge, now time.Time) (group string, certain bool) {
-	gone := slices.IndexFunc(w.groups, func(g *watchedGroup) bool { return w.hasGone(g, edges, now) })
+func (w *rolloutWatch) judge(f choice.Fleet, now time.Time) (group string, certain bool) {
+	edges := f.Edges
+	gone := slices.IndexFunc(w.groups, func(g *watchedGroup) bool { return w.hasGone(g, f, now) })
 	if gone < 0 || len(edges) == 0 {
 		w.goneSince = time.Time{}
 		w.bridgeGaps(edges, now)
@@ -104,9 +102,20 @@ func (w *rolloutWatch) judge(edges []*fleetv1.Edge, now time.Time) (group string
 	return w.groups[gone].name, now.Sub(w.goneSince) >= allHeard
 }
 
-func (w *rolloutWatch) hasGone(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
+// sourceReady reports whether the group that the rollout empties has lasted, and can take its clients back.
+func (w *rolloutWatch) sourceReady(f choice.Fleet, now time.Time) bool {
+	source := w.groups[len(w.groups)-1]
+	ready := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool {
+		return e.GetGroup() == source.name && e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY
+	})
+
+	return ready && !w.hasGone(source, f, now)
+}
+
+func (w *rolloutWatch) hasGone(g *watchedGroup, f choice.Fleet, now time.Time) bool {
+	edges := f.Edges
 	continued := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return g.continuedBy(e, now) })
-	if continued || w.restartedUnseen(g, edges, now) {
+	if continued || g.mayRunUnheard(f) || w.restartedUnseen(g, edges, now) {
 		return false
 	}
 
@@ -115,22 +124,22 @@ func (w *rolloutWatch) hasGone(g *watchedGroup, edges []*fleetv1.Edge, now time.
 	stopped := g.seen && len(g.members) == 0 && !reports
 	absence := min(now.Sub(g.served), now.Sub(w.listening))
 
-	return replaced || stopped || absence > longestAbsence
+	return replaced || stopped || absence > choice.LongestAbsence
 }
 
 // restartedUnseen reports whether a group seems to have had a rolling restart before this instance
 // was listening. Only the clients show that: a group that had stopped has lost them to the other one.
 func (w *rolloutWatch) restartedUnseen(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
-	clients := map[string]float64{}
+	clients := map[string]int{}
 	unseen := false
 	for _, e := range edges {
-		clients[e.GetGroup()] += float64(e.GetConnections())
+		clients[e.GetGroup()] += int(e.GetConnections()) //nolint:gosec // bounded where it is received
 		if g.servedBy(e) && startOf(e, now).Before(w.listening) {
 			unseen = true
 		}
 	}
 
-	return unseen && clients[g.name] >= usedShare*clients[g.other]
+	return unseen && !choice.Unused(clients[g.name], clients[g.other])
 }
 
 // bridgeGaps accepts the edges of unseen restarts as members, once the clients of all edges are known.
@@ -144,6 +153,13 @@ func (w *rolloutWatch) bridgeGaps(edges []*fleetv1.Edge, now time.Time) {
 			g.served = w.listening
 		}
 	}
+}
+
+// mayRunUnheard reports whether a member of the group may only have lost its connection to this instance.
+func (g *watchedGroup) mayRunUnheard(f choice.Fleet) bool {
+	silentMember := len(g.members) > 0 && slices.Contains(f.Silent, g.name)
+
+	return silentMember || f.Incomplete && !g.seen
 }
 
 // servedBy reports whether an edge has the name of the group, and does not drain. An edge that has

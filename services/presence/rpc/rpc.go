@@ -192,7 +192,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer s.peers.forget(func(string) bool { return true })
 	defer s.calls.Refuse(errStopping)
 	components := []lifecycle.Component{lifecycle.Func(s.endLeases), lifecycle.Func(s.store.run), lifecycle.Func(s.planning.run), lifecycle.Func(s.overviews.run), s.events}
-	components = append(components, lifecycle.Func(s.watchLimits))
+	components = append(components, lifecycle.Func(s.watchLimits), lifecycle.Func((&rollCall{Service: s}).run))
 	if s.sites != nil {
 		link := func(ctx context.Context) error { return s.sites.bridge.Run(ctx, s.sites) }
 		components = append(components, lifecycle.Func(s.sites.run), lifecycle.Func(link))

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -51,6 +52,7 @@ type Server struct {
 	groups     Groups // may be nil
 
 	restriction atomic.Pointer[meshv1.Restriction]
+	overrides   choice.Latest // of operators, which the router only passes from edge to edge
 
 	attaching sync.Mutex // makes the exchange and streams agree on the current stream of an edge
 
@@ -82,22 +84,23 @@ func (s *Server) ReportTo(groups Groups) { s.groups = groups }
 // SetRestriction replaces the rule that edges receive, see [meshv1.Restriction].
 func (s *Server) SetRestriction(rule string) { s.restriction.Store(&meshv1.Restriction{Rule: rule}) }
 
-func (s *Server) heartbeat() *meshv1.AttachResponse {
-	return &meshv1.AttachResponse{Heartbeat: true, Restriction: s.restriction.Load()}
-}
-
 // Attach serves one edge until its stream ends or a later one replaces it.
 func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: cancel}
+	newOverrides := choice.Changes(s.overrides.Get)
+	heartbeat := func() *meshv1.AttachResponse {
+		return &meshv1.AttachResponse{Heartbeat: true, Restriction: s.restriction.Load(), Overrides: newOverrides()}
+	}
+
 	err := pump.Stream[item, meshv1.AttachResponse, meshv1.AttachRequest]{
-		First:     &meshv1.AttachResponse{Hello: s.hello, Restriction: s.restriction.Load()},
+		First:     &meshv1.AttachResponse{Hello: s.hello, Restriction: s.restriction.Load(), Overrides: newOverrides()},
 		Queue:     p.out,
 		Size:      item.size,
 		Pack:      p.pack,
 		Cut:       cut,
-		Heartbeat: s.heartbeat,
+		Heartbeat: heartbeat,
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
 	}.Server(ctx, stream)
 	p.close(ctx, err)
@@ -166,6 +169,9 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	}
 	for _, a := range m.GetResponses() {
 		p.calls.complete(a)
+	}
+	if o := m.GetOverrides(); o != nil {
+		p.server.overrides.Offer(o)
 	}
 	return nil
 }

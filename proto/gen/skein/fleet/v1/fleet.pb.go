@@ -813,9 +813,9 @@ type Overrides struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Seq increases with every change.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Instance that received the change from the operator; "-" if a rollout ended by itself.
+	// Instance that received the change from the operator; "-" if no operator made the change.
 	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
-	// Paused stops all moves, and resets all weights.
+	// Paused stops all moves, and resets all weights except those of the waiting group.
 	Paused bool `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Rollout moves the connections of one group of edges to another.
 	Rollout *Rollout `protobuf:"bytes,4,opt,name=rollout,proto3" json:"rollout,omitempty"`
@@ -830,7 +830,9 @@ type Overrides struct {
 	// PausedSince is the time of this change.
 	PausedSince *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=paused_since,json=pausedSince,proto3" json:"paused_since,omitempty"`
 	// EndedRollout is the latest rollout, if it has ended. It moves no connections.
-	EndedRollout  *EndedRollout `protobuf:"bytes,10,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
+	EndedRollout *EndedRollout `protobuf:"bytes,10,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
+	// Choice says which group of a deployment gets the new connections.
+	Choice        *Choice `protobuf:"bytes,11,opt,name=choice,proto3" json:"choice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -935,6 +937,96 @@ func (x *Overrides) GetEndedRollout() *EndedRollout {
 	return nil
 }
 
+func (x *Overrides) GetChoice() *Choice {
+	if x != nil {
+		return x.Choice
+	}
+	return nil
+}
+
+// Choice names the two groups of a blue-green deployment. Both names are empty if no group is chosen.
+type Choice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Chosen is the group that gets the new connections while it has a ready edge.
+	Chosen string `protobuf:"bytes,1,opt,name=chosen,proto3" json:"chosen,omitempty"`
+	// Waiting is the other group. Its edges have the lowest weight.
+	Waiting string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Since is the time when the group was chosen.
+	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
+	// Abortable is set while the rollout that has chosen the group is in effect.
+	Abortable bool `protobuf:"varint,4,opt,name=abortable,proto3" json:"abortable,omitempty"`
+	// Seq is that of the overrides for which the choice is valid. Instances before 0.13.0 may copy
+	// it into later overrides, where it is out of date.
+	Seq           uint64 `protobuf:"varint,5,opt,name=seq,proto3" json:"seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Choice) Reset() {
+	*x = Choice{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Choice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Choice) ProtoMessage() {}
+
+func (x *Choice) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Choice.ProtoReflect.Descriptor instead.
+func (*Choice) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Choice) GetChosen() string {
+	if x != nil {
+		return x.Chosen
+	}
+	return ""
+}
+
+func (x *Choice) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
+}
+
+func (x *Choice) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *Choice) GetAbortable() bool {
+	if x != nil {
+		return x.Abortable
+	}
+	return false
+}
+
+func (x *Choice) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
 // EndedRollout is a rollout that has ended because one of its groups has gone.
 type EndedRollout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -948,7 +1040,7 @@ type EndedRollout struct {
 
 func (x *EndedRollout) Reset() {
 	*x = EndedRollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1052,7 @@ func (x *EndedRollout) String() string {
 func (*EndedRollout) ProtoMessage() {}
 
 func (x *EndedRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1065,7 @@ func (x *EndedRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedRollout.ProtoReflect.Descriptor instead.
 func (*EndedRollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EndedRollout) GetRollout() *Rollout {
@@ -1000,14 +1092,16 @@ type Rollout struct {
 	// Rate is the maximum number of connections to move per second.
 	Rate float64 `protobuf:"fixed64,3,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Paused keeps the connections of both groups where they are.
-	Paused        bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	// Abort is set if this rollout reverses the one before it. It cannot be aborted itself.
+	Abort         bool `protobuf:"varint,5,opt,name=abort,proto3" json:"abort,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1113,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1126,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Rollout) GetFrom() string {
@@ -1063,6 +1157,13 @@ func (x *Rollout) GetPaused() bool {
 	return false
 }
 
+func (x *Rollout) GetAbort() bool {
+	if x != nil {
+		return x.Abort
+	}
+	return false
+}
+
 // Drain is an edge that should have no connections.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1076,7 +1177,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1088,7 +1189,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1101,7 +1202,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{10}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Drain) GetEdge() string {
@@ -1178,7 +1279,7 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\"<\n" +
 	"\rWatchResponse\x12+\n" +
-	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\"\xa0\x03\n" +
+	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\"\xd0\x03\n" +
 	"\tOverrides\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x16\n" +
@@ -1190,15 +1291,23 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\tpaused_by\x18\b \x01(\tR\bpausedBy\x12=\n" +
 	"\fpaused_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\vpausedSince\x12A\n" +
 	"\rended_rollout\x18\n" +
-	" \x01(\v2\x1c.skein.fleet.v1.EndedRolloutR\fendedRollout\"U\n" +
+	" \x01(\v2\x1c.skein.fleet.v1.EndedRolloutR\fendedRollout\x12.\n" +
+	"\x06choice\x18\v \x01(\v2\x16.skein.fleet.v1.ChoiceR\x06choice\"\x9c\x01\n" +
+	"\x06Choice\x12\x16\n" +
+	"\x06chosen\x18\x01 \x01(\tR\x06chosen\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\tR\awaiting\x120\n" +
+	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1c\n" +
+	"\tabortable\x18\x04 \x01(\bR\tabortable\x12\x10\n" +
+	"\x03seq\x18\x05 \x01(\x04R\x03seq\"U\n" +
 	"\fEndedRollout\x121\n" +
 	"\arollout\x18\x01 \x01(\v2\x17.skein.fleet.v1.RolloutR\arollout\x12\x12\n" +
-	"\x04gone\x18\x02 \x01(\tR\x04gone\"Y\n" +
+	"\x04gone\x18\x02 \x01(\tR\x04gone\"o\n" +
 	"\aRollout\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
 	"\x04rate\x18\x03 \x01(\x01R\x04rate\x12\x16\n" +
-	"\x06paused\x18\x04 \x01(\bR\x06paused\"=\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x14\n" +
+	"\x05abort\x18\x05 \x01(\bR\x05abort\"=\n" +
 	"\x05Drain\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation*o\n" +
@@ -1231,7 +1340,7 @@ func file_skein_fleet_v1_fleet_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(EdgeState)(0),                // 0: skein.fleet.v1.EdgeState
 	(PaceLimit)(0),                // 1: skein.fleet.v1.PaceLimit
@@ -1243,37 +1352,40 @@ var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(*WatchRequest)(nil),          // 7: skein.fleet.v1.WatchRequest
 	(*WatchResponse)(nil),         // 8: skein.fleet.v1.WatchResponse
 	(*Overrides)(nil),             // 9: skein.fleet.v1.Overrides
-	(*EndedRollout)(nil),          // 10: skein.fleet.v1.EndedRollout
-	(*Rollout)(nil),               // 11: skein.fleet.v1.Rollout
-	(*Drain)(nil),                 // 12: skein.fleet.v1.Drain
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-	(*Activity)(nil),              // 14: skein.fleet.v1.Activity
+	(*Choice)(nil),                // 10: skein.fleet.v1.Choice
+	(*EndedRollout)(nil),          // 11: skein.fleet.v1.EndedRollout
+	(*Rollout)(nil),               // 12: skein.fleet.v1.Rollout
+	(*Drain)(nil),                 // 13: skein.fleet.v1.Drain
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*Activity)(nil),              // 15: skein.fleet.v1.Activity
 }
 var file_skein_fleet_v1_fleet_proto_depIdxs = []int32{
 	0,  // 0: skein.fleet.v1.Edge.state:type_name -> skein.fleet.v1.EdgeState
-	13, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
+	14, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
 	9,  // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
-	14, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
+	15, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
 	3,  // 4: skein.fleet.v1.Edge.pace:type_name -> skein.fleet.v1.Pace
 	1,  // 5: skein.fleet.v1.Pace.limit:type_name -> skein.fleet.v1.PaceLimit
 	2,  // 6: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
 	4,  // 7: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
 	4,  // 8: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	11, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
-	12, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
-	13, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
-	13, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
-	10, // 13: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
-	11, // 14: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
-	5,  // 15: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
-	7,  // 16: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
-	6,  // 17: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
-	8,  // 18: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
-	17, // [17:19] is the sub-list for method output_type
-	15, // [15:17] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	12, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
+	13, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
+	14, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
+	14, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
+	11, // 13: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
+	10, // 14: skein.fleet.v1.Overrides.choice:type_name -> skein.fleet.v1.Choice
+	14, // 15: skein.fleet.v1.Choice.since:type_name -> google.protobuf.Timestamp
+	12, // 16: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
+	5,  // 17: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
+	7,  // 18: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
+	6,  // 19: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
+	8,  // 20: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
+	19, // [19:21] is the sub-list for method output_type
+	17, // [17:19] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_fleet_proto_init() }
@@ -1289,7 +1401,7 @@ func file_skein_fleet_v1_fleet_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_fleet_proto_rawDesc), len(file_skein_fleet_v1_fleet_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

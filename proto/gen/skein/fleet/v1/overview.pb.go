@@ -1272,6 +1272,8 @@ type EdgeSeries struct {
 	DeliveryP50Ms []float32 `protobuf:"fixed32,3,rep,packed,name=delivery_p50_ms,json=deliveryP50Ms,proto3" json:"delivery_p50_ms,omitempty"`
 	// DeliveryP99Ms is the highest value in each interval.
 	DeliveryP99Ms []float32 `protobuf:"fixed32,4,rep,packed,name=delivery_p99_ms,json=deliveryP99Ms,proto3" json:"delivery_p99_ms,omitempty"`
+	// Group of the edge in its latest report.
+	Group         string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1332,6 +1334,13 @@ func (x *EdgeSeries) GetDeliveryP99Ms() []float32 {
 		return x.DeliveryP99Ms
 	}
 	return nil
+}
+
+func (x *EdgeSeries) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 // ReasonSeries contains the rates of events with one reason.
@@ -1572,13 +1581,14 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\x0erejected_joins\x18\x06 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\rrejectedJoins\x12G\n" +
 	"\x10rejected_sockets\x18\a \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x0frejectedSockets\x12\x1c\n" +
 	"\tpublished\x18\b \x03(\x02R\tpublished\x12\x1c\n" +
-	"\tdelivered\x18\t \x03(\x02R\tdelivered\"\x92\x01\n" +
+	"\tdelivered\x18\t \x03(\x02R\tdelivered\"\xa8\x01\n" +
 	"\n" +
 	"EdgeSeries\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
 	"\vconnections\x18\x02 \x03(\x02R\vconnections\x12&\n" +
 	"\x0fdelivery_p50_ms\x18\x03 \x03(\x02R\rdeliveryP50Ms\x12&\n" +
-	"\x0fdelivery_p99_ms\x18\x04 \x03(\x02R\rdeliveryP99Ms\"<\n" +
+	"\x0fdelivery_p99_ms\x18\x04 \x03(\x02R\rdeliveryP99Ms\x12\x14\n" +
+	"\x05group\x18\x05 \x01(\tR\x05group\"<\n" +
 	"\fReasonSeries\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05rates\x18\x02 \x03(\x02R\x05rates\"\x89\x01\n" +

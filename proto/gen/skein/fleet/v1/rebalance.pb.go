@@ -453,7 +453,12 @@ type Status struct {
 	// Current is the rebalance in progress; unset if there is none.
 	Current *Record `protobuf:"bytes,7,opt,name=current,proto3" json:"current,omitempty"`
 	// Last is the latest completed rebalance; unset if there is none.
-	Last          *Record `protobuf:"bytes,8,opt,name=last,proto3" json:"last,omitempty"`
+	Last *Record `protobuf:"bytes,8,opt,name=last,proto3" json:"last,omitempty"`
+	// StayedAway is the least number of clients that did not reconnect after a move, in the
+	// rebalances of the last ten minutes.
+	StayedAway uint64 `protobuf:"varint,9,opt,name=stayed_away,json=stayedAway,proto3" json:"stayed_away,omitempty"`
+	// RecentMoves is the number of moves in these rebalances.
+	RecentMoves   uint64 `protobuf:"varint,10,opt,name=recent_moves,json=recentMoves,proto3" json:"recent_moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -542,6 +547,20 @@ func (x *Status) GetLast() *Record {
 		return x.Last
 	}
 	return nil
+}
+
+func (x *Status) GetStayedAway() uint64 {
+	if x != nil {
+		return x.StayedAway
+	}
+	return 0
+}
+
+func (x *Status) GetRecentMoves() uint64 {
+	if x != nil {
+		return x.RecentMoves
+	}
+	return 0
 }
 
 // Record describes one rebalance, completed or in progress.
@@ -1130,8 +1149,8 @@ type OverrideRequest_Paused struct {
 }
 
 type OverrideRequest_Rollout struct {
-	// Rollout starts a rollout, changes its rate, or pauses it. Swap from and to to undo
-	// it.
+	// Rollout starts a rollout, changes its rate, or pauses it. To undo it, swap from and to,
+	// and set abort.
 	Rollout *Rollout `protobuf:"bytes,2,opt,name=rollout,proto3,oneof"`
 }
 
@@ -1228,7 +1247,7 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\x06reason\x18\a \x01(\tR\x06reason\"2\n" +
 	"\x04Gate\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd8\x02\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x9c\x03\n" +
 	"\x06Status\x12\x18\n" +
 	"\aplanner\x18\x01 \x01(\tR\aplanner\x12+\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x15.skein.fleet.v1.PhaseR\x05phase\x12(\n" +
@@ -1237,7 +1256,11 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\toverrides\x18\x05 \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x120\n" +
 	"\acurrent\x18\a \x01(\v2\x16.skein.fleet.v1.RecordR\acurrent\x12*\n" +
-	"\x04last\x18\b \x01(\v2\x16.skein.fleet.v1.RecordR\x04last\"\xf9\x02\n" +
+	"\x04last\x18\b \x01(\v2\x16.skein.fleet.v1.RecordR\x04last\x12\x1f\n" +
+	"\vstayed_away\x18\t \x01(\x04R\n" +
+	"stayedAway\x12!\n" +
+	"\frecent_moves\x18\n" +
+	" \x01(\x04R\vrecentMoves\"\xf9\x02\n" +
 	"\x06Record\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x17.skein.fleet.v1.TriggerR\atrigger\x12\x16\n" +

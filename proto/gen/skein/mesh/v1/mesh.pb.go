@@ -7,7 +7,8 @@
 package meshv1
 
 import (
-	v1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	v11 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	v1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -333,7 +334,9 @@ type AttachRequest struct {
 	Responses []*EdgeResponse `protobuf:"bytes,6,rep,name=responses,proto3" json:"responses,omitempty"`
 	// Received is the number of the last delivery that the edge received. The router does
 	// not send it again.
-	Received      uint64 `protobuf:"varint,7,opt,name=received,proto3" json:"received,omitempty"`
+	Received uint64 `protobuf:"varint,7,opt,name=received,proto3" json:"received,omitempty"`
+	// Overrides are sent with the next heartbeat after the edge has learned them.
+	Overrides     *v1.Overrides `protobuf:"bytes,8,opt,name=overrides,proto3" json:"overrides,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -415,6 +418,13 @@ func (x *AttachRequest) GetReceived() uint64 {
 		return x.Received
 	}
 	return 0
+}
+
+func (x *AttachRequest) GetOverrides() *v1.Overrides {
+	if x != nil {
+		return x.Overrides
+	}
+	return nil
 }
 
 // Interest is one step that changes the interest entries of an edge at one router. Only
@@ -771,7 +781,11 @@ type AttachResponse struct {
 	Next *Position `protobuf:"bytes,9,opt,name=next,proto3" json:"next,omitempty"`
 	// Restriction is sent with the hello and with each heartbeat, and processed before the view.
 	// Routers before 0.8.0 send none.
-	Restriction   *Restriction `protobuf:"bytes,10,opt,name=restriction,proto3" json:"restriction,omitempty"`
+	Restriction *Restriction `protobuf:"bytes,10,opt,name=restriction,proto3" json:"restriction,omitempty"`
+	// Overrides are the latest ones that any edge has sent, so that an edge knows them without a
+	// presence instance. They are sent with the hello, and with the next heartbeat after a change.
+	// The edge processes them before the view. Routers before 0.13.0 send none.
+	Overrides     *v1.Overrides `protobuf:"bytes,11,opt,name=overrides,proto3" json:"overrides,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -872,6 +886,13 @@ func (x *AttachResponse) GetNext() *Position {
 func (x *AttachResponse) GetRestriction() *Restriction {
 	if x != nil {
 		return x.Restriction
+	}
+	return nil
+}
+
+func (x *AttachResponse) GetOverrides() *v1.Overrides {
+	if x != nil {
+		return x.Overrides
 	}
 	return nil
 }
@@ -2558,7 +2579,7 @@ func (x *EdgeResponse) GetInspected() *Inspected {
 	return nil
 }
 
-func (x *EdgeResponse) GetNode() *v1.NodeInfo {
+func (x *EdgeResponse) GetNode() *v11.NodeInfo {
 	if x != nil {
 		if x, ok := x.Response.(*EdgeResponse_Node); ok {
 			return x.Node
@@ -2567,7 +2588,7 @@ func (x *EdgeResponse) GetNode() *v1.NodeInfo {
 	return nil
 }
 
-func (x *EdgeResponse) GetLogLevel() *v1.LogLevel {
+func (x *EdgeResponse) GetLogLevel() *v11.LogLevel {
 	if x != nil {
 		if x, ok := x.Response.(*EdgeResponse_LogLevel); ok {
 			return x.LogLevel
@@ -2585,7 +2606,7 @@ func (x *EdgeResponse) GetSamplingSet() *SamplingSet {
 	return nil
 }
 
-func (x *EdgeResponse) GetReloaded() *v1.ReloadResult {
+func (x *EdgeResponse) GetReloaded() *v11.ReloadResult {
 	if x != nil {
 		if x, ok := x.Response.(*EdgeResponse_Reloaded); ok {
 			return x.Reloaded
@@ -2615,12 +2636,12 @@ type EdgeResponse_Inspected struct {
 
 type EdgeResponse_Node struct {
 	// Node is the response to a describe.
-	Node *v1.NodeInfo `protobuf:"bytes,5,opt,name=node,proto3,oneof"`
+	Node *v11.NodeInfo `protobuf:"bytes,5,opt,name=node,proto3,oneof"`
 }
 
 type EdgeResponse_LogLevel struct {
 	// LogLevel is the response to a set_log_level, with the level that is in effect now.
-	LogLevel *v1.LogLevel `protobuf:"bytes,6,opt,name=log_level,json=logLevel,proto3,oneof"`
+	LogLevel *v11.LogLevel `protobuf:"bytes,6,opt,name=log_level,json=logLevel,proto3,oneof"`
 }
 
 type EdgeResponse_SamplingSet struct {
@@ -2630,7 +2651,7 @@ type EdgeResponse_SamplingSet struct {
 
 type EdgeResponse_Reloaded struct {
 	// Reloaded is the response to a reload.
-	Reloaded *v1.ReloadResult `protobuf:"bytes,8,opt,name=reloaded,proto3,oneof"`
+	Reloaded *v11.ReloadResult `protobuf:"bytes,8,opt,name=reloaded,proto3,oneof"`
 }
 
 func (*EdgeResponse_Disconnected) isEdgeResponse_Response() {}
@@ -3001,7 +3022,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xb6\x02\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xb6\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -3017,7 +3038,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb3\x02\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xec\x02\n" +
 	"\rAttachRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x123\n" +
 	"\binterest\x18\x02 \x03(\v2\x17.skein.mesh.v1.InterestR\binterest\x124\n" +
@@ -3025,7 +3046,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06fenced\x18\x04 \x01(\x04R\x06fenced\x12\x1c\n" +
 	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x129\n" +
 	"\tresponses\x18\x06 \x03(\v2\x1b.skein.mesh.v1.EdgeResponseR\tresponses\x12\x1a\n" +
-	"\breceived\x18\a \x01(\x04R\breceived\"\xc2\x01\n" +
+	"\breceived\x18\a \x01(\x04R\breceived\x127\n" +
+	"\toverrides\x18\b \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\"\xc2\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
@@ -3052,7 +3074,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x16\n" +
 	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
-	"\brepeated\x18\a \x01(\bR\brepeated\"\xdb\x03\n" +
+	"\brepeated\x18\a \x01(\bR\brepeated\"\x94\x04\n" +
 	"\x0eAttachResponse\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12'\n" +
 	"\x04view\x18\x02 \x01(\v2\x13.skein.mesh.v1.ViewR\x04view\x128\n" +
@@ -3066,7 +3088,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05calls\x18\b \x03(\v2\x17.skein.mesh.v1.EdgeCallR\x05calls\x12+\n" +
 	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\x12<\n" +
 	"\vrestriction\x18\n" +
-	" \x01(\v2\x1a.skein.mesh.v1.RestrictionR\vrestriction\"!\n" +
+	" \x01(\v2\x1a.skein.mesh.v1.RestrictionR\vrestriction\x127\n" +
+	"\toverrides\x18\v \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides\"!\n" +
 	"\vRestriction\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\"3\n" +
 	"\vInterestAck\x12\x10\n" +
@@ -3274,19 +3297,20 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*PollRequest)(nil),          // 30: skein.mesh.v1.PollRequest
 	(*PollMessage)(nil),          // 31: skein.mesh.v1.PollMessage
 	(*PollResponse)(nil),         // 32: skein.mesh.v1.PollResponse
-	(*Broadcast)(nil),            // 33: skein.mesh.v1.Broadcast
-	(*View)(nil),                 // 34: skein.mesh.v1.View
-	(*durationpb.Duration)(nil),  // 35: google.protobuf.Duration
-	(*Inspect)(nil),              // 36: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),          // 37: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),          // 38: skein.mesh.v1.SetSampling
-	(*Reload)(nil),               // 39: skein.mesh.v1.Reload
-	(*Inspected)(nil),            // 40: skein.mesh.v1.Inspected
-	(*v1.NodeInfo)(nil),          // 41: skein.admin.v1.NodeInfo
-	(*v1.LogLevel)(nil),          // 42: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),          // 43: skein.mesh.v1.SamplingSet
-	(*v1.ReloadResult)(nil),      // 44: skein.admin.v1.ReloadResult
-	(*Connection)(nil),           // 45: skein.mesh.v1.Connection
+	(*v1.Overrides)(nil),         // 33: skein.fleet.v1.Overrides
+	(*Broadcast)(nil),            // 34: skein.mesh.v1.Broadcast
+	(*View)(nil),                 // 35: skein.mesh.v1.View
+	(*durationpb.Duration)(nil),  // 36: google.protobuf.Duration
+	(*Inspect)(nil),              // 37: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),          // 38: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),          // 39: skein.mesh.v1.SetSampling
+	(*Reload)(nil),               // 40: skein.mesh.v1.Reload
+	(*Inspected)(nil),            // 41: skein.mesh.v1.Inspected
+	(*v11.NodeInfo)(nil),         // 42: skein.admin.v1.NodeInfo
+	(*v11.LogLevel)(nil),         // 43: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),          // 44: skein.mesh.v1.SamplingSet
+	(*v11.ReloadResult)(nil),     // 45: skein.admin.v1.ReloadResult
+	(*Connection)(nil),           // 46: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -3295,67 +3319,69 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
 	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
 	27, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	33, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
-	0,  // 7: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
-	1,  // 8: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	34, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	33, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
-	7,  // 11: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	10, // 12: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	26, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
-	3,  // 14: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	9,  // 15: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
-	1,  // 16: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	21, // 17: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	22, // 18: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	24, // 19: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
-	6,  // 20: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	33, // 21: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	15, // 22: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	17, // 23: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	18, // 24: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	14, // 25: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	13, // 26: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
-	12, // 27: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
-	35, // 28: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
-	18, // 29: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	16, // 30: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	33, // 31: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	33, // 32: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 33: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	23, // 34: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
-	1,  // 35: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 36: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 37: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	28, // 38: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	30, // 39: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	36, // 40: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	37, // 41: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	38, // 42: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	39, // 43: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	29, // 44: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	32, // 45: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	40, // 46: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	41, // 47: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	42, // 48: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	43, // 49: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	44, // 50: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	45, // 51: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	31, // 52: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	31, // 53: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 54: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	11, // 55: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	30, // 56: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	19, // 57: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 58: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	25, // 59: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	32, // 60: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	20, // 61: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	58, // [58:62] is the sub-list for method output_type
-	54, // [54:58] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	33, // 6: skein.mesh.v1.AttachRequest.overrides:type_name -> skein.fleet.v1.Overrides
+	34, // 7: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	0,  // 8: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
+	1,  // 9: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
+	35, // 10: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	34, // 11: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	7,  // 12: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	10, // 13: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	26, // 14: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	3,  // 15: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
+	9,  // 16: skein.mesh.v1.AttachResponse.restriction:type_name -> skein.mesh.v1.Restriction
+	33, // 17: skein.mesh.v1.AttachResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	1,  // 18: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	21, // 19: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	22, // 20: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	24, // 21: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
+	6,  // 22: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	34, // 23: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	15, // 24: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	17, // 25: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	18, // 26: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	14, // 27: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	13, // 28: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	12, // 29: skein.mesh.v1.PeerRequest.store_reach:type_name -> skein.mesh.v1.StoreReach
+	36, // 30: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
+	18, // 31: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	16, // 32: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	34, // 33: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	34, // 34: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 35: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	23, // 36: skein.mesh.v1.AttachedEdges.awaited:type_name -> skein.mesh.v1.AwaitedEdges
+	1,  // 37: skein.mesh.v1.AwaitedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 38: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 39: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	28, // 40: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	30, // 41: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	37, // 42: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	38, // 43: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	39, // 44: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	40, // 45: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	29, // 46: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	32, // 47: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	41, // 48: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	42, // 49: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	43, // 50: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	44, // 51: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	45, // 52: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	46, // 53: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	31, // 54: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	31, // 55: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 56: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	11, // 57: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	30, // 58: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	19, // 59: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 60: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	25, // 61: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	32, // 62: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	20, // 63: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	60, // [60:64] is the sub-list for method output_type
+	56, // [56:60] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }

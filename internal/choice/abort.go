@@ -1,0 +1,44 @@
+package choice
+
+import (
+	"errors"
+	"fmt"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// ErrNoRollout is the error of a command that needs a rollout.
+var ErrNoRollout = errors.New("there is no rollout; start one with: skein rollout --from GROUP --to GROUP")
+
+// Abort returns the request that reverses the current rollout. If there is nothing to abort, the error names the
+// rollout that would move the clients in that direction all the same.
+func Abort(o *fleetv1.Overrides) (*fleetv1.Rollout, error) {
+	c := Of(o)
+	r := o.GetRollout()
+	if r != nil && c.GetAbortable() {
+		return &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate(), Abort: true}, nil
+	}
+
+	var reason string
+	switch ended := o.GetEndedRollout(); {
+	case r.GetAbort():
+		reason = fmt.Sprintf("the rollout to %s is already aborted", r.GetFrom())
+	case r != nil:
+		reason = fmt.Sprintf("the rollout to %s has not changed the chosen group", r.GetTo())
+	case ended != nil:
+		r = ended.GetRollout()
+		reason = fmt.Sprintf("the rollout from %s to %s ended when no %s edge was left",
+			r.GetFrom(), r.GetTo(), ended.GetGone())
+	case StateOf(c) == Settled:
+		r = &fleetv1.Rollout{From: c.GetChosen(), To: c.GetWaiting()} // the one that the operator has not begun
+		reason = "there is no rollout"
+	default:
+		return nil, ErrNoRollout
+	}
+
+	if chosen := c.GetChosen(); chosen != "" {
+		reason += ", and " + chosen + " gets the new clients"
+	}
+	return nil, fmt.Errorf("%s; to move all clients to %[3]s, run: skein rollout --from %[2]s --to %[3]s",
+		reason, r.GetTo(), r.GetFrom())
+}

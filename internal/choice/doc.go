@@ -1,0 +1,12 @@
+// Package choice decides which group of edges gets the new clients in a blue-green deployment. One group is chosen, and
+// the other one waits. The choice is stored in the overrides of operators, and never derived from the numbers of
+// clients, because these are also its result.
+//
+//	rules.go     has the table of states and events, which is the only way to change a choice
+//	abort.go     builds the request of an abort, or explains why there is none
+//	stored.go    reads and writes the choice in overrides, also in those of earlier releases
+//	watch.go     finds the events that no operator causes, such as a group that has gone
+//	versions.go  orders the versions of overrides, for all services that pass them on
+//
+// The package does no I/O, and the caller passes the time.
+package choice

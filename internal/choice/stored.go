@@ -1,0 +1,99 @@
+package choice
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// The groups of a deployment before its first rollout.
+const (
+	Blue  = "blue"
+	Green = "green"
+)
+
+// Stored returns the choice that overrides contain. It is nil if they have none, or if an instance before 0.13.0 has
+// made the latest change.
+func Stored(o *fleetv1.Overrides) *fleetv1.Choice {
+	if o.GetChoice().GetSeq() != o.GetSeq() {
+		return nil
+	}
+	return o.GetChoice()
+}
+
+// Store puts a choice, which may be nil, into new overrides that already have their seq.
+func Store(o *fleetv1.Overrides, c *fleetv1.Choice) {
+	o.Choice = proto.CloneOf(c)
+	if c != nil {
+		o.Choice.Seq = o.GetSeq()
+	}
+}
+
+// Of returns the choice that applies, or nil. Without a stored one, it follows from the latest rollout.
+func Of(o *fleetv1.Overrides) *fleetv1.Choice {
+	if stored := Stored(o); stored != nil {
+		return stored
+	}
+
+	ended := o.GetEndedRollout()
+	r := o.GetRollout()
+	if r == nil {
+		r = ended.GetRollout()
+	}
+	if r == nil {
+		return nil
+	}
+
+	c := &fleetv1.Choice{Chosen: r.GetTo(), Waiting: r.GetFrom(), Since: o.GetChanged(), Abortable: !r.GetAbort()}
+	if o.GetRollout() == nil {
+		return End(c, ended.GetGone(), true, o.GetChanged().AsTime())
+	}
+	return c
+}
+
+// Restored returns the choice for overrides that an instance before 0.13.0 has derived from those before them, and has
+// left without one. It is nil if there is none to restore.
+func Restored(before, o *fleetv1.Overrides) *fleetv1.Choice {
+	known := Stored(before)
+	if known == nil || Stored(o) != nil {
+		return nil
+	}
+
+	if r := o.GetRollout(); r != nil {
+		if next, allowed := Request(known, r, o.GetChanged().AsTime()); allowed {
+			return next
+		}
+		return Of(o)
+	}
+
+	switch ended := o.GetEndedRollout(); {
+	case before.GetRollout() != nil:
+		return End(known, ended.GetGone(), true, o.GetChanged().AsTime())
+	case proto.Equal(ended, before.GetEndedRollout()):
+		return known
+	default: // a whole rollout has happened in between
+		return Of(o)
+	}
+}
+
+// Waits reports whether a group should get no new clients while the chosen one is ready. While a rollout is paused and
+// can still be aborted, the operator has left the clients with both groups, and neither waits.
+func Waits(o *fleetv1.Overrides, group string) bool {
+	c := Of(o)
+	undecided := o.GetRollout().GetPaused() && c.GetAbortable()
+
+	return group != "" && group == c.GetWaiting() && !undecided
+}
+
+// Includes reports whether an edge with the given group keeps the chosen group in service. An edge without a group does
+// that for blue: in the first deployment of a fleet, the running edges may learn their name after green has started.
+func Includes(chosen, group string) bool {
+	return group == chosen || group == "" && chosen == Blue
+}
+
+// Unused reports whether a group outside of a deployment has so few clients, compared with the largest group, that it
+// should get no new ones.
+func Unused(clients, largest int) bool {
+	const share = 0.05
+	return float64(clients) < share*float64(largest)
+}

@@ -1,0 +1,166 @@
+package choice
+
+import (
+	"slices"
+	"time"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+const (
+	// aloneFor is a step of the planner less than the manual's 3 s, because the first step comes up to that much late.
+	aloneFor = 2 * time.Second
+	// LongestAbsence is how long a group may have no edge before it counts as gone for good.
+	LongestAbsence = time.Minute
+)
+
+// Fleet is what a presence instance knows about the edges.
+type Fleet struct {
+	Edges      []*fleetv1.Edge // with a valid report
+	Silent     []string        // the groups of edges that have stopped reporting, but are still attached to a router
+	Incomplete bool            // edges of any group may run without reporting
+}
+
+// Unheard reports whether an edge of the chosen group may be serving clients without reporting.
+func (f Fleet) Unheard(chosen string) bool {
+	silent := slices.ContainsFunc(f.Silent, func(group string) bool { return Includes(chosen, group) })
+	return chosen != "" && (silent || f.Incomplete)
+}
+
+// runs reports whether a group is known to have an edge, in whatever state.
+func (f Fleet) runs(group string) bool {
+	reports := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
+	return reports || slices.Contains(f.Silent, group)
+}
+
+// ready returns the groups with a ready edge.
+func (f Fleet) ready() map[string]bool {
+	groups := map[string]bool{}
+	for _, e := range f.Edges {
+		if e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY {
+			groups[e.GetGroup()] = true
+		}
+	}
+	return groups
+}
+
+// clients returns the connections of a group, and those of the largest group.
+func (f Fleet) clients(group string) (own, largest int) {
+	counts := map[string]int{}
+	for _, e := range f.Edges {
+		counts[e.GetGroup()] += int(e.GetConnections()) //nolint:gosec // bounded where it is received
+		largest = max(largest, counts[e.GetGroup()])
+	}
+	return counts[group], largest
+}
+
+// Watch finds the events that no operator causes, except for the end of a rollout. The zero value is ready to use. It
+// is not safe for concurrent use.
+type Watch struct {
+	// Successor is set if the edges have had a planner before this instance heard of them.
+	Successor bool
+
+	pending   pending
+	since     time.Time // since when the fleet has looked like the pending event
+	examined  bool      // it has seen a complete fleet
+	ungrouped bool      // the last time that a side ran alone, it was the edges without a group
+}
+
+// pending is an event that happens if the fleet stays as it is. The zero value is none.
+type pending struct {
+	event Event
+	named pair
+	after time.Duration
+}
+
+// Step looks at the fleet, about once a second. It returns the next choice, or nil if the choice stays.
+func (w *Watch) Step(o *fleetv1.Overrides, f Fleet, now time.Time) *fleetv1.Choice {
+	c := Of(o)
+	p := upcoming(c, f)
+
+	// While edges are unheard, a group may be among them. That must not count towards its long absence.
+	unproven := f.Incomplete && p.after == LongestAbsence
+	if p != w.pending || unproven {
+		w.pending = p
+		w.since = now
+	}
+	if f.Incomplete || len(f.Edges) == 0 || o.GetRollout() != nil {
+		return nil
+	}
+
+	inherits := w.Successor && !w.examined && Stored(o) == nil
+	w.examined = true
+	if groups, found := inherited(c, f); inherits && found {
+		next, _ := apply(nil, RanAlone, groups, now)
+		return next
+	}
+
+	if groups, found := w.afterUngrouped(c, f); found {
+		p = pending{event: RanAlone, named: groups}
+	}
+	if next, applied := apply(c, p.event, p.named, now); applied && now.Sub(w.since) >= p.after {
+		return next
+	}
+	return nil
+}
+
+// upcoming returns the event that the fleet is heading for.
+func upcoming(c *fleetv1.Choice, f Fleet) pending {
+	if StateOf(c) == Open {
+		return aloneIn(f)
+	}
+
+	ready := f.ready()
+	chosenRuns := f.runs(c.GetChosen()) || Includes(c.GetChosen(), "") && f.runs("")
+	switch {
+	case chosenRuns:
+		return pending{}
+	case ready[c.GetWaiting()]:
+		return pending{event: ChosenAbsent, named: pairOf(c), after: LongestAbsence}
+	case len(ready) > 0 && !f.runs(c.GetWaiting()):
+		return pending{event: BothAbsent, named: pairOf(c), after: LongestAbsence}
+	default:
+		return pending{}
+	}
+}
+
+// aloneIn returns the event for blue or green, if one of them serves without the other. It does not count if it waits
+// beside a group with another name, or beside edges that may still become its counterpart.
+func aloneIn(f Fleet) pending {
+	for _, groups := range []pair{{Blue, Green}, {Green, Blue}} {
+		alone := f.ready()[groups.chosen] && !f.runs(groups.waiting) && !f.runs("")
+		if alone && !Unused(f.clients(groups.chosen)) {
+			return pending{event: RanAlone, named: groups, after: aloneFor}
+		}
+	}
+	return pending{}
+}
+
+// afterUngrouped chooses blue when green starts beside edges that have run without a group, see [Includes]. Until then,
+// it stores nothing, because most such fleets never have a deployment.
+func (w *Watch) afterUngrouped(c *fleetv1.Choice, f Fleet) (pair, bool) {
+	if !f.runs(Green) {
+		w.ungrouped = f.runs("")
+		return pair{}, false
+	}
+
+	blueRuns := f.runs("") || f.runs(Blue)
+	return pair{Blue, Green}, w.ungrouped && blueRuns && StateOf(c) == Open
+}
+
+// inherited returns the groups of a deployment that a planner before 0.13.0 has left without a stored choice, if it had
+// one of them waiting. That planner has decided by the numbers of clients, so they are its only record.
+func inherited(c *fleetv1.Choice, f Fleet) (pair, bool) {
+	groups := pairOf(c)
+	if StateOf(c) == Open {
+		groups = pair{Blue, Green}
+	}
+
+	for _, p := range []pair{groups, groups.swapped()} {
+		serves := f.ready()[p.chosen] && !Unused(f.clients(p.chosen))
+		if serves && f.runs(p.waiting) && Unused(f.clients(p.waiting)) {
+			return p, true
+		}
+	}
+	return pair{}, false
+}

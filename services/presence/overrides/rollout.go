@@ -1,0 +1,54 @@
+package overrides
+
+import (
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/choice"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// rollout stores a requested rollout, and returns the choice that follows from it.
+func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Time) (*fleetv1.Choice, error) {
+	if err := checkRollout(r); err != nil {
+		return nil, &Error{Invalid, err.Error()}
+	}
+
+	next, allowed := choice.Request(current, r, now)
+	if !allowed {
+		return nil, wrong(Refused, "no rollout from %[2]s to %[1]s can be aborted; "+
+			"to move all clients to %[2]s anyway, run: skein rollout --from %[1]s --to %[2]s", r.GetFrom(), r.GetTo())
+	}
+
+	before := f.overrides.GetRollout()
+	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
+		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
+	}
+	repeated := before.GetFrom() == r.GetFrom() && before.GetTo() == r.GetTo()
+	f.overrides.Rollout = r
+	f.overrides.EndedRollout = nil
+
+	return next, f.checkGroups(r, repeated)
+}
+
+// checkGroups returns an error if a rollout lacks the edges that it needs.
+func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
+	known := func(group string) bool {
+		return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
+	}
+	targetServes := slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool {
+		return e.GetGroup() == r.GetTo() && f.serves(e)
+	})
+
+	switch {
+	case repeated && (r.GetPaused() || known(r.GetTo())): // the emptied edges may have stopped already
+	case !known(r.GetFrom()) && !r.GetAbort(): // an operator also aborts because the new edges have crashed
+		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
+	case !known(r.GetTo()):
+		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetTo())
+	case !targetServes:
+		return wrong(Refused, "no edge in group %q is ready to accept the connections", r.GetTo())
+	}
+
+	return nil
+}
