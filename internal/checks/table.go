@@ -163,6 +163,15 @@ var (
 	// An edge may be a spare, or serve only clients that connect to it directly.
 	UnlistedEdge = note("unlisted-edge", notice, 15*time.Second, "rebalancing.md#adding-an-edge", asUnevenOptions)
 
+	// These clients may be testers.
+	WaitingGroupUsed = note("waiting-group-used", notice, 15*time.Second, chosenGroup, asUnevenOptions)
+
+	// The two groups may be permanent halves of the fleet.
+	NoGroupChosen = note("no-group-chosen", notice, 15*time.Second, chosenGroup, asUnevenOptions)
+
+	// These clients return when their tabs are shown.
+	MovedClientsAway = note("moved-clients-away", notice, 0, "rebalancing.md#hidden-tabs", asUnevenOptions)
+
 	// A topic can contain a star.
 	DoubtfulPattern = note("doubtful-pattern", notice, 0,
 		"troubleshooting.md#a-subscriber-gets-no-messages", asUnevenOptions)
@@ -188,6 +197,7 @@ const (
 	otherProblems   = "problems-without-an-alert"
 	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
 	alteredFunction = "reference/triggers.md#an-altered-function"
+	chosenGroup     = "blue-green.md#which-group-serves"
 )
 
 // older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.

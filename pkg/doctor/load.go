@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -50,7 +51,7 @@ func planners(f Fleet) []Finding {
 	if len(alone) > 0 {
 		all = append(all, newFinding(
 			checks.NoPlanner, strings.Join(alone, ", "), "edges have no planner: "+strings.Join(alone, ", "),
-			"Their load-balancer weight stays at 100 %, and their connections are not rebalanced.",
+			"Their load-balancer weight no longer changes, and their connections are not rebalanced.",
 			"This is normal for some seconds after an election. If it lasts, check that the edges can reach the planner in skein rebalance status.",
 		))
 	}
@@ -138,7 +139,11 @@ func overrides(f Fleet) []Finding {
 		found("fleet", "rebalancing is paused by "+cmp.Or(Operator(f.Status.GetOverrides().GetPausedBy()), "an operator"), "Continue with: skein rebalance resume")
 	}
 	if r := f.Status.GetOverrides().GetRollout(); r.GetPaused() {
-		found("rollout", fmt.Sprintf("the rollout from group %q to %q is paused", r.GetFrom(), r.GetTo()), "Continue with: skein rollout resume. Or undo it with: skein rollout abort")
+		advice := "Continue with: skein rollout resume"
+		if choice.Of(f.Status.GetOverrides()).GetAbortable() {
+			advice += ". Or undo it with: skein rollout abort"
+		}
+		found("rollout", fmt.Sprintf("the rollout from group %q to %q is paused", r.GetFrom(), r.GetTo()), advice)
 	}
 	return all
 }

@@ -88,6 +88,7 @@ func (f *fakePlanner) Override(_ context.Context, req *fleetv1.OverrideRequest) 
 	}
 	f.ordered = append(f.ordered, req)
 	f.overrides = &fleetv1.Overrides{Seq: uint64(len(f.ordered)), Instance: "p1", Paused: req.GetPaused(), Rollout: req.GetRollout()}
+	f.overrides.Changed = timestamppb.New(time.Date(2027, 1, 2, 15, 4, 5, 0, time.UTC))
 	if req.GetDrain() != "" {
 		f.overrides.Drains = []*fleetv1.Drain{{Edge: req.GetDrain(), Incarnation: 1}}
 	}

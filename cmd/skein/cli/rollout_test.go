@@ -40,10 +40,10 @@ func TestRollout(t *testing.T) {
 	)
 	f.fleets = [][]*fleetv1.Edge{blueGreen(700)}
 	text += transcript(t, env, []string{"rollout", "pause"}, []string{"rollout", "status"}, []string{"rollout", "resume"},
-		[]string{"rollout", "resume", "-o", "json"}, []string{"rollout", "abort", "--detach"})
+		[]string{"rollout", "resume", "-o", "json"}, []string{"rollout", "abort", "--detach"}, []string{"rollout", "abort"})
 	compare(t, "rollout.txt", text, rates...)
 	last := f.ordered[len(f.ordered)-1].GetRollout()
-	if last.GetFrom() != "green" || last.GetTo() != "blue" || last.GetRate() != 70 || last.GetPaused() {
+	if last.GetFrom() != "green" || last.GetTo() != "blue" || last.GetRate() != 70 || last.GetPaused() || !last.GetAbort() {
 		t.Errorf("abort ordered %v", last)
 	}
 }

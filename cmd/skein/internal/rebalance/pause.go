@@ -13,6 +13,7 @@ func pauseCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Use:   "pause",
 		Short: "Stop moving connections until resume",
 		Long: "Stops all moves, and gives all edges the same load-balancer weight, until: skein rebalance resume.\n" +
+			"A group that waits for a rollout keeps the lowest weight.\n" +
 			"The edges store the pause, so that it survives a restart of presence. Drains continue.",
 	})
 }

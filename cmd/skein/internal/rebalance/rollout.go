@@ -2,7 +2,6 @@ package rebalance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -111,20 +111,16 @@ func roll(ctx context.Context, out *output.Printer, api *command.Client, r *flee
 	})
 }
 
-// latestRollout returns the rollout in effect, or with orEnded also one that has ended.
-func latestRollout(ctx context.Context, c command.Fleet, orEnded bool) (*fleetv1.Rollout, error) {
+// currentRollout returns the rollout in effect.
+func currentRollout(ctx context.Context, c command.Fleet) (*fleetv1.Rollout, error) {
 	status, err := c.PlannerStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := status.GetOverrides().GetRollout()
-	if r == nil && orEnded {
-		r = status.GetOverrides().GetEndedRollout().GetRollout()
+	if r := status.GetOverrides().GetRollout(); r != nil {
+		return r, nil
 	}
-	if r == nil {
-		return nil, errors.New("there is no rollout; start one with: skein rollout --from GROUP --to GROUP")
-	}
-	return r, nil
+	return nil, choice.ErrNoRollout
 }
 
 func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short string, paused bool) *cobra.Command {
@@ -134,11 +130,11 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 		Args:  command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
-				r, err := latestRollout(cmd.Context(), c, false)
+				r, err := currentRollout(cmd.Context(), c)
 				if err != nil {
 					return err
 				}
-				changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused}
+				changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused, Abort: r.GetAbort()}
 				text := fmt.Sprintf("Paused. No client moves from %s to %s until: skein rollout resume", r.GetFrom(), r.GetTo())
 				if !paused {
 					text = fmt.Sprintf("The rollout from %s to %s continues at %s.", r.GetFrom(), r.GetTo(), perSecond(r.GetRate()))
@@ -147,29 +143,4 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 			})
 		},
 	}
-}
-
-func abortCommand(out *output.Printer, api *command.Client) *cobra.Command {
-	var f follower
-	cmd := &cobra.Command{
-		Use:   "abort",
-		Short: "Move the clients back to their previous group",
-		Long: "Starts the latest rollout in the opposite direction, at the same rate, and shows the progress. It also works after the\n" +
-			"rollout has finished. A second abort repeats the original rollout.",
-		Args: command.Exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			var back *fleetv1.Rollout
-			err := api.WithFleet(cmd.Context(), func(c command.Fleet) error {
-				r, err := latestRollout(cmd.Context(), c, true)
-				back = &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()}
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			return roll(cmd.Context(), out, api, back, f)
-		},
-	}
-	f.flags(cmd)
-	return cmd
 }

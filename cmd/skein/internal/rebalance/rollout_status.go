@@ -13,6 +13,7 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
 )
@@ -21,8 +22,8 @@ func rolloutStatusCommand(out *output.Printer, api *command.Client) *cobra.Comma
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the progress of a rollout or a rolling restart",
-		Long: "Shows the number of edges and connections of each group. Without a rollout, it shows them for each version, which is\n" +
-			"the progress of a rolling restart.",
+		Long: "Shows which group gets the new clients, and the number of edges and connections of each group. Without a\n" +
+			"rollout, it also shows them for each version, which is the progress of a rolling restart.",
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return api.WithFleet(cmd.Context(), func(c command.Fleet) error { return rolloutStatus(cmd.Context(), out, c) })
@@ -74,11 +75,22 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) er
 	if ended := status.GetOverrides().GetEndedRollout(); ended != nil {
 		text[0] = endedLine(ended) + " Versions:"
 	}
-	if overrides.Rollout != nil {
+
+	switch {
+	case overrides.Rollout != nil:
 		var t tracker
 		text = []any{t.update(edges, status, time.Now()).Line, "", output.RowsOr(groups, "No edges.")}
+	case len(groups) > 1:
+		text = append(text, "", "Groups:", "", groups)
 	}
-	return out.Print(map[string]any{"rollout": overrides.Rollout, "groups": groups, "versions": versions}, text...)
+
+	chosen := newChoice(status.GetOverrides())
+	if line := chosen.sentence(groups); line != "" {
+		text = append(text, "", line)
+	}
+
+	view := map[string]any{"rollout": overrides.Rollout, "choice": chosen, "groups": groups, "versions": versions}
+	return out.Print(view, text...)
 }
 
 // watchRollout returns the progress of a rollout. It is also done when another rollout
@@ -127,6 +139,8 @@ type rolledView struct {
 	Seconds      *output.Seconds `json:"seconds_left"` // null if no client moves
 	Gates        []string        `json:"gates"`
 	Doubt        string          `json:"doubt,omitempty"` // why the old group may have more connections than Left
+
+	abortable bool
 }
 
 // tracker stores earlier states of a rollout to compute its rate.
@@ -156,6 +170,7 @@ func (t *tracker) update(edges []*fleetv1.Edge, s *fleetv1.Status, now time.Time
 	}
 	t.measure(from, now)
 	view := rolledView{rolloutView: *r, There: to.Connections, Left: from.Connections, PerSec: t.rate, Gates: []string{}}
+	view.abortable = choice.Of(s.GetOverrides()).GetAbortable()
 	t.total = max(t.total, from.Connections+to.Connections)
 	view.Reconnecting = t.total - from.Connections - to.Connections
 	if from.Moved > t.first.Moved {
@@ -226,6 +241,9 @@ const barWidth = 20
 func (v rolledView) line() string {
 	if v.Left == 0 && v.Doubt != "" {
 		return fmt.Sprintf("%s may have connections left, %s has %d: %s", v.From, v.To, v.There, v.Doubt)
+	}
+	if v.Left == 0 && !v.abortable {
+		return fmt.Sprintf("%s has no connections left, %s has %d.", v.From, v.To, v.There)
 	}
 	if v.Left == 0 {
 		return fmt.Sprintf("%s has no connections left, %s has %d. Undo the rollout with: skein rollout abort", v.From, v.To, v.There)

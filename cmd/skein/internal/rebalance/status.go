@@ -69,6 +69,7 @@ type statusView struct {
 	Current   *recordView   `json:"current"`
 	Plan      planView      `json:"plan"`
 	Overrides overridesView `json:"overrides"`
+	Choice    *choiceView   `json:"choice"`
 	Warnings  []string      `json:"warnings"`
 }
 
@@ -92,6 +93,7 @@ func newStatus(s *fleetv1.Status, now time.Time) statusView {
 	view := statusView{
 		Planner: s.GetPlanner(), Phase: output.Words(s.GetPhase(), "PHASE_"), Plan: newPlan(s.GetPlan(), s.GetGates()),
 		Overrides: newOverrides(s.GetOverrides()), Warnings: append([]string{}, s.GetWarnings()...),
+		Choice: newChoice(s.GetOverrides()),
 	}
 	if r := s.GetCurrent(); r != nil {
 		current := newRecord(r, now)
@@ -167,6 +169,9 @@ func (v explainedFleet) text(one bool) []any {
 		fields = append(fields, [2]string{"plan", v.Current.String()})
 	}
 	fields = append(fields, [2]string{"to move", v.Plan.sum()}, [2]string{"requested", v.Overrides.String()})
+	if v.Choice != nil {
+		fields = append(fields, [2]string{"chosen", v.Choice.String()})
+	}
 	for _, g := range v.Plan.Gates {
 		fields = append(fields, [2]string{"waits for", g.Name + ": " + g.Reason})
 	}
