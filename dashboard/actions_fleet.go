@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -23,7 +24,7 @@ var actions = map[string]action{ //nolint:gochecknoglobals // a constant table
 	"rollout":        {apikey.Admin, rolloutCommand, rolloutEffect, rollout},
 	"rollout_pause":  {apikey.Admin, fixed("rollout", "pause"), rolloutPauseEffect, changeRollout(func(r *fleetv1.Rollout) { r.Paused = true })},
 	"rollout_resume": {apikey.Admin, fixed("rollout", "resume"), rolloutResumeEffect, changeRollout(func(r *fleetv1.Rollout) { r.Paused = false })},
-	"rollout_undo":   {apikey.Admin, fixed("rollout", "abort"), rolloutUndoEffect, changeRollout(reverse)},
+	"rollout_undo":   {apikey.Admin, fixed("rollout", "abort"), rolloutUndoEffect, abortRollout},
 
 	"disconnect":   {apikey.Disconnect, disconnectCommand, disconnectEffect, disconnect},
 	"end_channels": {apikey.Disconnect, func(a *arguments) []string { return []string{"kick", "--topic", a.Topic, "--all-users"} }, endChannelsEffect, endChannels},
@@ -93,7 +94,7 @@ func pauseEffect(context.Context, Fleet, *arguments) (effect, error) {
 	return effect{
 		Title: "Pause rebalancing?", Button: "Pause rebalancing",
 		Text: "No connection moves until you resume it. Drains continue.",
-		Rows: [][2]string{{"New clients", "All edges get the same share of them."}},
+		Rows: [][2]string{{"New clients", "All edges get the same share of them, unless their group waits for a rollout."}},
 	}, nil
 }
 
@@ -156,25 +157,47 @@ func rolloutResumeEffect(context.Context, Fleet, *arguments) (effect, error) {
 }
 
 func rolloutUndoEffect(ctx context.Context, f Fleet, _ *arguments) (effect, error) {
-	r, err := currentRollout(ctx, f)
+	back, err := reversal(ctx, f)
 	if err != nil {
 		return effect{}, err
 	}
-	return rolloutEffect(ctx, f, &arguments{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()})
+	return rolloutEffect(ctx, f, &arguments{From: back.GetFrom(), To: back.GetTo(), Rate: back.GetRate()})
 }
 
-func currentRollout(ctx context.Context, f Fleet) (*fleetv1.Rollout, error) {
-	resp, err := call(ctx, f.Presence, fleetv1.NewRebalanceServiceClient, fleetv1.RebalanceServiceClient.Status, &fleetv1.StatusRequest{})
+func abortRollout(ctx context.Context, f Fleet, _ *arguments) (string, error) {
+	back, err := reversal(ctx, f)
+	if err != nil {
+		return "", err
+	}
+
+	text := fmt.Sprintf("The clients move back from %s to %s.", back.GetFrom(), back.GetTo())
+	return text, override(ctx, f, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: back}})
+}
+
+// reversal returns the rollout that aborts the current one.
+func reversal(ctx context.Context, f Fleet) (*fleetv1.Rollout, error) {
+	o, err := currentOverrides(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	if r := resp.GetStatus().GetOverrides().GetRollout(); r != nil {
+	return choice.Abort(o)
+}
+
+func currentOverrides(ctx context.Context, f Fleet) (*fleetv1.Overrides, error) {
+	resp, err := call(ctx, f.Presence, fleetv1.NewRebalanceServiceClient, fleetv1.RebalanceServiceClient.Status, &fleetv1.StatusRequest{})
+	return resp.GetStatus().GetOverrides(), err
+}
+
+func currentRollout(ctx context.Context, f Fleet) (*fleetv1.Rollout, error) {
+	o, err := currentOverrides(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if r := o.GetRollout(); r != nil {
 		return r, nil
 	}
 	return nil, errors.New("there is no rollout")
 }
-
-func reverse(r *fleetv1.Rollout) { r.From, r.To, r.Paused = r.GetTo(), r.GetFrom(), false }
 
 func changeRollout(change func(*fleetv1.Rollout)) func(context.Context, Fleet, *arguments) (string, error) {
 	return func(ctx context.Context, f Fleet, _ *arguments) (string, error) {

@@ -361,6 +361,20 @@ test("an action cannot run before the effect of changed arguments is shown", asy
   assert.deepEqual(fake.pushes.map(([event]) => event), ["preview", "preview"]);
 });
 
+test("the page names the chosen group, colours by group, and offers no second abort", async () => {
+  const scene = scenes.healthy();
+  scene.overview.edges.forEach((edge, i) => (edge.group = i < 2 ? "blue" : "green"));
+  const choice = { chosen: "blue", waiting: "green", since: new Date().toISOString() };
+  scene.overview.rebalancing.overrides = { choice, rollout: { from: "green", to: "blue", rate: 500, abort: true } };
+  const page = await open(scene);
+
+  await page.getByText("Group blue has been chosen since").waitFor();
+  const bands = await page.locator(".plane.clients .band").evaluateAll((all) => all.map((band) => band.classList[1]));
+  assert.deepEqual(bands, scene.overview.edges.map(({ group }) => (group === "blue" ? "t0" : "t4")));
+  assert.equal(await page.locator(".rollout button", { hasText: "Undo" }).count(), 0);
+  await checkScreens(page, "example-aborted");
+});
+
 test("a rollout is not complete while an edge of the old group does not report", async () => {
   const scene = scenes.rollout();
   const [b1, b2] = scene.overview.edges;

@@ -168,11 +168,13 @@ const titles: Record<string, string> = { publish: "Publish a message", rollout: 
 function fieldsOf({ action }: Request, overview: Overview | null): Field[] {
   const minutes: Field = { name: "minutes", label: "Minutes", value: "5", kind: "number" };
   const groups = [...new Set((overview?.edges ?? []).map(({ group }) => group ?? "").filter(Boolean))].sort();
+  const from = groups.find((group) => group === overview?.rebalancing?.overrides?.choice?.chosen) ?? groups[0] ?? "";
+  const to = groups.find((group) => group !== from) ?? "";
   switch (action) {
     case "publish":
       return [{ name: "event", label: "Event", value: "message" }, { name: "payload", label: "Payload, as JSON", value: "{}", kind: "area" }];
     case "rollout":
-      return [{ name: "from", label: "From group", value: groups[0] ?? "", options: groups }, { name: "to", label: "To group", value: groups[1] ?? "", options: groups }, { name: "rate", label: "Clients per second", value: "100", kind: "number" }];
+      return [{ name: "from", label: "From group", value: from, options: groups }, { name: "to", label: "To group", value: to, options: groups }, { name: "rate", label: "Clients per second", value: "100", kind: "number" }];
     case "log_level":
       return [{ name: "level", label: "Level", value: "debug", options: ["debug", "info", "warn", "error"] }, minutes];
     case "trace":

@@ -137,9 +137,12 @@ export function rolloutPart({ rebalancing, edges = [] }: Overview): Child {
   const silent = edges.find(({ group, gone }) => group === rollout.from && gone); // it may still have its clients
   const emptied = silent ? `${silent.id} does not report` : "complete";
   const left = from === 0 ? emptied : rollout.rate ? `about ${duration(from / rollout.rate)} left` : "";
+  const choice = rebalancing?.overrides?.choice;
+  const abortable = !choice || choice.abortable === true; // a presence instance before 0.13.0 sends no choice
   return el("section", { class: "rollout", "aria-label": "Rollout" },
     el("p", {}, "Rollout from ", id(rollout.from), " to ", id(rollout.to), el("span", { class: "soft" }, rollout.paused ? " paused" : ` ${count(rollout.rate)} clients per second`)),
     el("progress", { max: Math.max(1, from + to), value: to, "aria-label": `${count(to)} of ${count(from + to)} clients are on ${rollout.to}` }),
     el("p", { class: "ends" }, el("span", {}, `${count(from)} on ${rollout.from}`), el("span", {}, rollout.paused ? "" : left), el("span", {}, `${count(to)} on ${rollout.to}`)),
-    el("p", { class: "buttons" }, rollout.paused ? act("Resume…", { action: "rollout_resume" }, "button") : from > 0 && act("Pause…", { action: "rollout_pause" }, "button"), act("Undo…", { action: "rollout_undo" }, "button")));
+    el("p", { class: "buttons" }, rollout.paused ? act("Resume…", { action: "rollout_resume" }, "button") : from > 0 && act("Pause…", { action: "rollout_pause" }, "button"),
+      abortable && act("Undo…", { action: "rollout_undo" }, "button")));
 }

@@ -18,17 +18,20 @@ export class History {
   hour = emptyTrack(10_000, 360);
   recent = emptyTrack(1000, 600);
   events: FleetEvent[] = [];
+  groups = new Map<string, string | undefined>(); // by the id of each edge with values, also after it has gone
 
   /** load replaces everything. */
   load(timeline: Timeline, now: number): void {
     this.hour = track(timeline.hour, 10_000, 360, now);
     this.recent = track(timeline.recent, 1000, 600, now);
     this.events = timeline.events ?? [];
+    this.groups = new Map(timeline.recent?.edges?.map(({ edge, group }) => [edge, group]));
   }
 
   /** extend adds the last second. */
   extend(overview: Overview): void {
     this.addEvents(overview.latestEvents ?? []);
+    for (const { id, group } of overview.edges ?? []) this.groups.set(id, group);
     const end = Date.parse(overview.time);
     const steps = Math.round((end - this.recent.end) / this.recent.interval);
     if (steps <= 0) return;

@@ -17,12 +17,22 @@ export function fleetHead({ rebalancing = {}, edges = [] }: Overview): Child[] {
   const paused = rebalancing.overrides?.paused;
   return [
     el("h2", { id: "fleet-title" }, "Fleet"),
-    el("p", { title: rebalancing.reason }, planner(rebalancing, edges.filter(({ gone }) => !gone))),
+    el("p", { title: rebalancing.reason }, planner(rebalancing, edges.filter(({ gone }) => !gone)), chosenGroup(rebalancing)),
     el("div", { class: "tools" },
       groups.size > 1 && act("Start a rollout…", { action: "rollout" }, "button"),
       edges.length > 1 && /BALANCED|WAITING/.test(rebalancing.phase ?? "") && act("Rebalance now…", { action: "apply" }, "button"),
       edges.length > 1 && (paused ? act("Resume rebalancing…", { action: "resume" }, "button") : act("Pause rebalancing…", { action: "pause" }, "button"))),
   ];
+}
+
+// chosenGroup says which group gets the new clients, and since when; "" if none is chosen.
+function chosenGroup({ overrides }: Rebalancing): string {
+  const { chosen, since } = overrides?.choice ?? {};
+  if (!chosen) return "";
+
+  const time = new Date(since ?? 0);
+  const today = time.toDateString() === new Date().toDateString();
+  return ` Group ${chosen} has been chosen since ${today ? minute(since) : time.toLocaleDateString()}.`;
 }
 
 const phases: Record<string, string> = {

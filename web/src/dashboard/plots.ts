@@ -34,6 +34,7 @@ export interface View {
   times: number[]; // of all values of the track
   plan: { edges: Edge[]; until: number } | null; // for the chart of a rebalance
   edges: Edge[]; // that the fleet has now
+  groups: Map<string, string | undefined>; // by the id of each edge in the track
   late: Set<string>; // ids of edges
   narrow: boolean;
 }
@@ -91,7 +92,10 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
   const top = Math.max(1, ...all.values.filter((value) => !Number.isNaN(value))) * 1.04;
   const y = (value: number) => height - (value / top) * (height - 12);
   const labels: SVGElement[] = [];
-  const former = edges.map(([id]) => ({ id })).filter(({ id }) => !colour(view.edges, id));
+  const onlyGroup = view.edges[0]?.group; // for an edge whose group the timeline does not know
+  const former = edges
+    .map(([id]) => ({ id, group: view.groups.get(id) ?? onlyGroup }))
+    .filter(({ id }) => !colour(view.edges, id));
   const coloured = [...view.edges, ...former];
   let lower = all.values.map((value) => value * 0);
   const bands = edges.map(([edge, list]) => {

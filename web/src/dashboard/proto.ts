@@ -104,6 +104,7 @@ export interface Rebalancing {
   overrides?: {
     paused?: boolean;
     rollout?: { from: string; to: string; rate?: number; paused?: boolean };
+    choice?: { chosen?: string; waiting?: string; since?: string; abortable?: boolean };
     drains?: { edge: string }[];
     pausedBy?: string;
   };
@@ -112,7 +113,7 @@ export interface Rebalancing {
 export interface Series {
   end?: string;
   intervalMs?: number;
-  edges?: { edge: string; connections?: Value[]; deliveryP50Ms?: Value[]; deliveryP99Ms?: Value[] }[];
+  edges?: { edge: string; group?: string; connections?: Value[]; deliveryP50Ms?: Value[]; deliveryP99Ms?: Value[] }[];
   published?: Value[];
   delivered?: Value[];
   opened?: Value[];

@@ -6,10 +6,24 @@ import type { Edge } from "./proto";
 /** colours is the number of colours for edges. None is red or amber, which are for problems. */
 export const colours = 6;
 
-/** colour returns the class with the colour of an edge; "" if the list does not have the edge. */
-export function colour(edges: Pick<Edge, "id">[], id: string): string {
+/** namedColours has the numbers of the colours that a group can be named after. */
+const namedColours = new Map([["blue", 0], ["green", 4]]);
+
+/**
+ * colour returns the class with the colour of an edge; "" if the list does not have the edge. If the list has several
+ * groups, the edges of each group share a colour.
+ */
+export function colour(edges: Pick<Edge, "id" | "group">[], id: string): string {
   const index = edges.findIndex((edge) => edge.id === id);
-  return index < 0 ? "" : `t${index % colours}`;
+  if (index < 0) return "";
+
+  const groups = [...new Set(edges.map(({ group = "" }) => group))].sort();
+  if (groups.length === 1) return `t${index % colours}`;
+
+  const { group = "" } = edges[index] ?? {};
+  const others = groups.filter((name) => !namedColours.has(name));
+  const free = [1, 2, 3, 5];
+  return `t${namedColours.get(group) ?? free[others.indexOf(group) % free.length]}`;
 }
 
 /** targets returns the different targets of the edges that accept clients, the lowest first. */

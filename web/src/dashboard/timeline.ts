@@ -131,7 +131,7 @@ export class Charts {
         : null;
       const times = Array.from({ length: track.length }, (_, i) => track.end - (track.length - 1 - i) * track.interval);
       const narrow = (this.element.clientWidth || width) - width < narrowPixels / 4;
-      this.drawPlanes({ track, times, plan, edges, late: new Set(late), narrow }, level === "LEVEL_TROUBLE" && since ? Date.parse(since) : null);
+      this.drawPlanes({ track, times, plan, edges, groups: history.groups, late: new Set(late), narrow }, level === "LEVEL_TROUBLE" && since ? Date.parse(since) : null);
       this.drawHead(title);
     }
     this.drawKeys();
