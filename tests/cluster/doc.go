@@ -16,6 +16,8 @@
 // slow_test.go pauses processes and lets edges fall behind, and pauses_test.go judges what stock clients receive then.
 // In the random tests, each process draws its failure_timeout (timeouts_test.go).
 //
+// rollout_test.go lets a random operator deploy blue and green edges, and expectations_test.go judges who serves.
+//
 // overload_test.go limits the capacity of links. A large fleet needs some GB of memory:
 //
 //	go test -v -run LargeFleet -edges 100 -routers 20
