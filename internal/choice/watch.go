@@ -1,6 +1,7 @@
 package choice
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 const (
 	// aloneFor is a step of the planner less than the manual's 3 s, because the first step comes up to that much late.
 	aloneFor = 2 * time.Second
+	// newEdgeHeard is the time after which a presence instance has the report of an edge that has become ready.
+	newEdgeHeard = 3 * time.Second
 	// LongestAbsence is how long a group may have no edge before it counts as gone for good.
 	LongestAbsence = time.Minute
 )
@@ -21,10 +24,10 @@ type Fleet struct {
 	Incomplete bool            // edges of any group may run without reporting
 }
 
-// Unheard reports whether an edge of the chosen group may be serving clients without reporting.
-func (f Fleet) Unheard(chosen string) bool {
-	silent := slices.ContainsFunc(f.Silent, func(group string) bool { return Includes(chosen, group) })
-	return chosen != "" && (silent || f.Incomplete)
+// mayServe reports whether an edge of the chosen group is ready, or could be without reporting.
+func (f Fleet) mayServe(chosen string) bool {
+	groups := slices.AppendSeq(slices.Clone(f.Silent), maps.Keys(f.ready()))
+	return f.Incomplete || slices.ContainsFunc(groups, func(group string) bool { return Includes(chosen, group) })
 }
 
 // runs reports whether a group is known to have an edge, in whatever state.
@@ -62,6 +65,7 @@ type Watch struct {
 
 	pending   pending
 	since     time.Time // since when the fleet has looked like the pending event
+	served    time.Time // the last time that the chosen group may have served
 	examined  bool      // it has seen a complete fleet
 	ungrouped bool      // the last time that a side ran alone, it was the edges without a group
 }
@@ -102,6 +106,15 @@ func (w *Watch) Step(o *fleetv1.Overrides, f Fleet, now time.Time) *fleetv1.Choi
 		return next
 	}
 	return nil
+}
+
+// MayServe reports whether the chosen group could have a ready edge, even if no report shows one. The last edge of a
+// rolling restart can drain before its successor has reported.
+func (w *Watch) MayServe(c *fleetv1.Choice, f Fleet, now time.Time) bool {
+	if f.mayServe(c.GetChosen()) {
+		w.served = now
+	}
+	return StateOf(c) != Open && now.Sub(w.served) <= newEdgeHeard
 }
 
 // upcoming returns the event that the fleet is heading for.

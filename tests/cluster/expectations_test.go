@@ -186,10 +186,10 @@ func remember(beliefs map[belief]time.Time, b belief, since time.Time) {
 // pass adds what the fleet may have done by itself, and removes what cannot hold any longer.
 func (x *expectations) pass() {
 	now := time.Now()
-	for b := range maps.Clone(x.beliefs) {
+	for b, since := range maps.Clone(x.beliefs) {
 		waiting := otherColor(b.chosen)
 		if b.rollout && (x.mayHaveGone(b.chosen) || x.mayHaveGone(waiting)) {
-			remember(x.beliefs, belief{chosen: b.chosen}, now)
+			remember(x.beliefs, belief{chosen: b.chosen}, since)
 		}
 		lostAfterRollout := b.undoable && x.mayHaveGone(b.chosen)
 		if lostAfterRollout || x.longAbsent(b.chosen) {

@@ -45,6 +45,7 @@ var mishaps = map[string]func(o *operator, blue *edgeNode){
 		o.crash(green)
 		o.wait(6)
 		o.add("green", green.id)
+		o.visitors.arrive(4)
 	},
 	"the only blue edge restarts": func(o *operator, blue *edgeNode) {
 		o.add("green", "")
@@ -52,6 +53,12 @@ var mishaps = map[string]func(o *operator, blue *edgeNode){
 		o.remove(blue)
 		o.wait(3)
 		o.add("blue", blue.id)
+	},
+	"blue has a hurried rolling restart": func(o *operator, blue *edgeNode) {
+		o.add("green", "")
+		o.wait(7)
+		o.add("blue", "")
+		o.terminate(blue)
 	},
 	"presence is down beside a rejected green": func(o *operator, _ *edgeNode) {
 		o.rejectGreen()

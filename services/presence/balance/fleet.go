@@ -71,9 +71,9 @@ type fleet struct {
 	rollout *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
 	paused  bool
 
-	overrides     *fleetv1.Overrides
-	choice        *fleetv1.Choice // of the group that gets the new clients; may be empty
-	chosenUnheard bool            // see [Sample.ChosenUnheard]
+	overrides      *fleetv1.Overrides
+	choice         *fleetv1.Choice // of the group that gets the new clients; may be empty
+	chosenMayServe bool            // see [Sample.ChosenMayServe]
 }
 
 // rollingFor is the time after the start of an edge during which a pool with several
@@ -86,7 +86,7 @@ const maxCount = 1 << 31
 // newFleet prepares a sample. factor returns the factor for the share of an edge.
 func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 	f := &fleet{at: s.At, paused: s.Overrides.GetPaused(), rollout: s.Overrides.GetRollout()}
-	f.overrides, f.choice, f.chosenUnheard = s.Overrides, choice.Of(s.Overrides), s.ChosenUnheard
+	f.overrides, f.choice, f.chosenMayServe = s.Overrides, choice.Of(s.Overrides), s.ChosenMayServe
 	for _, e := range s.Edges {
 		n := &node{
 			Edge: e, count: int(min(e.GetConnections(), maxCount)),
@@ -175,7 +175,7 @@ func (f *fleet) rests(group string, clients, largest int) bool {
 		chosenServes := slices.ContainsFunc(f.nodes, func(n *node) bool {
 			return n.serving && choice.Includes(f.choice.GetChosen(), n.GetGroup())
 		})
-		return choice.Waits(f.overrides, group) && (chosenServes || f.chosenUnheard)
+		return choice.Waits(f.overrides, group) && (chosenServes || f.chosenMayServe)
 	default:
 		return choice.Unused(clients, largest)
 	}

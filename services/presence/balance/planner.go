@@ -20,8 +20,8 @@ type Sample struct {
 	Overrides *fleetv1.Overrides // the latest overrides of operators; nil if there are none
 	Drained   time.Time          // when an edge last reported a drain; a new planner continues that cooldown
 
-	// ChosenUnheard is set if an edge of the chosen group may be serving clients without reporting.
-	ChosenUnheard bool
+	// ChosenMayServe is set if the chosen group could have a ready edge, even if Edges has none.
+	ChosenMayServe bool
 }
 
 // Decision is the result of a step.

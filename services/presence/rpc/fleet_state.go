@@ -168,7 +168,7 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 	f := b.attendance.fleet(b.reports.Edges(now), now)
 	inEffect, _ := b.inEffect(f, now)
 	s = balance.Sample{At: now, Edges: f.Edges, Overrides: inEffect, Drained: b.drained}
-	s.ChosenUnheard = f.Unheard(choice.Of(inEffect).GetChosen())
+	s.ChosenMayServe = b.watch.MayServe(choice.Of(inEffect), f, now)
 
 	return s, b.term, true
 }
