@@ -89,12 +89,13 @@ func (c *Client) router(current uint64) router {
 // failover switches to the next router, unless another call already did.
 func (c *Client) failover(from uint64) { c.current.CompareAndSwap(from, from+1) }
 
-// bounded adds a timeout to a context without a deadline: that of the options, or else usual.
+// bounded adds a timeout to a context without a deadline: that of the options, or else usual, which
+// FailureTimeout extends.
 func (c *Client) bounded(ctx context.Context, usual time.Duration) (context.Context, context.CancelFunc) {
 	if _, set := ctx.Deadline(); set {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, cmp.Or(c.options.Timeout, usual))
+	return context.WithTimeout(ctx, cmp.Or(c.options.Timeout, c.patience.Extend(usual)))
 }
 
 func conclude(err error, uncertain bool) error {

@@ -40,6 +40,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/resolve"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -67,6 +68,13 @@ type Options struct {
 	Insecure bool          // send the API key over unencrypted connections, too
 	Timeout  time.Duration // for all attempts of a call whose context has no deadline; 0 means [DefaultTimeout]
 
+	// FailureTimeout is the option failure_timeout of the fleet, from 3 to 20 seconds; 0 means its
+	// default of 3 seconds. Set it if the fleet has raised that option, so that calls and subscriptions
+	// outlast the same pauses of a router. Each further second is added to the default timeouts, and
+	// to the time in which the client leaves a router that is lost. It does not extend Timeout, or the
+	// deadline of a context.
+	FailureTimeout time.Duration
+
 	// AllowDuplicates sends a message again if it may already have been published, for
 	// example after a broken connection. Subscribers may then receive it twice. Without
 	// AllowDuplicates, such a publish fails with [ErrUncertain], unless the message has an
@@ -83,9 +91,10 @@ type Options struct {
 // Client calls the routers of a fleet. All methods may be called concurrently.
 type Client struct {
 	// Static after construction.
-	options Options
-	routers []router
-	batcher *batcher // nil unless options.Batch
+	options  Options
+	patience *failure.Timeout // extends the waits for a silent router
+	routers  []router
+	batcher  *batcher // nil unless options.Batch
 
 	current atomic.Uint64 // incremented by each failover; modulo len(routers), it is the index of the current router
 }
@@ -106,11 +115,15 @@ func New(addresses []string, o Options) (*Client, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("client: no router address; give at least one host:port")
 	}
+	if failure.Check(failure.Option{FailureTimeout: o.FailureTimeout}) != nil {
+		return nil, fmt.Errorf("client: FailureTimeout must be %s to %s, like failure_timeout of the fleet, got %s",
+			failure.Default, failure.Max, o.FailureTimeout)
+	}
 	var err error
 	if o.APIKey, err = cleanKey(o.APIKey); err != nil {
 		return nil, err
 	}
-	c := &Client{options: o}
+	c := &Client{options: o, patience: failure.New(o.FailureTimeout)}
 	c.current.Store(rand.Uint64N(uint64(len(addresses)))) //nolint:gosec // spreads clients over routers
 	if o.Batch {
 		c.batcher = &batcher{client: c}
@@ -135,15 +148,16 @@ func (o Options) dial(address string) []grpc.DialOption {
 	if o.TLS != nil {
 		transport = credentials.NewTLS(o.TLS.Clone())
 	}
+	pingTimeout := failure.New(o.FailureTimeout).Extend(failure.Connection)
 	dial := []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
 		grpc.WithStatsHandler(sentWatcher{}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageSize), grpc.MaxCallSendMsgSize(maxMessageSize)),
-		// Detect an unresponsive router within twelve seconds.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second}),
+		// Detect an unresponsive router within twelve seconds, unless FailureTimeout is raised.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: pingTimeout}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: 2 * time.Second,
+			MinConnectTimeout: 2 * time.Second, // is not extended, because an unsent call can go to another router
 		}),
 	}
 	if o.APIKey != "" {

@@ -57,7 +57,7 @@ func (s Subscription) topics() (topics []*routerv1.TopicSubscription) {
 func (c *Client) Subscribe(ctx context.Context, s Subscription) iter.Seq2[Message, error] {
 	return func(yield func(Message, error) bool) {
 		h := handler{s, yield}
-		l := subscription.New(s.topics(), movePatience, h)
+		l := subscription.New(s.topics(), c.patience.Extend(movePatience), c.patience, h)
 		interrupted := func(err error, failures int) {
 			for _, err := range l.Failed(err) {
 				h.report(err)

@@ -40,7 +40,7 @@ function ownVariables(service) {
 }
 
 /** @type {Record<string, string[]>} The variables without a default, by their receiver. */
-const lists = { common, outbox: ["SKEIN_DATABASE", "SKEIN_NOTIFY_DATABASE", "SKEIN_POLL"] };
+const lists = { common, outbox: ["SKEIN_DATABASE", "SKEIN_FAILURE_TIMEOUT", "SKEIN_NOTIFY_DATABASE", "SKEIN_POLL"] };
 for (const service of services) lists[service] = ownVariables(service);
 
 /** @type {Record<string, string>} */

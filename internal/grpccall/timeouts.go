@@ -15,13 +15,19 @@ import (
 // ConnectionTimes returns the options with which a client gives up a silent server, and reconnects.
 func ConnectionTimes(t *failure.Timeout) []grpc.DialOption {
 	limit := t.Extend(failure.Connection)
-	pings := keepalive.ClientParameters{Time: 10 * time.Second, Timeout: limit, PermitWithoutStream: true}
 	pauses := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 
 	return []grpc.DialOption{
-		grpc.WithKeepaliveParams(pings),
+		Pings(t),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: limit}),
 	}
+}
+
+// Pings returns the part of [ConnectionTimes] that gives up an established connection.
+func Pings(t *failure.Timeout) grpc.DialOption {
+	return grpc.WithKeepaliveParams(keepalive.ClientParameters{
+		Time: 10 * time.Second, Timeout: t.Extend(failure.Connection), PermitWithoutStream: true,
+	})
 }
 
 // StreamTimes returns the option that applies [failure.With] to the streams of a server.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -46,6 +47,7 @@ type Opener func(context.Context, *routerv1.SubscribeRequest) (Stream, error)
 type Listener struct {
 	handler  Handler
 	patience time.Duration
+	timeout  *failure.Timeout
 	topics   []*routerv1.TopicSubscription
 	cursors  map[string]*routerv1.TopicSubscription // the topics that have one
 	token    string                                 // of the last response
@@ -64,9 +66,9 @@ type Listener struct {
 }
 
 // New returns a listener that advances the cursors in topics. patience is how long a subscription that has moved may
-// look for a router before that counts as an interruption.
-func New(topics []*routerv1.TopicSubscription, patience time.Duration, h Handler) *Listener {
-	l := &Listener{handler: h, patience: patience, topics: topics, silence: silence}
+// look for a router before that counts as an interruption. timeout extends the wait for a heartbeat.
+func New(topics []*routerv1.TopicSubscription, patience time.Duration, timeout *failure.Timeout, h Handler) *Listener {
+	l := &Listener{handler: h, patience: patience, timeout: timeout, topics: topics, silence: timeout.Extend(silence)}
 	l.cursors = map[string]*routerv1.TopicSubscription{}
 	for _, t := range topics {
 		if t.Since != nil {
@@ -154,7 +156,7 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 	case *routerv1.SubscribeResponse_Resumed:
 		return l.resumed(kind.Resumed)
 	case *routerv1.SubscribeResponse_Message:
-		l.silence = silence
+		l.silence = l.timeout.Extend(silence)
 		if cursor := kind.Message.GetCursor(); cursor != "" { // a message can skip the history
 			l.advance(kind.Message.GetTopic(), cursor)
 		}

@@ -78,7 +78,7 @@ func TestScripts(t *testing.T) {
 		s := &scripted{}
 		l := New([]*routerv1.TopicSubscription{
 			{Pattern: "a", Since: new("")}, {Pattern: "b", Since: new("")}, {Pattern: "c", Since: new("1")},
-		}, time.Hour, s)
+		}, time.Hour, nil, s)
 		for stream := range strings.SplitSeq(script[0], "|") {
 			s.steps = strings.Fields(stream)
 			_, err := l.Listen(t.Context(), s.open)

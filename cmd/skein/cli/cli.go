@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/keys"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/rebalance"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -90,12 +91,14 @@ type common struct {
 	APIKey   string        `conf:"api-key"  usage:"API key for the calls to Skein; use SKEIN_API_KEY instead to hide it from other users of this machine" secret:"true"`
 	Insecure bool          `conf:"insecure" usage:"send the API key to other machines without TLS"`
 	tlsfiles.TLS
+
+	FailureTimeout time.Duration `conf:"failure-timeout" usage:"failure_timeout of the fleet, 3s to 20s; set it so that outbox, tail and other commands that keep running outlast the same pauses of a router"` //nolint:lll // a tag has one line
 }
 
 func defaults() *common {
 	return &common{
 		Router: []string{"127.0.0.1:5000"}, Presence: []string{"127.0.0.1:6000"}, Output: "table",
-		Timeout: command.DefaultTimeout,
+		Timeout: command.DefaultTimeout, FailureTimeout: failure.Default,
 	}
 }
 
@@ -109,6 +112,7 @@ func (c *common) Validate() error {
 	p.Check(!strings.ContainsFunc(strings.TrimSpace(c.APIKey), unicode.IsControl),
 		"api-key: contains a line break or another control character; give exactly one key")
 	p.Add(c.ValidateClient())
+	p.Add(failure.Check(failure.Option{FailureTimeout: c.FailureTimeout, FailureTimeoutSet: true}))
 	return p.Err()
 }
 
@@ -117,7 +121,7 @@ func (c *common) json() bool { return c.Output == "json" }
 func (c *common) remote() command.Options {
 	return command.Options{
 		Routers: c.Router, PresenceInstances: c.Presence, Timeout: c.Timeout, Insecure: c.Insecure, TLS: c.TLS,
-		APIKey: strings.TrimSpace(c.APIKey),
+		APIKey: strings.TrimSpace(c.APIKey), FailureTimeout: c.FailureTimeout,
 	}
 }
 

@@ -166,6 +166,7 @@ func TestUsageErrorsExitTwo(t *testing.T) {
 		{[]string{"topic", "a", "b"}, `unexpected argument "b"`},
 		{[]string{"topic", "phoenix"}, "reserved for the protocol"},
 		{[]string{"tail", "*", ""}, "must be 1 to 1024 bytes"},
+		{[]string{"tail", "t", "--failure-timeout", "1m"}, "failure-timeout: must be 3s to 20s, got 1m0s"},
 		{[]string{"tail"}, "missing argument: TOPIC"},
 		{[]string{"tail", "t", "--last", "1001"}, "must be 1 to 1000"},
 		{[]string{"tail", "t", "news:*", "--last", "1"}, `replace "news:*" with a topic`},

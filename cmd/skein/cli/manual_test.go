@@ -88,7 +88,7 @@ email_verified error_handler gossip_cluster gossip_key handle_errors handle_out 
 least_outstanding_requests maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
 peer_queue_full postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout replication_ready
 all-groups env_file env-file given_to_skein_connect no-recreate no_retry plain_push schema_search_path target_info
-keepalive_requests keepalive_time pg_locks pool_discard schema_filter server_reset_query_always step-refuses verify-ca
+grpc_read_timeout proxy_read_timeout worker_shutdown_timeout pg_locks pool_discard schema_filter server_reset_query_always step-refuses verify-ca
 last_event_id sse_request sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay subscriber_queue_full
 log-incomplete loop-stuck mixed-rules needs-restart too-old mixed-versions not_logged other-cluster other_cluster queue_full skein-cluster write_failed
 tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-timestamp worker-shutdown-timeout wrong_name x-api-key`

@@ -10,10 +10,13 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/failure"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -77,14 +80,15 @@ func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cf
 	if err != nil {
 		return err
 	}
-	deps := outbox.Deps{Timeout: api.Timeout, Telemetry: tel, Restartable: true}
+	deps := outbox.Deps{Timeout: api.Timeout, FailureTimeout: api.FailureTimeout, Telemetry: tel, Restartable: true}
 	defer func() {
 		for _, conn := range deps.Routers {
 			_ = conn.Close() // the calls are complete
 		}
 	}()
+	pings := grpccall.Pings(failure.New(api.FailureTimeout))
 	for _, address := range api.Routers {
-		conn, err := rpc.Dial(address, slices.Concat(secure, api.Dial)...)
+		conn, err := rpc.Dial(address, slices.Concat(secure, []grpc.DialOption{pings}, api.Dial)...)
 		if err != nil {
 			return err
 		}

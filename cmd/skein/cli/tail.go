@@ -17,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/internal/display"
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/subscription"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -160,7 +161,7 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 		if t.printed, err = printHistories(ctx, t.out, client, t.request, t.amounts.last); err != nil {
 			return false, fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
-		t.listener = subscription.New(t.request.GetTopics(), returnTime, t)
+		t.listener = subscription.New(t.request.GetTopics(), returnTime, failure.New(t.api.FailureTimeout), t)
 	}
 	if err := t.checkCount(); err != nil {
 		return false, err

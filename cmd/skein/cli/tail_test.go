@@ -39,6 +39,9 @@ func scriptedStreams(script string) *fakeRouter {
 				r.Kind = &routerv1.SubscribeResponse_Moving{Moving: &routerv1.Moving{}}
 			case "message":
 				r.Kind = &routerv1.SubscribeResponse_Message{Message: &routerv1.Message{Topic: "t", Event: "e"}}
+			case "pause":
+				time.Sleep(20 * time.Second) // virtual time
+				continue
 			case "silence":
 				<-out.Context().Done()
 				return nil
@@ -83,8 +86,12 @@ func TestTailAcrossStreams(t *testing.T) {
 		"silence | silence | new message":                          {listening, 0},
 		"new silence | new message":                                {listening + lost + listening, 0},
 		"new silence | silence":                                    {listening + failed + silent, 1},
+		"new pause message | new message":                          {listening + lost + listening, 0},
+		"new pause message | new message # --failure-timeout=15s":  {listening, 0},
 		"new | new":                                                {listening + ended, 1},
 	} {
+		script, flags, _ := strings.Cut(script, "#")
+		args := append([]string{"tail", "t", "--count", "1", "--router", "127.0.0.1:5000"}, strings.Fields(flags)...)
 		bubble.Test(t, func(t *testing.T) {
 			port, server := bufconn.Listen(1<<16), rpc.NewServer(telemetry.Nop(), telemetry.Nop().Log)
 			routerv1.RegisterRouterServiceServer(server, scriptedStreams(script))
@@ -94,7 +101,7 @@ func TestTailAcrossStreams(t *testing.T) {
 			dial := func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) }
 			var stdout, stderr strings.Builder
 			code := Main(t.Context(), Env{
-				Args: []string{"tail", "t", "--count", "1", "--router", "127.0.0.1:5000"}, Stdout: &stdout, Stderr: &stderr,
+				Args: args, Stdout: &stdout, Stderr: &stderr,
 				Getenv: func(string) string { return "" }, Dial: []grpc.DialOption{grpc.WithContextDialer(dial)},
 			})
 			if code != want.code || stderr.String() != want.stderr || (stdout.Len() > 0) != (code == 0) {

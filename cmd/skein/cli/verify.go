@@ -108,7 +108,7 @@ func newBackend(ctx context.Context, api *command.Client) (*client.Client, error
 	if err != nil {
 		return nil, err
 	}
-	return client.New(addresses, client.Options{Dial: options})
+	return client.New(addresses, client.Options{Dial: options, FailureTimeout: api.FailureTimeout})
 }
 
 // maxVerifiedRows bounds the table; JSON output has all subscribers.

@@ -269,5 +269,6 @@ services:
       - given_to_otel_traces_sampler=${OTEL_TRACES_SAMPLER:-}
       - given_to_otel_traces_sampler_arg=${OTEL_TRACES_SAMPLER_ARG:-}
       - given_to_skein_database=${SKEIN_DATABASE:-}
+      - given_to_skein_failure_timeout=${SKEIN_FAILURE_TIMEOUT:-}
       - given_to_skein_notify_database=${SKEIN_NOTIFY_DATABASE:-}
       - given_to_skein_poll=${SKEIN_POLL:-}

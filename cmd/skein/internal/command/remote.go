@@ -39,6 +39,8 @@ type Options struct {
 	APIKey   string
 	Insecure bool // the API key may go to other machines without TLS
 	TLS      tlsfiles.TLS
+
+	FailureTimeout time.Duration // the option of the fleet; 0 for its default
 }
 
 // Client opens the connections of one command. Its fields must not change after the first one.
@@ -154,8 +156,12 @@ func (c *Client) DialOptions() ([]grpc.DialOption, error) {
 	s.once.Do(func() { s.dial, s.problem = c.Protection(telemetry.Nop(), "") })
 
 	// A handshake gets less time than a call, so that the next address is tried soon. --timeout extends both.
-	patience := failure.New(failure.Default + max(c.Timeout-DefaultTimeout, 0))
-	return slices.Concat(grpccall.ConnectionTimes(patience), s.dial, c.Dial), s.problem
+	patience := failure.Default + max(c.Timeout-DefaultTimeout, 0)
+	times := grpccall.ConnectionTimes(failure.New(patience))
+
+	// --failure-timeout extends neither, so that doctor reports a paused process as quickly as ever.
+	pings := grpccall.Pings(failure.New(max(patience, c.FailureTimeout)))
+	return slices.Concat(times, []grpc.DialOption{pings}, s.dial, c.Dial), s.problem
 }
 
 // Protection returns the dial options for TLS and the API key. tel reports renewals of the

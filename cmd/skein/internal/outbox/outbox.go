@@ -33,6 +33,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -49,6 +50,9 @@ type Deps struct {
 	Timeout   time.Duration      // of a call of a router
 	Telemetry *telemetry.Telemetry
 
+	// FailureTimeout is the option of the fleet, or 0 for its default.
+	FailureTimeout time.Duration
+
 	// Restartable lets [Reader.Run] end when the password in the URL has been replaced, so that a
 	// supervisor starts the process with the new one.
 	Restartable bool
@@ -58,6 +62,15 @@ type Deps struct {
 	Embedded bool
 	// Delay is the time for which [Reader.Run] only checks the table, and takes no rows.
 	Delay time.Duration
+}
+
+// sendTimeout returns the timeout of the calls that send rows. A call that ends during a pause of a router may still be
+// executed, and its retry is a duplicate in a topic without a history. So it lasts as long as the fleet tolerates.
+func (d Deps) sendTimeout() time.Duration {
+	if d.FailureTimeout <= failure.Default {
+		return d.Timeout
+	}
+	return max(d.Timeout, failure.New(d.FailureTimeout).Extend(failure.Request))
 }
 
 // Reader sends the rows of one table. The caller runs [Reader.Claim] and [Reader.Run] side by side, once each. Any
@@ -99,7 +112,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		tracer:      tel.Tracer,
 		db:          db,
 		schedule:    newSchedule(),
-		routers:     &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
+		routers:     &routers{conns: d.Routers, sendTimeout: d.sendTimeout(), checkInTimeout: d.Timeout, log: tel.Log},
 	}
 	r.claim = newClaim(r, tel, d.Embedded)
 

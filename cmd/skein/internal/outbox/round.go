@@ -40,7 +40,7 @@ type report struct {
 func (w *worker) round(ctx context.Context) (r report, err error) {
 	// The reads and the calls time out before the server ends the transaction and frees the lock. So a process that
 	// was suspended does not go on sending rows that another reader has taken over.
-	callTime := w.routers.timeout + roundTime
+	callTime := w.routers.sendTimeout + roundTime
 	roundCtx, cancel := context.WithTimeout(ctx, w.databaseTimeout+callTime)
 	defer cancel()
 	readCtx, cancel := context.WithTimeout(roundCtx, w.databaseTimeout)

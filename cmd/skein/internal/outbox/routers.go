@@ -37,9 +37,11 @@ const (
 //
 // The workers, the claim and health checks call its methods concurrently, so all fields that change are atomic.
 type routers struct {
-	conns   []*grpc.ClientConn
-	timeout time.Duration
-	log     *slog.Logger
+	conns       []*grpc.ClientConn
+	sendTimeout time.Duration
+	// checkInTimeout does not follow failure_timeout, because the claim must reach another router before it expires.
+	checkInTimeout time.Duration
+	log            *slog.Logger
 
 	current   atomic.Uint64         // modulo len(conns), the index of the router in use
 	refusal   atomic.Pointer[error] // why a router rejected the API key or the whole API; nil after a successful send
@@ -255,7 +257,7 @@ func (rs *routers) checkIn(
 	ctx context.Context, req *routerv1.CheckInRequest,
 ) (resp *routerv1.CheckInResponse, err error) {
 	err = rs.withFailover(ctx, func(conn *grpc.ClientConn) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, rs.timeout)
+		ctx, cancel := context.WithTimeout(ctx, rs.checkInTimeout)
 		defer cancel()
 		resp, err = routerv1.NewOutboxReaderServiceClient(conn).CheckIn(ctx, req)
 		return err

@@ -32,6 +32,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 		return err
 	}
 	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.Telemetry, Embedded: true}
+	deps.FailureTimeout = s.plan.router.FailureTimeout
 	if s.plan.production {
 		deps.Persistent, deps.Delay = true, returnTime
 	}

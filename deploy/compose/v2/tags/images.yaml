@@ -454,6 +454,7 @@ services:
       - ../../env/given${OTEL_TRACES_SAMPLER:+/OTEL_TRACES_SAMPLER}.env
       - ../../env/given${OTEL_TRACES_SAMPLER_ARG:+/OTEL_TRACES_SAMPLER_ARG}.env
       - ../../env/given${SKEIN_DATABASE:+/SKEIN_DATABASE}.env
+      - ../../env/given${SKEIN_FAILURE_TIMEOUT:+/SKEIN_FAILURE_TIMEOUT}.env
       - ../../env/given${SKEIN_NOTIFY_DATABASE:+/SKEIN_NOTIFY_DATABASE}.env
       - ../../env/given${SKEIN_POLL:+/SKEIN_POLL}.env
     environment:
@@ -486,5 +487,6 @@ services:
       - given_to_otel_traces_sampler=${OTEL_TRACES_SAMPLER:-}
       - given_to_otel_traces_sampler_arg=${OTEL_TRACES_SAMPLER_ARG:-}
       - given_to_skein_database=${SKEIN_DATABASE:-}
+      - given_to_skein_failure_timeout=${SKEIN_FAILURE_TIMEOUT:-}
       - given_to_skein_notify_database=${SKEIN_NOTIFY_DATABASE:-}
       - given_to_skein_poll=${SKEIN_POLL:-}

@@ -229,3 +229,4 @@ outbox:
   tls_key: false
   tls_ca: false
   tls_server_name: false
+  failure_timeout: false
