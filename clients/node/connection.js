@@ -4,6 +4,7 @@ import { performance } from "node:perf_hooks";
 import { Readable } from "node:stream";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import grpc from "@grpc/grpc-js";
+import { outlastGoaway } from "./goaway.js";
 
 // Times are in milliseconds. A check costs a round trip, so a distant router is checked less often.
 const QUIET_TRIPS = 30; // round trips without a call, after which the connection is checked
@@ -84,12 +85,14 @@ export class Connection {
   start(begin, onSent) {
     let sent = -Infinity;
     const measure = () => trips.set(this.#address, Math.min(this.#trip, performance.now() - sent));
-    const call = begin(this.#current, this.#credentials(() => {
+    const client = this.#current;
+    const call = begin(client, this.#credentials(() => {
+      process.nextTick(outlastGoaway, client); // gRPC picks a new connection before it has stored it
       sent = performance.now();
       trips.set(this.#address, this.#trip);
       onSent();
     }));
-    const client = this.#acquire(this.#current);
+    this.#acquire(client);
     call.once("metadata", measure);
     if (call instanceof Readable) call.once("metadata", () => this.#gauge());
     return call.once("status", ({ code }) => {

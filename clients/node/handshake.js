@@ -4,6 +4,7 @@
 import { setTimeout } from "node:timers";
 
 const HANDSHAKE_TIMEOUT = 20_000; // milliseconds, as in gRPC for Go
+const PROBE_DELAY = 60_000; // milliseconds of silence, after which TCP checks a connection that has no pings (goaway.js)
 
 /**
  * @typedef {import("@grpc/grpc-js").ChannelCredentials} Credentials
@@ -39,6 +40,7 @@ function limited(connector) {
         (secured ?? socket).on("error", () => {}).destroy(new Error("no response to the handshake"));
       };
       setTimeout(abandon, HANDSHAKE_TIMEOUT).unref();
+      socket.setKeepAlive(true, PROBE_DELAY);
       const result = await connector.connect(socket);
       secured = result.socket;
       return result;

@@ -15,6 +15,12 @@ export interface ClientOptions {
   /** Milliseconds for all attempts of a call. The default is 10,000, or 30,000 for a publish that can safely be sent again. */
   timeout?: number;
   /**
+   * The option `failure_timeout` of the fleet in milliseconds, from 3,000 (the default) to 20,000. Set it if the fleet
+   * has raised that option, so that calls and subscriptions outlast the same pauses of a router. The amount above 3,000
+   * is added to the defaults of `timeout`, and to the time in which the client leaves a router that is lost.
+   */
+  failureTimeout?: number;
+  /**
    * Sends a message again if it may already have been published, for example after a broken
    * connection. Subscribers may then receive it twice. An idempotency key avoids that.
    */

@@ -2,6 +2,7 @@
 
 import "./bundled.js"; // before gRPC
 import { checkOptions } from "./options.js";
+import { extraPatience } from "./patience.js";
 import { pause } from "./pause.js";
 import { handlerService, Routers, SkeinError, statusError } from "./routers.js";
 import { stream, subscribe } from "./subscribe.js";
@@ -22,12 +23,14 @@ const MAX_BATCH_BYTES = 4 * 2 ** 20;
 export class Client {
   #routers;
   #timeout;
+  #extra;
   #allowDuplicates;
 
   constructor(addresses, options = {}) {
     checkOptions("Client", options);
-    const { tls, apiKey, insecure = false, timeout, allowDuplicates = false } = options;
-    this.#routers = new Routers(addresses, { tls, apiKey, insecure });
+    const { tls, apiKey, insecure = false, timeout, failureTimeout, allowDuplicates = false } = options;
+    this.#extra = extraPatience(failureTimeout);
+    this.#routers = new Routers(addresses, { tls, apiKey, insecure, extra: this.#extra });
     this.#timeout = timeout;
     this.#allowDuplicates = allowDuplicates;
   }
@@ -66,7 +69,7 @@ export class Client {
   /** #deadline returns when a call that publishes these messages ends. */
   #deadline(messages) {
     const usual = messages.some((message) => this.#repeatable(message)) ? FAILOVER_TIMEOUT : TIMEOUT;
-    return Date.now() + (this.#timeout ?? usual);
+    return Date.now() + (this.#timeout ?? usual + this.#extra);
   }
 
   /** #publishWithRetries does the same as #publishAll, and then retries the messages that #unfinished selects. */
@@ -125,7 +128,7 @@ export class Client {
 
   async *subscribe(options) {
     checkOptions("subscribe", options);
-    for await (const message of subscribe(this.#routers, options)) yield decode(message);
+    for await (const message of subscribe(this.#routers, options, this.#extra)) yield decode(message);
   }
 
   async listPresences(topic) {
@@ -196,7 +199,7 @@ export class Client {
   /** #call makes a call that can be repeated. */
   async #call(operation, method, request) {
     try {
-      const deadline = Date.now() + (this.#timeout ?? TIMEOUT);
+      const deadline = Date.now() + (this.#timeout ?? TIMEOUT + this.#extra);
       return await this.#routers.call(method, request, { deadline, repeat: true, hedge: true });
     } catch (error) {
       throw error.during(operation);

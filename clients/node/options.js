@@ -8,7 +8,7 @@ const message = [
 
 /** The options of the constructor and of each method. Those within tls belong to Node. */
 const known = {
-  Client: ["tls", "apiKey", "insecure", "timeout", "allowDuplicates"],
+  Client: ["tls", "apiKey", "insecure", "timeout", "failureTimeout", "allowDuplicates"],
   publish: message,
   publishBatch: ["topic", "event", "payload", ...message],
   subscribe: ["topics", "since", "signal", "onSubscribed", "onInterrupted", "onGap"],

@@ -24,12 +24,13 @@ const MAX_MESSAGE_SIZE = 16 * 2 ** 20; // bytes; routers have the same limit
 // A call is repeated only this often after them.
 const MAX_BROKEN = 3;
 
+const PING_TIMEOUT = 2000; // milliseconds
+
 const channelOptions = {
   "grpc.max_receive_message_length": MAX_MESSAGE_SIZE,
   "grpc.max_send_message_length": MAX_MESSAGE_SIZE,
-  // Detect an unresponsive router within twelve seconds.
+  // Detect an unresponsive router within twelve seconds, unless failureTimeout extends PING_TIMEOUT.
   "grpc.keepalive_time_ms": 10_000,
-  "grpc.keepalive_timeout_ms": 2000,
   // Find a restarted router within about a second, even at a new address.
   "grpc.dns_min_time_between_resolutions_ms": 1000,
   "grpc.initial_reconnect_backoff_ms": 100,
@@ -104,7 +105,7 @@ export class Routers {
   #current; // incremented by each failover
   #closing = new AbortController();
 
-  constructor(addresses, { tls, apiKey, insecure }) {
+  constructor(addresses, { tls, apiKey, insecure, extra = 0 }) {
     if (!Array.isArray(addresses) || addresses.length === 0) throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');
     const remote = addresses.find((address) => !/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));
     if (apiKey && !tls && !insecure && remote) {
@@ -114,7 +115,11 @@ export class Routers {
     if (apiKey) metadata.set("authorization", bearer(apiKey));
     const { servername, ...context } = tls ?? {};
     const credentials = limitHandshakes(tls ? grpc.credentials.createFromSecureContext(secureContext(context)) : grpc.credentials.createInsecure());
-    const options = { ...channelOptions, ...(servername && { "grpc.ssl_target_name_override": servername }) };
+    const options = {
+      ...channelOptions,
+      "grpc.keepalive_timeout_ms": PING_TIMEOUT + extra,
+      ...(servername && { "grpc.ssl_target_name_override": servername }),
+    };
     this.#routers = addresses.map((address) => {
       const proxy = proxyVariable(address);
       const own = { ...options, "grpc.enable_http_proxy": proxy ? 1 : 0 };

@@ -43,10 +43,11 @@ const QUIET_ROUNDS = 6;
 /**
  * watched returns routers whose streams end when they fall silent.
  * @param {Routers} routers
+ * @param {number} silence in seconds
  * @returns {Routers}
  */
-function watched(routers) {
-  let limit = SILENCE;
+function watched(routers, silence) {
+  let limit = silence;
   return {
     count: routers.count,
     closing: routers.closing,
@@ -60,7 +61,7 @@ function watched(routers) {
       signal.addEventListener("abort", end);
       try {
         for await (const response of routers.receive(router, method, request, silent.signal)) {
-          if (response.message) limit = SILENCE;
+          if (response.message) limit = silence;
           if (response.error && seconds > limit) {
             limit = Math.min(2 * limit, MAX_SILENCE);
             Object.assign(response.error, { code: "UNAVAILABLE", message: "the router has stopped responding" });
@@ -90,9 +91,14 @@ class Interruptions {
   /** @type {{error: import("./index.js").SkeinError, at: number} | undefined} how such a stream has ended */
   #withheld;
   #onInterrupted;
+  #patience;
 
-  /** @param {Subscription["onInterrupted"]} onInterrupted */
-  constructor(onInterrupted) {
+  /**
+   * @param {Subscription["onInterrupted"]} onInterrupted
+   * @param {number} patience how many milliseconds a move may take
+   */
+  constructor(onInterrupted, patience) {
+    this.#patience = patience;
     this.#onInterrupted = onInterrupted;
   }
 
@@ -102,7 +108,7 @@ class Interruptions {
     this.#resumable = false;
     if (resumable && !lossCodes.has(error.code)) {
       this.#withheld = { error, at: Date.now() };
-    } else if (!(this.#withheld && this.moving && Date.now() - this.#withheld.at < MOVE_PATIENCE)) {
+    } else if (!(this.#withheld && this.moving && Date.now() - this.#withheld.at < this.#patience)) {
       await this.#reportWithheld();
       await this.#onInterrupted?.(error);
     }
@@ -127,11 +133,13 @@ class Interruptions {
  * subscribe yields the messages of a subscription, as the routers send them.
  * @param {Routers} routers
  * @param {Subscription} subscription
+ * @param {number} extra milliseconds that failureTimeout adds to the waits for a router
  * @returns {AsyncGenerator<object, void, void>}
  */
-export async function* subscribe(routers, { topics = [], since = {}, signal, onSubscribed, onInterrupted, onGap }) {
+export async function* subscribe(routers, subscription, extra = 0) {
+  const { topics = [], since = {}, signal, onSubscribed, onInterrupted, onGap } = subscription;
   const cursors = new Map(Object.entries(since));
-  const interruptions = new Interruptions(onInterrupted);
+  const interruptions = new Interruptions(onInterrupted, MOVE_PATIENCE + extra);
   let resumeToken = "";
   const request = () => ({
     topics: [
@@ -154,7 +162,7 @@ export async function* subscribe(routers, { topics = [], since = {}, signal, onS
     signal,
     onInterrupted: onInterrupted && ((error) => (confirmed ? interruptions.failed(error) : onInterrupted(error))),
   };
-  for await (const response of stream(watched(routers), "subscribe", request, options)) {
+  for await (const response of stream(watched(routers, SILENCE + extra / 1000), "subscribe", request, options)) {
     const { subscribed, resumed, message, moving } = response;
     resumeToken = response.resumeToken ?? "";
     if (message) {

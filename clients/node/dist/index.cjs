@@ -4,47 +4,51 @@ var __create=Object.create;var __defProp=Object.defineProperty;var __getOwnPropD
 __getOwnPropDesc(from,key))||desc.enumerable})}return to};var __toESM=(mod,isNodeMode,target)=>(target=mod!=null?__create(__getProtoOf(mod)):{},__copyProps(isNodeMode||!mod||!mod.__esModule?__defProp(target,"default",{
 value:mod,enumerable:true}):target,mod));var __toCommonJS=mod=>__copyProps(__defProp({},"__esModule",{value:true}),mod);var index_exports={};__export(index_exports,{Client:()=>Client,SkeinError:()=>SkeinError,handlerService:()=>handlerService});module.exports=__toCommonJS(index_exports);var import_node_module=require("node:module");var import_node_process=require("node:process");try{if(typeof require==="function")require("node:process")}catch{globalThis.
 require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_node_console=__toESM(require("node:console"),1);var message=["idempotencyKey","excludeConnectionId","excludeUser","skipHistory","latestKey","tracepar\
-ent","tracestate"];var known={Client:["tls","apiKey","insecure","timeout","allowDuplicates"],publish:message,publishBatch:["topic","event","payload",...message],
-subscribe:["topics","since","signal","onSubscribed","onInterrupted","onGap"],watchPresences:["signal","onInterrupted"],history:["since","limit"],disconnect:["us\
-er","connectionId","reason"],closeChannels:["user","connectionId","allUsers","reason"]};var harmless={publish:["baggage"],publishBatch:["baggage","cursor","publ\
-ished"]};var MAX_WARNINGS=100;var warned=new Set;function checkOptions(method,options){if(typeof options!=="object"||options===null||Array.isArray(options))return;
-const names=known[method];for(const name of Object.keys(options)){if(names.includes(name)||harmless[method]?.includes(name))continue;if(warned.has(name)||warned.
-size>=MAX_WARNINGS)continue;warned.add(name);const similar=closest(name,names).map(option=>`"${option}"`).join(" or ");const advice=similar?`did you mean ${similar}\
-?`:`it accepts ${names.join(", ")}`;import_node_console.default.warn(`@skein-mesh/server: ${method} ignores the unknown option ${JSON.stringify(name)}; ${advice}`)}}
-function closest(name,options){const given=name.toLowerCase().replace(/[_-]/g,"");const typos=options.map(option=>distance(given,option.toLowerCase()));const fewest=Math.
-min(...typos);if(fewest<=Math.ceil(given.length/4))return options.filter((_,i)=>typos[i]===fewest);return options.filter(option=>{const lower=option.toLowerCase();
-return given.includes(lower)||given.length>1&&lower.includes(given)})}function distance(a,b){const rows=[Array.from({length:b.length+1},(_,j)=>j)];for(let i=1;i<=
-a.length;i++){const above=rows[i-1];const row=[i];for(let j=1;j<=b.length;j++){row[j]=Math.min(above[j]+1,row[j-1]+1,above[j-1]+Number(a[i-1]!==b[j-1]));const swapped=i>
-1&&j>1&&a[i-1]===b[j-2]&&a[i-2]===b[j-1];if(swapped)row[j]=Math.min(row[j],rows[i-2][j-2]+1)}rows.push(row)}return rows[a.length][b.length]}var import_promises=require("node:timers/promises");var FIRST_PAUSE=50;var MAX_PAUSE=2e3;async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*
+ent","tracestate"];var known={Client:["tls","apiKey","insecure","timeout","failureTimeout","allowDuplicates"],publish:message,publishBatch:["topic","event","pay\
+load",...message],subscribe:["topics","since","signal","onSubscribed","onInterrupted","onGap"],watchPresences:["signal","onInterrupted"],history:["since","limit"],
+disconnect:["user","connectionId","reason"],closeChannels:["user","connectionId","allUsers","reason"]};var harmless={publish:["baggage"],publishBatch:["baggage",
+"cursor","published"]};var MAX_WARNINGS=100;var warned=new Set;function checkOptions(method,options){if(typeof options!=="object"||options===null||Array.isArray(
+options))return;const names=known[method];for(const name of Object.keys(options)){if(names.includes(name)||harmless[method]?.includes(name))continue;if(warned.has(
+name)||warned.size>=MAX_WARNINGS)continue;warned.add(name);const similar=closest(name,names).map(option=>`"${option}"`).join(" or ");const advice=similar?`did y\
+ou mean ${similar}?`:`it accepts ${names.join(", ")}`;import_node_console.default.warn(`@skein-mesh/server: ${method} ignores the unknown option ${JSON.stringify(
+name)}; ${advice}`)}}function closest(name,options){const given=name.toLowerCase().replace(/[_-]/g,"");const typos=options.map(option=>distance(given,option.toLowerCase()));
+const fewest=Math.min(...typos);if(fewest<=Math.ceil(given.length/4))return options.filter((_,i)=>typos[i]===fewest);return options.filter(option=>{const lower=option.
+toLowerCase();return given.includes(lower)||given.length>1&&lower.includes(given)})}function distance(a,b){const rows=[Array.from({length:b.length+1},(_,j)=>j)];
+for(let i=1;i<=a.length;i++){const above=rows[i-1];const row=[i];for(let j=1;j<=b.length;j++){row[j]=Math.min(above[j]+1,row[j-1]+1,above[j-1]+Number(a[i-1]!==b[j-
+1]));const swapped=i>1&&j>1&&a[i-1]===b[j-2]&&a[i-2]===b[j-1];if(swapped)row[j]=Math.min(row[j],rows[i-2][j-2]+1)}rows.push(row)}return rows[a.length][b.length]}var import_node_util=require("node:util");var DEFAULT=3e3;var MAX=2e4;function extraPatience(failureTimeout){const value=failureTimeout??DEFAULT;if(typeof value===
+"number"&&value>=DEFAULT&&value<=MAX)return Math.round(value-DEFAULT);throw new TypeError(`failureTimeout must be a number from ${DEFAULT} to ${MAX}, got ${(0,import_node_util.inspect)(
+value)}; set it to failure_timeout of the fleet, in milliseconds`)}var import_promises=require("node:timers/promises");var FIRST_PAUSE=50;var MAX_PAUSE=2e3;async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*
 2**times,MAX_PAUSE);const wait=longest/2*(1+Math.random());const left=deadline-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,
-{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_stream=require("node:stream");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);
-var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.
+{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_stream=require("node:stream");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var import_node_process2=require("node:process");var prepared=new WeakSet;function outlastGoaway(client){const{internalChannel}=client.getChannel();for(const subchannel of internalChannel?.
+wrappedSubchannels??[]){const session=subchannel.getRealSubchannel?.().transport?.session;if(!session||prepared.has(session))continue;prepared.add(session);session.
+once("goaway",()=>Object.assign(session,{ping:skipPing}))}}function skipPing(acknowledged){(0,import_node_process2.nextTick)(acknowledged,null);return true}var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.
 connectivityState;var withoutResponse=[import_grpc_js.default.status.CANCELLED,import_grpc_js.default.status.DEADLINE_EXCEEDED,import_grpc_js.default.status.UNAVAILABLE];
 var trips=new Map;function checkHealth(client,options,done){const empty=()=>Buffer.alloc(0);return client.makeUnaryRequest("/grpc.health.v1.Health/Check",empty,
 empty,{},options,done)}var Connection=class{#address;#open;#metadata;#current;#users=new Map;#gauged;#used=0;#closed=false;#endCheck;#waiting;#overdue=false;constructor(address,open,metadata){
 this.#address=address;this.#open=open;this.#metadata=metadata;this.#current=this.#acquire(open({}))}get#trip(){return trips.get(this.#address)??MAX_TRIP}start(begin,onSent){
-let sent=-Infinity;const measure=()=>trips.set(this.#address,Math.min(this.#trip,import_node_perf_hooks.performance.now()-sent));const call=begin(this.#current,
-this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();trips.set(this.#address,this.#trip);onSent()}));const client=this.#acquire(this.#current);call.
-once("metadata",measure);if(call instanceof import_node_stream.Readable)call.once("metadata",()=>this.#gauge());return call.once("status",({code})=>{if(!withoutResponse.
-includes(code))measure();if(code===import_grpc_js.default.status.DEADLINE_EXCEEDED)this.#gauge();this.#release(client)})}#gauge(){if(this.#trip<=HEAD_START||this.#gauged===
-this.#current||this.#closed)return;if(this.#current.getChannel().getConnectivityState(false)!==READY)return;this.#gauged=this.#current;const deadline=Date.now()+
-MAX_TRIP;this.start((client,credentials)=>checkHealth(client,{credentials,deadline},()=>{}),()=>{})}#credentials(onSent){return import_grpc_js.default.credentials.
-createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.now();const left=deadline-now;const paused=Math.
-abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&trips.has(this.#address))this.#check(
-this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)return send();return new Promise(
-resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(()=>{waiting.delete(proceed);
-this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){const first=this.#acquire(
-this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();
-timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(this.#address,
-Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const call=checkHealth(first,{credentials},
-responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.
-cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));signal.addEventListener(
-"abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(second)));const channel=second.getChannel();const watch=()=>{if(signal.aborted)return;const state=channel.
-getConnectivityState(true);channel.watchConnectivityState(state,Infinity,()=>process.nextTick(watch));if(state===READY||state===TRANSIENT_FAILURE)this.#use(second);
-if(state!==READY)return;this.#endCheck?.();this.#gauge()};watch()}#use(client){this.#acquire(client);this.#release(this.#current);this.#current=client;for(const proceed of this.#waiting??
-[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){this.#users.set(client,(this.#users.get(client)??0)+1);return client}#release(client){const users=(this.#users.
-get(client)??0)-1;this.#users.set(client,users);if(users>0)return;this.#users.delete(client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){
-if(!this.#closed||this.#waiting?.size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
+let sent=-Infinity;const measure=()=>trips.set(this.#address,Math.min(this.#trip,import_node_perf_hooks.performance.now()-sent));const client=this.#current;const call=begin(
+client,this.#credentials(()=>{process.nextTick(outlastGoaway,client);sent=import_node_perf_hooks.performance.now();trips.set(this.#address,this.#trip);onSent()}));
+this.#acquire(client);call.once("metadata",measure);if(call instanceof import_node_stream.Readable)call.once("metadata",()=>this.#gauge());return call.once("sta\
+tus",({code})=>{if(!withoutResponse.includes(code))measure();if(code===import_grpc_js.default.status.DEADLINE_EXCEEDED)this.#gauge();this.#release(client)})}#gauge(){
+if(this.#trip<=HEAD_START||this.#gauged===this.#current||this.#closed)return;if(this.#current.getChannel().getConnectivityState(false)!==READY)return;this.#gauged=
+this.#current;const deadline=Date.now()+MAX_TRIP;this.start((client,credentials)=>checkHealth(client,{credentials,deadline},()=>{}),()=>{})}#credentials(onSent){
+return import_grpc_js.default.credentials.createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.
+now();const left=deadline-now;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&
+trips.has(this.#address))this.#check(this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)
+return send();return new Promise(resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(
+()=>{waiting.delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){
+const first=this.#acquire(this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.
+now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(
+this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const call=checkHealth(
+first,{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(
+timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));
+signal.addEventListener("abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(second)));const channel=second.getChannel();const watch=()=>{if(signal.
+aborted)return;const state=channel.getConnectivityState(true);channel.watchConnectivityState(state,Infinity,()=>process.nextTick(watch));if(state===READY||state===
+TRANSIENT_FAILURE)this.#use(second);if(state!==READY)return;this.#endCheck?.();this.#gauge()};watch()}#use(client){this.#acquire(client);this.#release(this.#current);
+this.#current=client;for(const proceed of this.#waiting??[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){this.#users.set(client,(this.#users.
+get(client)??0)+1);return client}#release(client){const users=(this.#users.get(client)??0)-1;this.#users.set(client,users);if(users>0)return;this.#users.delete(
+client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){if(!this.#closed||this.#waiting?.size)return;this.#endCheck?.();
+this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
 History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"ClearHistory":{"requestType":"ClearHistoryRequest","responseType":"ClearHistoryRespo\
@@ -117,11 +121,12 @@ s":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}}
 vent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"\
 type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"goog\
 le":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"t\
-ype":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(credentials.
-_createSecureConnector(...args));return Object.assign(Object.create(credentials),{_createSecureConnector})}function limited(connector){let destroyed=false;let abandon=()=>{};
-const overrides={async connect(socket){if(destroyed)throw new Error("the client is closed");let secured;abandon=()=>{if(secured?.bytesRead)return;(secured??socket).
-on("error",()=>{}).destroy(new Error("no response to the handshake"))};(0,import_node_timers2.setTimeout)(abandon,HANDSHAKE_TIMEOUT).unref();const result=await connector.
-connect(socket);secured=result.socket;return result},destroy(){destroyed=true;abandon();connector.destroy()}};return Object.assign(Object.create(connector),overrides)}var import_node_timers3=require("node:timers");var HEDGE_TIME=4e3;var MAX_OPEN=5;var Hedging=class{#open=new Set;#begin;#safe;constructor(begin,safe){this.#begin=
+ype":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;var PROBE_DELAY=6e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(
+credentials._createSecureConnector(...args));return Object.assign(Object.create(credentials),{_createSecureConnector})}function limited(connector){let destroyed=false;
+let abandon=()=>{};const overrides={async connect(socket){if(destroyed)throw new Error("the client is closed");let secured;abandon=()=>{if(secured?.bytesRead)return;
+(secured??socket).on("error",()=>{}).destroy(new Error("no response to the handshake"))};(0,import_node_timers2.setTimeout)(abandon,HANDSHAKE_TIMEOUT).unref();socket.
+setKeepAlive(true,PROBE_DELAY);const result=await connector.connect(socket);secured=result.socket;return result},destroy(){destroyed=true;abandon();connector.destroy()}};
+return Object.assign(Object.create(connector),overrides)}var import_node_timers3=require("node:timers");var HEDGE_TIME=4e3;var MAX_OPEN=5;var Hedging=class{#open=new Set;#begin;#safe;constructor(begin,safe){this.#begin=
 begin;this.#safe=safe}get waiting(){return this.#open.size>0}async next(){if(!this.#safe)return this.#begin().outcome;for(;;){const latest=this.#open.size<MAX_OPEN?
 this.#begin():void 0;if(latest)this.#open.add(latest);const ended=await this.#first(latest!==void 0);if(ended){this.#open.delete(ended);return ended.outcome}latest?.
 failover()}}#first(limited2){return new Promise(resolve=>{const timer=limited2?(0,import_node_timers3.setTimeout)(()=>resolve(void 0),HEDGE_TIME):void 0;for(const attempt of this.#open){
@@ -132,27 +137,27 @@ const{code,message:message2}=error;if(!code?.startsWith("ERR_INVALID_ARG_"))thro
 assign(new TypeError(`tls: ${reason.message}`),{code:reason.code})}var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js2.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.Presence\
 Service"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"s\
-tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var channelOptions={"grpc.max_receive_message_length":MAX_MESSAGE_SIZE,
-"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.keepalive_timeout_ms":2e3,"grpc.dns_min_time_between_resolutions_ms":1e3,"grp\
-c.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy","https_proxy","http_proxy"].
-find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,
-"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().includes(host)?void 0:variable}function ownNames(){
-try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values((0,import_node_os.networkInterfaces)()).flat().map(({address})=>address)]}catch{return[]}}
-var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{code,uncertain=false,results}){super(message2);Object.assign(this,{code,uncertain},
-results&&{results})}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,
-this)}};var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var connectError=({address,hint})=>new SkeinError(`no connection to ${address}\
- within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({address,hint})=>new SkeinError(`no connection to ${address} before the timeout${hint}`,
-{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,
-message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&(name==="UNAVAILABLE"?!details.some(notPublished):
-uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}function notPublished({type_url:type,value}){if(!type.endsWith("/google.rpc.Erro\
-rInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISHED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{
-tls,apiKey,insecure}){if(!Array.isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.
-find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote\
- address ${remote}; set tls, or set insecure if you trust the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey)metadata.set("authorizatio\
-n",bearer(apiKey));const{servername,...context}=tls??{};const credentials=limitHandshakes(tls?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(
-context)):import_grpc_js2.default.credentials.createInsecure());const options={...channelOptions,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=
-addresses.map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,
-credentials,{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
+tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var PING_TIMEOUT=2e3;var channelOptions={"grpc.max_receive_message_\
+length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.dns_min_time_between_resolutions_ms":1e3,"grpc.initi\
+al_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy","https_proxy","http_proxy"].find(name=>process.
+env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.
+test(host))return void 0;return ownNames().includes(host)?void 0:variable}function ownNames(){try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values(
+(0,import_node_os.networkInterfaces)()).flat().map(({address})=>address)]}catch{return[]}}var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{
+code,uncertain=false,results}){super(message2);Object.assign(this,{code,uncertain},results&&{results})}during(operation){const hint=this.uncertain?" (a router m\
+ay have executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,this)}};var closedError=()=>new SkeinError("the client is closed",{
+code:"CANCELLED"});var connectError=({address,hint})=>new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({
+address,hint})=>new SkeinError(`no connection to ${address} before the timeout${hint}`,{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEAD\
+LINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??
+"UNKNOWN";const uncertain=sent&&(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}
+function notPublished({type_url:type,value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain===
+"skein"&&reason==="NOT_PUBLISHED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure,extra=0}){if(!Array.
+isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
+test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you tru\
+st the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey)metadata.set("authorization",bearer(apiKey));const{servername,...context}=tls??{};
+const credentials=limitHandshakes(tls?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.createInsecure());
+const options={...channelOptions,"grpc.keepalive_timeout_ms":PING_TIMEOUT+extra,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=addresses.
+map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,credentials,
+{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
 address,open,metadata),hint}});this.#current=Math.floor(Math.random()*addresses.length)}get count(){return this.#routers.length}get closing(){return this.#closing.
 signal}close(){this.#closing.abort();for(const{connection}of this.#routers)connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===
 from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(
@@ -175,20 +180,21 @@ start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;
 cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);if(late)return connectError({address,hint});const[status]=metadata.
 get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");if(declined)message2+=hint;return statusError({code,message:message2,
 details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console2=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
-var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers){let limit=SILENCE;return{count:routers.count,closing:routers.
+var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers,silence){let limit=silence;return{count:routers.count,closing:routers.
 closing,current:()=>routers.current(),async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;const ticks=setInterval(
 ()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.
-receive(router,method,request,silent.signal)){if(response.message)limit=SILENCE;if(response.error&&seconds>limit){limit=Math.min(2*limit,MAX_SILENCE);Object.assign(
+receive(router,method,request,silent.signal)){if(response.message)limit=silence;if(response.error&&seconds>limit){limit=Math.min(2*limit,MAX_SILENCE);Object.assign(
 response.error,{code:"UNAVAILABLE",message:"the router has stopped responding"})}due=false;yield response;seconds=0;due=Boolean(response.resumeToken)}}finally{clearInterval(
-ticks);signal.removeEventListener("abort",end)}}}}var Interruptions=class{moving=false;#resumable=false;#withheld;#onInterrupted;constructor(onInterrupted){this.#onInterrupted=
-onInterrupted}async failed(error){const resumable=this.#resumable;this.#resumable=false;if(resumable&&!lossCodes.has(error.code)){this.#withheld={error,at:Date.
-now()}}else if(!(this.#withheld&&this.moving&&Date.now()-this.#withheld.at<MOVE_PATIENCE)){await this.#reportWithheld();await this.#onInterrupted?.(error)}}async subscribed({
-subscribed,resumeToken}){if(!subscribed?.continued)await this.#reportWithheld();this.#withheld=void 0;this.#resumable=Boolean(resumeToken);this.moving=false}async#reportWithheld(){
-const withheld=this.#withheld;this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.error)}};async function*subscribe(routers,{topics=[],since={},
-signal,onSubscribed,onInterrupted,onGap}){const cursors=new Map(Object.entries(since));const interruptions=new Interruptions(onInterrupted);let resumeToken="";const request=()=>({
-topics:[...topics.map(pattern=>({pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).
-filter(topic=>since[topic]===""));let router="";let confirmed=false;const confirm=()=>{confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:onInterrupted&&
-(error=>confirmed?interruptions.failed(error):onInterrupted(error))};for await(const response of stream(watched(routers),"subscribe",request,options)){const{subscribed,
+ticks);signal.removeEventListener("abort",end)}}}}var Interruptions=class{moving=false;#resumable=false;#withheld;#onInterrupted;#patience;constructor(onInterrupted,patience){
+this.#patience=patience;this.#onInterrupted=onInterrupted}async failed(error){const resumable=this.#resumable;this.#resumable=false;if(resumable&&!lossCodes.has(
+error.code)){this.#withheld={error,at:Date.now()}}else if(!(this.#withheld&&this.moving&&Date.now()-this.#withheld.at<this.#patience)){await this.#reportWithheld();
+await this.#onInterrupted?.(error)}}async subscribed({subscribed,resumeToken}){if(!subscribed?.continued)await this.#reportWithheld();this.#withheld=void 0;this.#resumable=
+Boolean(resumeToken);this.moving=false}async#reportWithheld(){const withheld=this.#withheld;this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.
+error)}};async function*subscribe(routers,subscription,extra=0){const{topics=[],since={},signal,onSubscribed,onInterrupted,onGap}=subscription;const cursors=new Map(
+Object.entries(since));const interruptions=new Interruptions(onInterrupted,MOVE_PATIENCE+extra);let resumeToken="";const request=()=>({topics:[...topics.map(pattern=>({
+pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).filter(topic=>since[topic]===
+""));let router="";let confirmed=false;const confirm=()=>{confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:onInterrupted&&(error=>confirmed?
+interruptions.failed(error):onInterrupted(error))};for await(const response of stream(watched(routers,SILENCE+extra/1e3),"subscribe",request,options)){const{subscribed,
 resumed,message:message2,moving}=response;resumeToken=response.resumeToken??"";if(message2){if(!confirmed)await confirm();yield message2;if(message2.cursor&&cursors.
 has(message2.topic))cursors.set(message2.topic,message2.cursor)}else if(subscribed){await interruptions.subscribed(response);router=subscribed.router;if(confirmed||
 empty.size===0)await confirm()}else if(resumed){cursors.set(resumed.topic,resumed.cursor);const gap=empty.delete(resumed.topic)&&confirmed||!resumed.recovered;if(!confirmed&&
@@ -199,49 +205,50 @@ aborted)return;active||=Boolean(response.subscribed??response.state);last=respon
 code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.now()-began>=STEADY_TIME)brief=
 0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console2.default.warn(
 `@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();if(active||
-failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#allowDuplicates;constructor(addresses,options={}){
-checkOptions("Client",options);const{tls,apiKey,insecure=false,timeout,allowDuplicates=false}=options;this.#routers=new Routers(addresses,{tls,apiKey,insecure});
-this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){this.#routers.close()}async publish(topic,event,payload,options={}){checkOptions("publish",options);
-const message2=encode({...options,topic,event,payload});const limits={deadline:this.#deadline([message2]),...this.#retries([message2]),waits:true};try{return receipt(
-await this.#routers.call("publish",message2,limits))}catch(error){throw error.during(publishing(message2))}}async publishBatch(messages){messages.forEach(message2=>checkOptions(
-"publishBatch",message2));const encoded=messages.map(encode);const deadline=this.#deadline(encoded);const results=[];for(const batch of batches(encoded))results.
-push(...await this.#publishWithRetries(batch,deadline));const errors=results.flatMap(({error})=>error??[]);if(errors.length===0)return results;const first=errors.
-slice(0,3).map(({message:message2})=>message2).join("; ");throw new SkeinError(`${errors.length} of ${messages.length} messages were not published: ${first}`,{code:errors[0].
-code,uncertain:errors.some(({uncertain})=>uncertain),results})}#deadline(messages){const usual=messages.some(message2=>this.#repeatable(message2))?FAILOVER_TIMEOUT:
-TIMEOUT;return Date.now()+(this.#timeout??usual)}async#publishWithRetries(messages,deadline){const results=await this.#publishAll(messages,deadline);for(let tries=1;;tries++){
-const indexes=this.#unfinished(messages,results);if(indexes.length===0||!await pause(tries,deadline))return results;const later=await this.#publishAll(indexes.map(
-index=>messages[index]),deadline);indexes.forEach((index,i)=>{if(later[i].error)later[i].error.uncertain||=results[index].error.uncertain;results[index]=later[i]})}}#unfinished(messages,results){
-const indexes=[];const overtaken=new Set;for(let i=messages.length-1;i>=0;i--){const{error}=results[i];const{topic}=messages[i];if(error?.code==="UNAVAILABLE"&&
-this.#repeatable(messages[i])&&!overtaken.has(topic))indexes.push(i);else if(!error||error.uncertain)overtaken.add(topic)}return indexes.reverse()}async#publishAll(messages,deadline){
-const limits={deadline,...this.#retries(messages)};try{const{results}=await this.#routers.call("publishBatch",{messages},limits);return results.map((result,i)=>result.
-error?{error:statusError(result.error).during(publishing(messages[i]))}:receipt(result))}catch(error){return messages.map(message2=>({error:error.during(publishing(
-message2))}))}}#retries(messages){return{repeat:messages.every(message2=>this.#repeatable(message2)),hedge:messages.every(({idempotencyKey})=>idempotencyKey)}}#repeatable({
-idempotencyKey}){return this.#allowDuplicates||Boolean(idempotencyKey)}async*subscribe(options){checkOptions("subscribe",options);for await(const message2 of subscribe(
-this.#routers,options))yield decode(message2)}async listPresences(topic){const all=[];let pageToken="";do{const page=await this.#call(`list the presences of "${topic}\
-"`,"list",{topic,pageToken});all.push(...page.presences.map(presence));pageToken=page.nextPageToken}while(pageToken);return all}async countPresences(topics){return(await this.#call(
-"count presences","count",{topics:texts("topics",topics)})).counts}async online(keys){return(await this.#call("find online users","isOnline",{keys:texts("keys",
-keys)})).online}async*watchPresences(topic,options={}){checkOptions("watchPresences",options);const pending=[];const request=()=>{pending.length=0;return{topic}};
-for await(const{state,more,joins,leaves}of stream(this.#routers,"watch",request,options)){pending.push(joins);if(!more)yield{state,joins:pending.splice(0).flat().
-map(presence),leaves:leaves.map(presence)}}}async history(topic,options={}){checkOptions("history",options);const{since="",limit=0}=options;if(!Number.isInteger(
-limit)||limit<0)throw new TypeError(`history of "${topic}": the limit must be a positive integer, got ${limit}`);const{messages,recovered,cursor,more}=await this.#call(
-`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{messages:messages.map(decode),recovered,cursor,more}}async clearHistory(topic){if(typeof topic!==
-"string")throw invalid(`clear history: the topic must be a string, such as "room:1"`);const{cursor,onlyThisSite}=await this.#call(`clear history of "${topic}"`,
-"clearHistory",{topic});return{cursor,onlyThisSite}}async disconnect(target){checkOptions("disconnect",target);return this.#call("disconnect","disconnect",only(
-target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions("closeChannels",target);const operation=`close channels of "${topic}"`;const{channels,
-edges,prefix}=await this.#call(operation,"closeChannels",{topic,...only(target,["user","connectionId","allUsers"])});if(topic.endsWith("*")&&!prefix){throw new SkeinError(
-"the router is too old to close channels by prefix; name each topic, or update it",{code:"FAILED_PRECONDITION"}).during(operation)}return{channels,edges}}async#call(operation,method,request){
-try{const deadline=Date.now()+(this.#timeout??TIMEOUT);return await this.#routers.call(method,request,{deadline,repeat:true,hedge:true})}catch(error){throw error.
-during(operation)}}};var publishing=({topic,event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&{warning}});
-var presence=({key,ref,refPrev,meta})=>({key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!==
-"string"))throw new TypeError(`${name} must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);
-if(set.length!==1)throw new TypeError(`the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({
-topic,event,payload,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,event,idempotencyKey,excludeConnectionId,
-excludeUser,skipHistory,latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,
-payload.byteLength)};else if(payload instanceof ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message2.
-payload={json:JSON.stringify(payload)};else if(payload!==void 0)throw invalid(`${publishing(message2)}: the payload must be an object or bytes, got ${payload}`);
-if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(message2)}: the payload has ${size(message2)} bytes; the maximum is ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.
-assign(new TypeError(text),{code:"INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):0;function*batches(messages){
-let batch=[];let bytes=0;for(const message2 of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=
-[[],0]}batch.push(message2);bytes+=size(message2)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published,traceparent,tracestate}){return{
-topic,event,payload:payload?.binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&
-{traceparent},...tracestate&&{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});
+failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses,options={}){
+checkOptions("Client",options);const{tls,apiKey,insecure=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(failureTimeout);this.#routers=
+new Routers(addresses,{tls,apiKey,insecure,extra:this.#extra});this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){this.#routers.close()}async publish(topic,event,payload,options={}){
+checkOptions("publish",options);const message2=encode({...options,topic,event,payload});const limits={deadline:this.#deadline([message2]),...this.#retries([message2]),
+waits:true};try{return receipt(await this.#routers.call("publish",message2,limits))}catch(error){throw error.during(publishing(message2))}}async publishBatch(messages){
+messages.forEach(message2=>checkOptions("publishBatch",message2));const encoded=messages.map(encode);const deadline=this.#deadline(encoded);const results=[];for(const batch of batches(
+encoded))results.push(...await this.#publishWithRetries(batch,deadline));const errors=results.flatMap(({error})=>error??[]);if(errors.length===0)return results;
+const first=errors.slice(0,3).map(({message:message2})=>message2).join("; ");throw new SkeinError(`${errors.length} of ${messages.length} messages were not publ\
+ished: ${first}`,{code:errors[0].code,uncertain:errors.some(({uncertain})=>uncertain),results})}#deadline(messages){const usual=messages.some(message2=>this.#repeatable(
+message2))?FAILOVER_TIMEOUT:TIMEOUT;return Date.now()+(this.#timeout??usual+this.#extra)}async#publishWithRetries(messages,deadline){const results=await this.#publishAll(
+messages,deadline);for(let tries=1;;tries++){const indexes=this.#unfinished(messages,results);if(indexes.length===0||!await pause(tries,deadline))return results;
+const later=await this.#publishAll(indexes.map(index=>messages[index]),deadline);indexes.forEach((index,i)=>{if(later[i].error)later[i].error.uncertain||=results[index].
+error.uncertain;results[index]=later[i]})}}#unfinished(messages,results){const indexes=[];const overtaken=new Set;for(let i=messages.length-1;i>=0;i--){const{error}=results[i];
+const{topic}=messages[i];if(error?.code==="UNAVAILABLE"&&this.#repeatable(messages[i])&&!overtaken.has(topic))indexes.push(i);else if(!error||error.uncertain)overtaken.
+add(topic)}return indexes.reverse()}async#publishAll(messages,deadline){const limits={deadline,...this.#retries(messages)};try{const{results}=await this.#routers.
+call("publishBatch",{messages},limits);return results.map((result,i)=>result.error?{error:statusError(result.error).during(publishing(messages[i]))}:receipt(result))}catch(error){
+return messages.map(message2=>({error:error.during(publishing(message2))}))}}#retries(messages){return{repeat:messages.every(message2=>this.#repeatable(message2)),
+hedge:messages.every(({idempotencyKey})=>idempotencyKey)}}#repeatable({idempotencyKey}){return this.#allowDuplicates||Boolean(idempotencyKey)}async*subscribe(options){
+checkOptions("subscribe",options);for await(const message2 of subscribe(this.#routers,options,this.#extra))yield decode(message2)}async listPresences(topic){const all=[];
+let pageToken="";do{const page=await this.#call(`list the presences of "${topic}"`,"list",{topic,pageToken});all.push(...page.presences.map(presence));pageToken=
+page.nextPageToken}while(pageToken);return all}async countPresences(topics){return(await this.#call("count presences","count",{topics:texts("topics",topics)})).
+counts}async online(keys){return(await this.#call("find online users","isOnline",{keys:texts("keys",keys)})).online}async*watchPresences(topic,options={}){checkOptions(
+"watchPresences",options);const pending=[];const request=()=>{pending.length=0;return{topic}};for await(const{state,more,joins,leaves}of stream(this.#routers,"w\
+atch",request,options)){pending.push(joins);if(!more)yield{state,joins:pending.splice(0).flat().map(presence),leaves:leaves.map(presence)}}}async history(topic,options={}){
+checkOptions("history",options);const{since="",limit=0}=options;if(!Number.isInteger(limit)||limit<0)throw new TypeError(`history of "${topic}": the limit must \
+be a positive integer, got ${limit}`);const{messages,recovered,cursor,more}=await this.#call(`history of "${topic}"`,"history",{topic,since,pageSize:limit});return{
+messages:messages.map(decode),recovered,cursor,more}}async clearHistory(topic){if(typeof topic!=="string")throw invalid(`clear history: the topic must be a stri\
+ng, such as "room:1"`);const{cursor,onlyThisSite}=await this.#call(`clear history of "${topic}"`,"clearHistory",{topic});return{cursor,onlyThisSite}}async disconnect(target){
+checkOptions("disconnect",target);return this.#call("disconnect","disconnect",only(target,["user","connectionId"]))}async closeChannels(topic,target){checkOptions(
+"closeChannels",target);const operation=`close channels of "${topic}"`;const{channels,edges,prefix}=await this.#call(operation,"closeChannels",{topic,...only(target,
+["user","connectionId","allUsers"])});if(topic.endsWith("*")&&!prefix){throw new SkeinError("the router is too old to close channels by prefix; name each topic,\
+ or update it",{code:"FAILED_PRECONDITION"}).during(operation)}return{channels,edges}}async#call(operation,method,request){try{const deadline=Date.now()+(this.#timeout??
+TIMEOUT+this.#extra);return await this.#routers.call(method,request,{deadline,repeat:true,hedge:true})}catch(error){throw error.during(operation)}}};var publishing=({
+topic,event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,warning})=>({owner,cursor,...warning&&{warning}});var presence=({key,ref,refPrev,meta})=>({
+key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!=="string"))throw new TypeError(`${name}\
+ must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);if(set.length!==1)throw new TypeError(
+`the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({topic,event,payload,idempotencyKey,
+excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message2={topic,event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,
+latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message2.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof
+ArrayBuffer)message2.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message2.payload={json:JSON.stringify(payload)};else if(payload!==
+void 0)throw invalid(`${publishing(message2)}: the payload must be an object or bytes, got ${payload}`);if(size(message2)>MAX_PAYLOAD)throw invalid(`${publishing(
+message2)}: the payload has ${size(message2)} bytes; the maximum is ${MAX_PAYLOAD}`);return message2}var invalid=text=>Object.assign(new TypeError(text),{code:"\
+INVALID_ARGUMENT",uncertain:false});var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):0;function*batches(messages){let batch=[];let bytes=0;
+for(const message2 of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message2)>MAX_BATCH_BYTES){yield batch;[batch,bytes]=[[],0]}batch.push(message2);
+bytes+=size(message2)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published,traceparent,tracestate}){return{topic,event,payload:payload?.
+binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6),...traceparent&&{traceparent},...tracestate&&
+{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});

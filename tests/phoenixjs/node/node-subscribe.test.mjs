@@ -15,7 +15,7 @@ const last = { message: { topic: "a", cursor: "" }, resumeToken: "t" };
 const gone = failed("UNAVAILABLE");
 
 /** play runs one stream after the other until a message arrives. A stream without an error falls silent. */
-async function play(streams, { since, events = [], requests = [] } = {}) {
+async function play(streams, { since, events = [], requests = [], extra } = {}) {
   const routers = {
     count: 1,
     closing: new AbortController().signal,
@@ -29,7 +29,8 @@ async function play(streams, { since, events = [], requests = [] } = {}) {
     },
   };
   const onInterrupted = ({ code }) => events.push(code);
-  for await (const message of subscribe(routers, { since, onInterrupted, onSubscribed: () => events.push("on") })) {
+  const onSubscribed = () => events.push("on");
+  for await (const message of subscribe(routers, { since, onInterrupted, onSubscribed }, extra)) {
     if (message === last.message) break;
   }
   return events.join(" ");
@@ -60,6 +61,19 @@ test("a stream without heartbeats ends after 15 s", async (t) => {
   const played = play([[subscribed(false)], [subscribed(false), last]], { events });
   await turn();
   t.mock.timers.tick(14_000);
+  await turn();
+  assert.deepEqual(events, ["on"]);
+  t.mock.timers.tick(2000);
+  assert.equal(await played, "on UNAVAILABLE on");
+});
+
+test("failureTimeout extends that time, also after a message", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const events = [];
+  const message = { message: { topic: "a", cursor: "" }, resumeToken: "t" };
+  const played = play([[subscribed(false), message], [subscribed(false), last]], { events, extra: 12_000 });
+  await turn();
+  t.mock.timers.tick(26_000);
   await turn();
   assert.deepEqual(events, ["on"]);
   t.mock.timers.tick(2000);
