@@ -17,6 +17,9 @@ import java.util.concurrent.TimeUnit;
 
 /** Connects to the routers that the environment variables name. */
 final class Routers {
+  /** If the fleet tolerates pauses of a router, the waits for one grow by the same amount. */
+  static final int EXTRA_SECONDS = failureTimeoutSeconds() - 3;
+
   private Routers() {}
 
   /** Returns a channel to all routers. Call it once, before the program looks up any name. */
@@ -34,11 +37,22 @@ final class Routers {
         .intercept(MetadataUtils.newAttachHeadersInterceptor(headers()))
         .defaultServiceConfig(config)
         .enableRetry()
-        .keepAliveTime(10, TimeUnit.SECONDS) // notices a frozen router within 12 s
-        .keepAliveTimeout(2, TimeUnit.SECONDS)
+        .keepAliveTime(10, TimeUnit.SECONDS) // notices a frozen router within 12 s, by default
+        .keepAliveTimeout(2 + EXTRA_SECONDS, TimeUnit.SECONDS)
         .keepAliveWithoutCalls(true)
         .maxInboundMessageSize(16 << 20)
         .build();
+  }
+
+  private static int failureTimeoutSeconds() {
+    String value = System.getenv("SKEIN_FAILURE_TIMEOUT");
+    if (value == null || value.isEmpty()) {
+      return 3;
+    }
+    if (!value.matches("([3-9]|1[0-9]|20)s")) {
+      throw new IllegalArgumentException("SKEIN_FAILURE_TIMEOUT must be 3s to 20s, got " + value);
+    }
+    return Integer.parseInt(value.replace("s", ""));
   }
 
   private static ChannelCredentials credentials() throws IOException {

@@ -49,7 +49,7 @@ final class Skein {
         .setPayload(Payload.newBuilder().setJson(json))
         .setIdempotencyKey(UUID.randomUUID().toString())
         .build();
-    Deadline giveUp = Deadline.after(30, TimeUnit.SECONDS);
+    Deadline giveUp = Deadline.after(30 + Routers.EXTRA_SECONDS, TimeUnit.SECONDS);
     for (int failures = 0; ; failures++) {
       try {
         return router.withDeadlineAfter(5, TimeUnit.SECONDS).publish(request).getCursor();
@@ -104,7 +104,8 @@ final class Skein {
     // A proxy responds to pings even if the router is frozen, so only silence reveals that.
     CompletableFuture<Boolean> watchdog = new CompletableFuture<>();
     if (heartbeats) {
-      watchdog.orTimeout(15, TimeUnit.SECONDS).exceptionally(stream::cancel);
+      watchdog.orTimeout(15 + Routers.EXTRA_SECONDS, TimeUnit.SECONDS)
+          .exceptionally(stream::cancel);
     }
     try {
       return responses.hasNext();

@@ -65,6 +65,7 @@ func (f *fleet) startDriver(client int, hosts []string, env ...string) *driver {
 		"SKEIN_HANDLER=" + f.handler(client), "RELEASE=" + *release,
 		"DRIVERS=" + filepath.Join(process.Root(), "tests/backends/drivers"),
 		"NO_PROXY=.test", "no_proxy=.test", "grpc_proxy=", "https_proxy=", "http_proxy=",
+		f.failureTimeoutVariable(),
 	}, env...)
 	name, command := clients[client].name, clients[client].command
 	t, problems := f.t, &process.Output{}

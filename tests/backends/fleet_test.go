@@ -29,6 +29,9 @@ type fleet struct {
 	ca      string   // that the drivers trust
 	drivers []*driver
 	rounds  atomic.Int64 // of the traffic
+
+	proxy          *process.Process // nil without one
+	failureTimeout int              // in seconds; 0 leaves every default
 }
 
 // The last bytes of addresses. Routers begin at 1.
@@ -120,6 +123,13 @@ func (f *fleet) grow() {
 			r.Start(f.t)
 		}
 	}
+}
+
+func (f *fleet) failureTimeoutVariable() string {
+	if f.failureTimeout == 0 {
+		return "SKEIN_FAILURE_TIMEOUT="
+	}
+	return fmt.Sprintf("SKEIN_FAILURE_TIMEOUT=%ds", f.failureTimeout)
 }
 
 // handler returns the address of the push handler of a client.

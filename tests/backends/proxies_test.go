@@ -21,7 +21,10 @@ func (f *fleet) startNginx(tls string) {
 		"ssl_protocols TLSv1.2 TLSv1.3;",
 		fmt.Sprintf("ssl_protocols TLSv1.2 %[1]s; grpc_ssl_protocols %[1]s; proxy_ssl_protocols %[1]s;", tls),
 	).Replace(blocks(read(f.t, "docs/grpc-clients.md"), "nginx")[0])
-	write(f.t, filepath.Join(dir, "nginx.conf"), `daemon off; master_process off; pid nginx.pid; error_log stderr;
+	if f.failureTimeout > 0 {
+		config = strings.ReplaceAll(config, "read_timeout 15s", fmt.Sprintf("read_timeout %ds", f.failureTimeout+12))
+	}
+	write(f.t, filepath.Join(dir, "nginx.conf"), `daemon off; user root; pid nginx.pid; error_log stderr;
 		events {} http { access_log off; client_body_temp_path body; `+config+"}")
 	f.startProxy("nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
 }
@@ -35,15 +38,18 @@ func (f *fleet) startHAProxy() {
 		"/etc/skein/tls/ca.crt", filepath.Join(f.dir, "ca.crt"),
 		"/etc/skein/tls", dir,
 	).Replace(blocks(read(f.t, "docs/grpc-clients.md"), "haproxy")[0])
+	if f.failureTimeout > 0 {
+		config = strings.ReplaceAll(config, "fall 2", fmt.Sprint("fall ", (f.failureTimeout+1)/2))
+	}
 	write(f.t, filepath.Join(dir, "haproxy.cfg"), config)
 	f.startProxy("haproxy", "-db", "-f", filepath.Join(dir, "haproxy.cfg"))
 }
 
 // startProxy starts a program, and makes it the only host that the drivers know.
 func (f *fleet) startProxy(name string, args ...string) {
-	proxy := process.New(f.t, name, name, "", args...)
-	proxy.Launch(f.t)
-	f.awaitPort(proxy, f.address(proxyHost)+":5002")
+	f.proxy = process.New(f.t, name, name, "", args...).AsGroup()
+	f.proxy.Launch(f.t)
+	f.awaitPort(f.proxy, f.address(proxyHost)+":5002")
 	f.hosts = []string{f.name}
 	setAddresses(f.name, f.address(proxyHost))
 }

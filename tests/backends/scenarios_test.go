@@ -6,6 +6,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // scenarios begins with the longest ones.
@@ -18,6 +21,10 @@ var scenarios = []struct {
 	{"frozen router", 3, frozenRouter},
 	{"nginx, frozen router", 3, behindNginx("TLSv1.3", frozenRouter)},
 	{"HAProxy, frozen router", 3, behindHAProxy(frozenRouter)},
+	{"paused router", 3, patiently(pausedRouter)},
+	{"nginx, paused router", 3, patiently(behindNginx("TLSv1.3", pausedRouter))},
+	{"HAProxy, paused router", 3, patiently(behindHAProxy(pausedRouter))},
+	{"nginx, reload", 3, behindNginx("TLSv1.3", reloadedProxy)},
 	{"rolling restart", 3, rollingRestart},
 	{"nginx, rolling restart", 3, behindNginx("TLSv1.3", rollingRestart)},
 	{"HAProxy, rolling restart", 3, behindHAProxy(rollingRestart)},
@@ -55,6 +62,41 @@ func behindHAProxy(run func(*fleet)) func(*fleet) {
 	}
 }
 
+// patiently gives the highest failure_timeout to the routers, the proxy and the drivers.
+func patiently(run func(*fleet)) func(*fleet) {
+	return func(f *fleet) {
+		f.failureTimeout = 20
+		for _, r := range f.routers {
+			r.With(f.failureTimeoutVariable())
+		}
+		run(f)
+	}
+}
+
+// pausedRouter outlasts the pings and the wait for a heartbeat of a client with the defaults.
+func pausedRouter(f *fleet) {
+	f.underTraffic(noLoss, func() {
+		f.signal(f.routers[0], syscall.SIGSTOP)
+		wait.Sleep(f.t.Context(), 16*time.Second)
+		f.signal(f.routers[0], syscall.SIGCONT)
+	})
+}
+
+// reloadedProxy sends GOAWAY on all connections, and continues beyond the next ping of each client.
+func reloadedProxy(f *fleet) {
+	f.underTraffic(noLoss, func() {
+		f.signal(f.proxy, syscall.SIGHUP)
+		f.awaitTraffic(keepalive)
+	})
+}
+
+func (f *fleet) signal(p *process.Process, signal syscall.Signal) {
+	f.t.Helper()
+	if err := p.Cmd.Process.Signal(signal); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
 func rollingRestart(f *fleet) {
 	f.underTraffic(noLoss, func() {
 		for _, r := range f.routers {
@@ -74,9 +116,7 @@ func crashedRouter(f *fleet) {
 // frozenRouter keeps its connections open, and its kernel accepts new ones.
 func frozenRouter(f *fleet) {
 	f.underTraffic(reportedLoss, func() {
-		if err := f.routers[0].Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-			f.t.Fatal(err)
-		}
+		f.signal(f.routers[0], syscall.SIGSTOP)
 		f.awaitTraffic(5 * time.Second)
 	})
 }

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const { SKEIN_URLS, SKEIN_TLS_CA, SKEIN_API_KEY, SKEIN_HANDLER } = process.env;
 const urls = SKEIN_URLS.split(",");
 const agent = new Agent({ keepAlive: true, ca: readFileSync(SKEIN_TLS_CA), servername: "skein.internal" });
+const silence = 1000 * (parseInt(process.env.SKEIN_FAILURE_TIMEOUT || "3s") + 12);
 let current = 0;
 
 const describe = ({ status = "UNAVAILABLE", message }) => `${status} ${JSON.stringify(message)}`;
@@ -52,7 +53,7 @@ async function subscribe() {
   for (let failures = 0; ; failures++) {
     const router = current;
     try {
-      const response = await post(router, "/v1/subscribe", old ? { topics: wanted.topics } : wanted, old ? 0 : 15_000);
+      const response = await post(router, "/v1/subscribe", old ? { topics: wanted.topics } : wanted, old ? 0 : silence);
       for await (const line of createInterface({ input: response })) {
         const { result, error } = JSON.parse(line);
         if (error) throw error;

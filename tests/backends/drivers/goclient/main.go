@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,12 @@ func main() {
 	options := client.Options{TLS: secure, APIKey: os.Getenv("SKEIN_API_KEY")}
 	options.Timeout, err = time.ParseDuration(cmp.Or(os.Getenv("SKEIN_TIMEOUT"), "0") + "ms")
 	must(err)
+	if value := os.Getenv("SKEIN_FAILURE_TIMEOUT"); value != "" {
+		patience, err := time.ParseDuration(value)
+		must(err)
+		// Reflection lets the driver compile with the releases that lack this field.
+		reflect.ValueOf(&options).Elem().FieldByName("FailureTimeout").SetInt(int64(patience))
+	}
 	c, err := client.New(strings.Split(os.Getenv("SKEIN_ROUTERS"), ","), options)
 	must(err)
 	go serveHandler(ctx)
