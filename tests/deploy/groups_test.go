@@ -3,7 +3,9 @@
 package deploy
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -67,21 +69,31 @@ edgeGroups: {green: {image: {tag: b}, replicas: 2, settings: {capacity: 80}}}
 	}
 }
 
-func TestAutoscalerFollowsTheOnlyGroup(t *testing.T) {
+func TestOnlyAutoscalersSetTheNumberOfEdges(t *testing.T) {
 	t.Parallel()
 	for groups, want := range map[string]string{
-		"{green: {enabled: false}}":                   "skein-edge",
-		"{blue: {enabled: false}, green: {}}":         "skein-edge-green",
-		"{blue: {replicas: 4}, green: {replicas: 4}}": "",
+		"{green: {enabled: false}}":                      "skein-edge 3-20",
+		"{blue: {enabled: false}, green: {}}":            "skein-edge-green 3-20",
+		"{blue: {enabled: false}, green: {replicas: 4}}": "skein-edge-green 3-20",
+		"{blue: {replicas: 4}, green: {replicas: 5}}":    "skein-edge 4-4, skein-edge-green 5-5",
+		"{green: {replicas: 5}}":                         "skein-edge 5-20, skein-edge-green 5-5",
+		"{blue: {replicas: 30}, green: {}}":              "skein-edge 30-30, skein-edge-green 30-30",
 	} {
 		f := render(t, "autoscaling: {enabled: true}\nedgeGroups: "+groups)
 
-		got := ""
+		var ranges []string
 		for _, scaler := range of[*autoscalingv2.HorizontalPodAutoscaler](f.objects) {
-			got += scaler.Spec.ScaleTargetRef.Name
+			spec := scaler.Spec
+			target := spec.ScaleTargetRef.Name
+			ranges = append(ranges, fmt.Sprintf("%s %d-%d", target, *spec.MinReplicas, spec.MaxReplicas))
+			if replicas := f.deployments[target].Spec.Replicas; replicas != nil {
+				t.Errorf("%s: %s has %d replicas, want no such field", groups, target, *replicas)
+			}
 		}
-		if got != want {
-			t.Errorf("%s: the autoscaler changes %q, want %q", groups, got, want)
+
+		slices.Sort(ranges)
+		if got := strings.Join(ranges, ", "); got != want {
+			t.Errorf("%s: got the autoscalers %q, want %q", groups, got, want)
 		}
 	}
 }

@@ -67,21 +67,48 @@ Blue is the Deployment that every fleet has, so starting green replaces no pod.
 {{- if and $greenRuns (not (kindIs "map" $groups.green)) }}
   {{- fail "green edges are running, but the values lack edgeGroups.green: restore it, or set its enabled to false" }}
 {{- end }}
-{{- $oneStays := or (and $blue (hasKey $contexts "skein-edge")) (and $green (hasKey $contexts "skein-edge-green")) }}
-{{- if and (or $blue $greenRuns) (not $oneStays) }}
-  {{- fail "edgeGroups would stop all running edges at once: first enable both groups, and move the clients" }}
+
+{{- $stays := dict }}{{ $goes := dict }}
+{{- range list $blue (empty $greenRuns | ternary dict $green) }}
+  {{- if not . }}
+  {{- else if hasKey $contexts .metadata.name }}{{ $stays = . }}
+  {{- else }}{{ $goes = . }}
+  {{- end }}
+{{- end }}
+{{- if $goes }}
+  {{- $lastReady := and (dig "status" "readyReplicas" 0 $goes) (not (dig "status" "readyReplicas" 0 $stays)) }}
+  {{- if or (not $stays) $lastReady }}
+    {{- fail "edgeGroups would stop all running edges at once: first start both groups, and move the clients" }}
+  {{- end }}
+  {{- include "skein.checkRemoval" (list $root $goes) }}
 {{- end }}
 {{- end }}
 
 {{/*
-The number of edges of a group while the autoscaler is suspended: its current one, or that of the
-other group. The argument is the context of the group.
+Fails if Helm would leave a disabled group running. It deletes only the objects of the last successful
+revision, and so none that a later, failed one has created. The arguments are the root context, and
+the running Deployment of the group.
 */}}
-{{- define "skein.heldReplicas" -}}
-{{- $replicas := .Values.edge.groupReplicas }}
-{{- range list (include "skein.groupName" (list . "edge")) "edge" "edge-green" }}
-  {{- $running := lookup "apps/v1" "Deployment" $.Release.Namespace (print "skein-" .) }}
-  {{- $replicas = $replicas | default (dig "spec" "replicas" "" $running) }}
+{{- define "skein.checkRemoval" -}}
+{{- $release := (first .).Release }}{{ $deployment := last . }}
+{{- $deployed := false }}{{ $failedSince := "" }}
+{{- range untilStep (sub $release.Revision 1 | int) 0 -1 }}
+  {{- if not $deployed }}
+    {{- with lookup "v1" "Secret" $release.Namespace (printf "sh.helm.release.v1.%s.v%d" $release.Name .) }}
+      {{- $deployed = eq .metadata.labels.status "deployed" }}
+      {{- if not $deployed }}{{ $failedSince = .metadata.creationTimestamp }}{{ end }}
+    {{- end }}
+  {{- end }}
 {{- end }}
-{{- required "autoscaling pauses while both groups run: set replicas of edgeGroups.blue and edgeGroups.green" $replicas }}
+
+{{- if and $deployed $failedSince (ge $deployment.metadata.creationTimestamp $failedSince) }}
+  {{- $name := $deployment.metadata.name }}
+  {{- $objects := printf "deployment/%s hpa/%s" $name $name }}
+  {{- range $deployment.spec.template.spec.volumes }}
+    {{- if eq .name "skein-settings" }}{{ $objects = print $objects " configmap/" .configMap.name }}{{ end }}
+  {{- end }}
+  {{- $group := eq $name "skein-edge" | ternary "blue" "green" }}
+  {{- $command := printf "kubectl -n %s delete --ignore-not-found %s" $release.Namespace $objects }}
+  {{- fail (printf "Helm cannot remove %s, because a failed upgrade created it: run '%s', and upgrade again" $group $command) }}
+{{- end }}
 {{- end }}

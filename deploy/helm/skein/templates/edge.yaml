@@ -21,36 +21,15 @@
 {{- end }}
 {{- end -}}
 
-{{- /*
-The number of edges, or nothing. With autoscaling, a manifest should have no number, because a
-rollback would restore it. But removing the number of the previous manifest leaves one edge,
-unless Helm applies on the server and the autoscaler has written the field. Until then, the
-manifest repeats the current number.
-*/}}
-{{- define "skein.edge.replicas" -}}
-{{- if not .Values.autoscaling.enabled }}
-  {{- .Values.edge.groupReplicas | default .Values.edge.replicas }}
-{{- else }}{{ with lookup "apps/v1" "Deployment" .Release.Namespace (print "skein-" (include "skein.groupName" (list . "edge"))) }}
-  {{- $removed := dig "annotations" "skein-mesh.io/replicas" "" .metadata }}
-  {{- $applied := false }}{{ $scaled := false }}
-  {{- range .metadata.managedFields }}
-    {{- $applied = or $applied (and (eq .operation "Apply") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:selector")) }}
-    {{- $scaled = or $scaled (eq (get . "subresource") "scale") }}
-  {{- end }}
-  {{- if not (or $removed (and $applied $scaled)) }}{{ .spec.replicas }}{{ end }}
-{{- end }}{{ end }}
-{{- end -}}
-
 # Edges serve client connections.
 {{- $edge := .Values.edge }}
 {{- $checkedPort := .Values.haproxy.enabled | ternary "skein.fixedPort" "skein.port" }}
 {{- $groups := dict }}
 {{- include "skein.groups" (list $ $groups) }}
 {{- include "skein.checkGroups" (list $ $groups) }}
-{{- $held := and .Values.autoscaling.enabled (gt (len $groups) 1) }}
 {{- range $deployment, $group := $groups }}
 {{- $service := list $group "edge" }}
-{{- $replicas := include (empty $held | ternary "skein.edge.replicas" "skein.heldReplicas") $group }}
+{{- $replicas := include "skein.edge.replicas" (list $groups $deployment) }}
 {{- /* A selector cannot change, so only green has a label. Each Deployment manages only the pods that it owns. */}}
 {{- $label := eq $deployment "skein-edge" | ternary "" ", skein-mesh.io/group: green" }}
 apiVersion: apps/v1

@@ -1,16 +1,16 @@
 {{- $groups := dict }}{{ include "skein.groups" (list $ $groups) }}
-{{- /* With two groups, an autoscaler would shrink the one that is about to receive all clients. */}}
-{{- if and .Values.autoscaling.enabled (eq (len $groups) 1) }}
+{{- if .Values.autoscaling.enabled }}
+{{- range $deployment, $group := $groups }}
+---
 # Adds edges fast. Removes one edge at a time, after its predecessor has moved its clients.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  name: skein-edge
+  name: {{ $deployment }}
   labels: {{ include "skein.labels" "edge" }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ keys $groups | first }}}
-  minReplicas: {{ .Values.autoscaling.minReplicas }}
-  maxReplicas: {{ .Values.autoscaling.maxReplicas }}
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $deployment }}}
+  {{- include "skein.edge.range" (list $groups $deployment) | nindent 2 }}
   metrics:
     {{- with .Values.autoscaling.connections }}
     - type: Pods
@@ -23,5 +23,6 @@ spec:
       policies: [{type: Percent, value: 50, periodSeconds: 60}, {type: Pods, value: 2, periodSeconds: 60}]
     scaleDown:
       stabilizationWindowSeconds: 900   # short pauses in the traffic must not move clients
-      policies: [{type: Pods, value: 1, periodSeconds: {{ max 180 (include "skein.drain" (values $groups | first) | add 12) }}}]
+      policies: [{type: Pods, value: 1, periodSeconds: {{ max 180 (include "skein.drain" $group | add 12) }}}]
+{{- end }}
 {{- end }}
