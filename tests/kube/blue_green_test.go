@@ -81,8 +81,8 @@ func documentedGroups(t *testing.T) []string {
 
 // groupCounts has the numbers of one group in skein rollout status.
 type groupCounts struct {
-	Name                      string
-	Edges, Connections, Moved int
+	Name                             string
+	Edges, Ready, Connections, Moved int
 }
 
 // groups returns the numbers of a group, and the sums of all named groups.
@@ -98,6 +98,7 @@ func (f *fleet) groups(t *testing.T, name string) (group, all groupCounts) {
 		}
 		if g.Name != "" {
 			all.Edges += g.Edges
+			all.Connections += g.Connections
 			all.Moved += g.Moved
 		}
 	}
@@ -143,39 +144,35 @@ func (f *fleet) moveClients(t *testing.T, to, command string) int {
 	return moves
 }
 
-// TestGroupsKeepTheEdgesOfTheAutoscaler also tries the upgrades that would remove the serving group by mistake.
-func TestGroupsKeepTheEdgesOfTheAutoscaler(t *testing.T) {
+// TestChartRejectsHarmfulValues tries upgrades that would remove or reduce the serving group by mistake.
+func TestChartRejectsHarmfulValues(t *testing.T) {
 	c := startCluster(t)
+	c.reportPodsReady(t)
+	c.copyCharts(t)
 
-	for _, serverSide := range []string{"true", "false"} {
-		namespace := "server-side-" + serverSide
-		upgrade := []string{
-			"helm", "-n", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(),
-			"--no-hooks", "--server-side=" + serverSide, "--set=autoscaling.enabled=true",
+	for seed, with := range installers {
+		if with.rendered {
+			continue
 		}
-		c.run(t, tools(), upgrade...)
-		c.tool(t, "kubectl", namespace, "scale", "deployment/skein-edge", "--replicas=7")
 
-		for _, step := range []struct{ groups, edges, rejection string }{
-			{`{"blue": {"enabled": false}, "green": {}}`, "7", "all running edges"},
-			{`{"green": {}}`, "7 7", ""},
-			{`{}`, "7 7", "lack edgeGroups.green"},
-			{`{"blue": {"enabled": false}, "green": {}}`, "7", ""},
-			{`{"green": {"enabled": false}}`, "7", "all running edges"},
-			{`{"green": {}}`, "7 7", ""},
-			{`{"green": {"enabled": false}}`, "7", ""},
-		} {
-			args := append(slices.Clone(upgrade), "--set-json=edgeGroups="+step.groups)
-			out, err := c.command(t, tools(), args...).CombinedOutput()
-			if (err != nil) != (step.rejection != "") || !strings.Contains(string(out), step.rejection) {
-				t.Errorf("%s, %+v: %v\n%s", namespace, step, err, out)
-			}
+		t.Run(with.name, func(t *testing.T) {
+			o := newOperator(t, c, seed, with, origins[0])
+			o.install()
 
-			got := c.tool(t, "kubectl", namespace, "get", "deployments", "-l", "app.kubernetes.io/name=skein-edge",
-				"-o", "jsonpath={.items[*].spec.replicas}")
-			if got != step.edges {
-				t.Errorf("%s, %+v: got %s edges", namespace, step, got)
-			}
-		}
+			o.groups = map[string]groupValues{"blue": {}, "green": {Enabled: true}}
+			o.applyInVain("all running edges")
+
+			o.groups = map[string]groupValues{"blue": {Enabled: true, Replicas: o.edges - 1}, "green": {Enabled: true}}
+			o.applyInVain("edgeGroups.blue.replicas would reduce")
+
+			clear(o.groups)
+			o.startInVain()
+			o.groups["green"] = groupValues{}
+			o.applyInVain("Helm cannot remove green")
+
+			o.start()
+			clear(o.groups)
+			o.applyInVain("lack edgeGroups.green")
+		})
 	}
 }

@@ -69,6 +69,7 @@ func startCluster(t *testing.T) *cluster {
 		return string(out) == "ok"
 	})
 	c.start(t, "kube-controller-manager", "--kubeconfig", filepath.Join(c.dir, "kubeconfig"), "--root-ca-file", authority, "--leader-elect=false",
+		"--horizontal-pod-autoscaler-sync-period=1s", "--kube-api-qps=200",
 		"--secure-port=0", "--controllers", "deployment,replicaset,garbagecollector,job,serviceaccount,root-ca-cert-publisher,endpointslice,horizontalpodautoscaling")
 
 	c.config = rest.Config{Host: "https://" + apiServer, BearerToken: "admin", TLSClientConfig: rest.TLSClientConfig{CAFile: authority}, QPS: -1}
