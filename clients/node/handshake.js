@@ -4,7 +4,7 @@
 import { setTimeout } from "node:timers";
 
 const HANDSHAKE_TIMEOUT = 20_000; // milliseconds, as in gRPC for Go
-const PROBE_DELAY = 60_000; // milliseconds of silence, after which TCP checks a connection that has no pings (goaway.js)
+const PROBE_DELAY = 60_000; // milliseconds of silence until TCP checks a connection, whose pings end after a GOAWAY
 
 /**
  * @typedef {import("@grpc/grpc-js").ChannelCredentials} Credentials
