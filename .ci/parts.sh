@@ -230,7 +230,7 @@ part_manual() {
 # make test has the first seeds of the JavaScript client. Each Go test starts compilers, and then dozens of clients.
 part_clients() {
   local live=clients/js/src/live
-  quietly env SKEIN_CROWDS=1 node --test $live/query-busy.test.mjs
+  quietly env SKEIN_CROWDS=1 node --test $live/query-busy.test.mjs $live/recovery.test.mjs
   quietly env SKEIN_SEED=11 SKEIN_RUNS=140 node --test $live/list-property.test.mjs
   quietly env SKEIN_SEED=6 SKEIN_RUNS=35 node --test $live/query-property.test.mjs
   suite -parallel 2 ./tests/clients

@@ -7,6 +7,9 @@
 //  5. No page receives or sends under a login that has ended.
 //  6. No exception escapes from the client or from phoenix.js.
 //
+// The seventh rule is that a page is prompt again when the trouble has ended. It needs crowds and hours, so
+// clients/js/src/live/recovery.test.mjs checks it in virtual time.
+//
 // Each seed has tabs that pass the client a URL, a Socket of phoenix.js with a WebSocket, and one with long-poll.
 // A seed repeats the actions, but not their timing. SKEIN_SEED is the first seed and SKEIN_SEEDS their number,
 // SKEIN_APP and SKEIN_BROWSER choose from the lists below, and SKEIN_PATIENCE shortens the wait for a wrong page.

@@ -104,7 +104,7 @@ export class Crowd {
     if (this.queue === 0) return;
 
     this.samples = [];
-    this.widen(usualSpread);
+    this.spread = this.widest(usualSpread);
   }
 
   /**
@@ -117,7 +117,8 @@ export class Crowd {
     const drained = place * (this.spread - usualSpread);
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
 
-    if (wait > normalVariation) this.widen(usualSpread);
+    // A slow load undoes only one fast one. If it undid more, an uneven network would keep the spread for ever.
+    if (wait > normalVariation) this.spread = Math.min(this.spread / narrowing, this.widest(usualSpread));
     else this.spread *= narrowing;
 
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
@@ -125,11 +126,11 @@ export class Crowd {
 
   /**
    * @private
-   * @type {(usualSpread: number) => void}
+   * @type {(usualSpread: number) => number}
    */
-  widen(usualSpread) {
+  widest(usualSpread) {
     const timeToServeAll = usualSpread + this.queue;
-    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+    return Math.min(headroom * timeToServeAll, longestSpread);
   }
 }
 

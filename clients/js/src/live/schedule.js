@@ -16,6 +16,8 @@ const simultaneous = 20;
 const simultaneousWeight = 0.2;
 const shortestRest = 2000;
 const longestRest = 40_000;
+// A page of a busy topic rests this many times as long as its loads take.
+const restPerLoad = 3;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
 const longestRetry = 10_000;
@@ -67,7 +69,13 @@ export class LoadSchedule {
      */
     this.fastest = Infinity;
     /**
-     * The part of the pause that failed loads have caused. It doubles with a failure, and shrinks slowly.
+     * The duration of the latest load.
+     * @private
+     */
+    this.latestDuration = 0;
+    /**
+     * The pause that failed loads ask for. It doubles with a failure, and shrinks slowly. One failure asks for no more
+     * than the shortest rest.
      * @private
      */
     this.penalty = 0;
@@ -211,9 +219,8 @@ export class LoadSchedule {
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
-    // The first load says little, because it competes with the rest of the page, and finds all caches empty.
-    this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    this.ended(time, duration);
 
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
@@ -236,7 +243,9 @@ export class LoadSchedule {
    * @returns {number}
    */
   get rest() {
-    return Math.min(shortestRest + this.slowdown + this.penalty, longestRest);
+    // The app may still work on a load that has timed out, so its retry cannot wait for a second slow load.
+    const afterFailure = this.failures > 0 ? restPerLoad * this.latestDuration : 0;
+    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, afterFailure), longestRest);
   }
 
   /**
@@ -246,11 +255,17 @@ export class LoadSchedule {
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
+
     // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
-    const wanted = 3 * duration + queued ** 2 / 25;
-    // The pause moves there in steps, so that one slow load does little harm, and the pages do not swing together.
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + 3 * duration, longestRest);
+    const wanted = restPerLoad * duration + queued ** 2 / 25;
+
+    // The pause moves there in steps, so that the pages do not swing together. A slow load that follows a fast one can
+    // at most double it, because that may be a single stall, or a first load with empty caches.
+    const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
+    const step = Math.min(restPerLoad * duration, confirmed);
+    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step, longestRest);
+    this.latestDuration = duration;
   }
 
   /**

@@ -1,0 +1,92 @@
+// The judge's rule that a page is prompt again when the trouble has ended. Hours pass here, so the time is virtual.
+// The usual pause is the longest one that the same pages have without any trouble. The numbers of loads are those of
+// docs/live-tables.md. SKEIN_SEED is the first seed, and SKEIN_RUNS the number of seeds.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { simulate } from "../testing/simulated-pages.mjs";
+import { Refetcher } from "./refetcher.js";
+
+const firstSeed = Number(process.env.SKEIN_SEED ?? 1);
+const seeds = Array.from({ length: Number(process.env.SKEIN_RUNS ?? 1) }, (_, i) => firstSeed + i);
+const watchedPages = 20;
+const watchedLoads = 10;
+const shortRun = ["busy steady", "calm uneven by 0.4 s"];
+
+const periods = { "busy": 500, "half busy": 4000, "calm": 30_000 };
+
+// An uneven network can look like a queue by chance, so each has the share of loads that may be late.
+const everyFifth = (further) => () => 50 + (Math.random() < 0.2 ? further : 0);
+const networks = {
+  "steady": { network: () => 50, isSteady: true, mayBeLate: 0 },
+  "slow": { network: () => 500, isSteady: true, mayBeLate: 0 },
+  "uneven by 0.4 s": { network: everyFifth(400), mayBeLate: 0.05 },
+  "uneven by 1 s": { network: everyFifth(1000), mayBeLate: 0.05 },
+};
+
+const slowLoad = (duration) => (topic) => {
+  for (const page of topic.pages) page.stall = duration;
+};
+
+const errors = (rate, duration) => async (topic) => {
+  topic.app.errorRate = rate;
+  await topic.run(duration);
+  topic.app.errorRate = 0;
+};
+
+const crowd = (app) => async (topic) => {
+  const { service, patience } = topic.app;
+  await topic.open(100 - watchedPages);
+  Object.assign(topic.app, app);
+  await topic.run(180_000);
+  topic.keep(watchedPages);
+  Object.assign(topic.app, { service, patience });
+};
+
+// Each has the number of loads that may still be late, including a slow one, on a steady and an uneven network.
+const troubles = {
+  "a load of 2 s": [slowLoad(2000), 3, 3],
+  "a load of 8 s": [slowLoad(8000), 3, 3],
+  "a load that times out": [slowLoad(60_000), 3, 3],
+  "a stall that delays a load and its retry": [(topic) => topic.app.stall(25_000), 20, 20],
+  "an outage of a minute": [errors(1, 60_000), 3, 3],
+  "five minutes in which every other load fails": [errors(0.5, 300_000), 60, 60],
+  "a crowd that needs 8 s": [crowd({ service: 320 }), 60, 100],
+  "a crowd that needs 20 s": [crowd({ service: 800 }), 60, 100],
+  "a crowd that the app rejects": [crowd({ service: 320, patience: 200 }), 60, 100],
+};
+
+/** pausesAfter returns the pauses of the watched loads, which follow the trouble and some further loads. */
+function pausesAfter(options, trouble, skipped, watched) {
+  return simulate(Refetcher, { service: 5, ...options }, async (topic) => {
+    await topic.open(watchedPages);
+    await topic.nextLoads(5);
+    await trouble(topic);
+    const pages = await topic.nextLoads(skipped + watched);
+    return pages.flatMap((loads) => loads.slice(skipped).map(({ pause }) => pause));
+  });
+}
+
+for (const seed of seeds) {
+  for (const [kind, period] of Object.entries(periods)) {
+    for (const [name, { network, isSteady, mayBeLate }] of Object.entries(networks)) {
+      const runs = process.env.SKEIN_CROWDS || shortRun.includes(`${kind} ${name}`);
+      const skip = !runs && "all combinations take a while; set SKEIN_CROWDS=1 to run them";
+
+      test(`a ${kind} topic is prompt again, if the network is ${name}, with seed ${seed}`, { skip }, async () => {
+        const options = { seed, period, network };
+        const control = await pausesAfter(options, () => {}, 0, 5 * watchedLoads);
+        const usual = control.sort((a, b) => a - b)[Math.floor(0.98 * control.length)];
+
+        const violations = [];
+        for (const [after, [trouble, steady, uneven]] of Object.entries(troubles)) {
+          const pauses = await pausesAfter(options, trouble, isSteady ? steady : uneven, watchedLoads);
+          const late = pauses.filter((pause) => pause > 1.2 * usual);
+          const isPrompt = late.length <= mayBeLate * pauses.length;
+          if (!isPrompt) violations.push(`after ${after}, ${late.length} pauses are up to ${Math.max(...late)} ms`);
+        }
+        assert.deepEqual(violations, [], `the usual pause is up to ${usual} ms, but ${violations.join("; ")}`);
+      });
+    }
+  }
+}
