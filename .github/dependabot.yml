@@ -33,6 +33,7 @@ updates:
     ignore:
       # The tests install these earlier versions on purpose.
       - dependency-name: phoenix-*
+      - dependency-name: react*-18
 
   - package-ecosystem: pip
     directory: /examples/python-inbox

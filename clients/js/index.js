@@ -1670,7 +1670,7 @@ var Crowd = class {
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
     this.samples = [];
-    this.widen(usualSpread);
+    this.spread = this.widest(usualSpread);
   }
   /**
    * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
@@ -1680,17 +1680,17 @@ var Crowd = class {
   adjust(wait, place, usualSpread) {
     const drained = place * (this.spread - usualSpread);
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
-    if (wait > normalVariation) this.widen(usualSpread);
+    if (wait > normalVariation) this.spread = Math.min(this.spread / narrowing, this.widest(usualSpread));
     else this.spread *= narrowing;
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
   }
   /**
    * @private
-   * @type {(usualSpread: number) => void}
+   * @type {(usualSpread: number) => number}
    */
-  widen(usualSpread) {
+  widest(usualSpread) {
     const timeToServeAll = usualSpread + this.queue;
-    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+    return Math.min(headroom * timeToServeAll, longestSpread);
   }
 };
 function queueIn(samples, withoutQueue) {
@@ -1722,6 +1722,7 @@ var simultaneous = 20;
 var simultaneousWeight = 0.2;
 var shortestRest = 2e3;
 var longestRest = 4e4;
+var restPerLoad = 3;
 var crowdMemory = 6e5;
 var longestRetry = 1e4;
 var longestRetryAfterRefusal = 6e4;
@@ -1736,6 +1737,7 @@ var LoadSchedule = class {
     this.endedAt = Infinity;
     this.slowdown = 0;
     this.fastest = Infinity;
+    this.latestDuration = 0;
     this.penalty = 0;
     this.failures = 0;
     this.wasRefused = false;
@@ -1837,8 +1839,8 @@ var LoadSchedule = class {
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
-    this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    this.ended(time, duration);
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
@@ -1857,7 +1859,8 @@ var LoadSchedule = class {
    * @returns {number}
    */
   get rest() {
-    return Math.min(shortestRest + this.slowdown + this.penalty, longestRest);
+    const afterFailure = this.failures > 0 ? restPerLoad * this.latestDuration : 0;
+    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, afterFailure), longestRest);
   }
   /**
    * @private
@@ -1867,8 +1870,11 @@ var LoadSchedule = class {
     this.endedAt = time;
     if (duration === null) return;
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
-    const wanted = 3 * duration + queued ** 2 / 25;
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + 3 * duration, longestRest);
+    const wanted = restPerLoad * duration + queued ** 2 / 25;
+    const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
+    const step2 = Math.min(restPerLoad * duration, confirmed);
+    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
+    this.latestDuration = duration;
   }
   /**
    * @private
@@ -6891,7 +6897,7 @@ var PhoenixSocket = class {
     };
     socket.teardown = (callback, code, reason) => {
       if (socket.conn) connection.drop({ code, reason });
-      callback?.();
+      if (connector.state !== "closed") callback?.();
     };
     socket.replaceTransport = (transport) => {
       socket.teardown();

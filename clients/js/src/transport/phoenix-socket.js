@@ -115,7 +115,8 @@ class PhoenixSocket {
     };
     socket.teardown = (callback, code, reason) => {
       if (socket.conn) connection.drop({ code, reason });
-      callback?.();
+      // The callback of phoenix.js reconnects. Some versions come here whenever the tab is shown, even after a logout.
+      if (connector.state !== "closed") callback?.();
     };
     socket.replaceTransport = (transport) => {
       socket.teardown();
