@@ -14,6 +14,7 @@ for (const name of ["index", "react"]) {
   const source = read(`${name}.js`);
   const body = source
     .replace(/^import (\{.*\}) from (".*");$/gm, (_, names, from) => `const ${renamed(names)} = require(${from});`)
+    .replace(/^import \* as (\w+) from (".*");$/gm, "const $1 = require($2);")
     .replace(/^export \{$/m, "module.exports = {");
   writeFileSync(`dist/${name}.cjs`, `"use strict";\n${body}`);
   writeFileSync(`dist/${name}.d.cts`, read(`${name}.d.ts`));

@@ -2,6 +2,7 @@
 // @ts-nocheck
 
 // src/react/index.js
+import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
 
 // src/react/arguments.js
@@ -460,6 +461,7 @@ var nobody = (
   /** @type {List} */
   []
 );
+var canHideComponents = "Activity" in React || "unstable_Activity" in React;
 function useChannel(source, topic, options = {}) {
   const member = useMember("useChannel", source, topic, options);
   const initial = topic ? joining : idle;
@@ -499,7 +501,7 @@ function useMember(caller, source, topic, options, given = options) {
   return member;
 }
 function useView({ view, subscribe }) {
-  useInsertionEffect(() => view.mount(), [view]);
+  useInsertionEffect(() => canHideComponents ? view.mount() : void 0, [view]);
   return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
 }
 export {

@@ -1,6 +1,7 @@
 // React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient.
 // Rendering has no effect on the client.
 
+import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
 import { urlOf } from "./arguments.js";
 import { ListMember } from "./list-member.js";
@@ -14,6 +15,10 @@ import { catchingUp, idle, joining, noData } from "./state.js";
 /** @import { ListState, QueryState } from "./state.js" */
 
 const nobody = /** @type {List} */ ([]);
+
+// Versions without <Activity> never need a view's data after its subscription. They also skip the cleanup of an
+// insertion effect if its component unmounts behind the fallback of <Suspense>, so the data would stay in memory.
+const canHideComponents = "Activity" in React || "unstable_Activity" in React;
 
 /**
  * useChannel joins a topic while the component is mounted, and resumes after reconnects.
@@ -104,6 +109,6 @@ function useMember(caller, source, topic, options, given = options) {
  */
 function useView({ view, subscribe }) {
   // <Activity> ends all other kinds of effect when it hides a component, so only this one can tell an unmount.
-  useInsertionEffect(() => view.mount(), [view]);
+  useInsertionEffect(() => (canHideComponents ? view.mount() : undefined), [view]);
   return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
 }
