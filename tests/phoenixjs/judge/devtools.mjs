@@ -9,7 +9,7 @@ import { within } from "../lib/wait.mjs";
 /** @import { Page } from "./tab.mjs" */
 
 // This build has the same engine and caches, but no window around each tab, which would need most of the CPU time.
-const program = "/usr/bin/chromium-headless-shell";
+const headlessShell = ["/usr/bin/chromium-headless-shell"];
 const flags = [
   "--remote-debugging-pipe",
   "--no-sandbox", // it does not work for root in a container
@@ -23,15 +23,19 @@ const flags = [
 ];
 
 export class DevTools {
-  #child = spawn(program, [...flags, `--user-data-dir=${scratch("chromium")}`], {
-    stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
-  });
-  #exited = once(this.#child, "exit");
+  #child;
+  #exited;
   /** @type {Map<number, (response: {result?: any, error?: {message: string}}) => void>} */
   #calls = new Map();
   #lastID = 0;
 
-  constructor() {
+  /** @param {string[]} command another build of Chromium, with its flags */
+  constructor([program, ...more] = headlessShell) {
+    this.#child = spawn(program, [...more, ...flags, `--user-data-dir=${scratch("chromium")}`], {
+      stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
+    });
+    this.#exited = once(this.#child, "exit");
+
     let rest = "";
     this.#child.stdio[4].setEncoding("utf8").on("data", (text) => {
       const messages = (rest + text).split("\0");
@@ -52,8 +56,12 @@ export class DevTools {
   }
 
   /** @type {(browserContextId: string) => Promise<Page>} */
-  async tab(browserContextId) {
-    const target = { url: "about:blank", browserContextId, width: 200, height: 100 };
+  tab(browserContextId) {
+    return this.open({ url: "about:blank", browserContextId, width: 200, height: 100 });
+  }
+
+  /** @type {(target: object) => Promise<Page>} target has the parameters of Target.createTarget. */
+  async open(target) {
     const { targetId } = await this.call("Target.createTarget", target);
     const { sessionId } = await this.call("Target.attachToTarget", { targetId, flatten: true });
     return {
