@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // edited returns the path of a copy of a file in deploy/haproxy. change contains pairs of old and new texts.
@@ -71,6 +73,25 @@ func TestFirstClientsWaitForWeights(t *testing.T) {
 			if got := waiting.served.Load(); got > 2 {
 				t.Errorf("the edge with the weight 1 got %d of 100 clients, want at most 2", got)
 			}
+		})
+	}
+}
+
+// TestLaterClientsDoNotWait ends the start at once, and would let a waiting client wait for an hour.
+func TestLaterClientsDoNotWait(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"http.cfg", "tcp.cfg"} {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			server := nameserver(t, []string{newStub(t, "up ready 100%").host})
+			config := edited(t, file, "parse-resolv-conf", "nameserver test "+server,
+				"int 0:2000", "int 0:0", "inspect-delay 1200ms", "inspect-delay 1h")
+
+			lb := launch(t, config, "EDGES="+edgesName)
+			process.Eventually(t, timeout, "HAProxy has found the edge", func() bool {
+				return lb.servers(t)["edge-1"].status == "UP"
+			})
+			requestUpgrade(t, lb.listen)
 		})
 	}
 }

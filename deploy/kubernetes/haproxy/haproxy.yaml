@@ -70,9 +70,9 @@ data:
     	# With EDGES, the first checks come before the addresses are known. Clients wait for the second
     	# ones, because until then even an edge that waits for a rollout has the full weight.
     .if defined(EDGES)
-    	acl starting date(0,ms),sub(proc.started) -m int 0:2000
     	tcp-request inspect-delay 1200ms
-    	tcp-request content accept if !starting || WAIT_END
+    	tcp-request content set-var(txn.uptime) date(0,ms),sub(proc.started)   # a condition with date would always wait
+    	tcp-request content accept if !{ var(txn.uptime) -m int 0:2000 } || WAIT_END
     .endif
     
     	# Only a trusted proxy can report the address and the scheme of a client.
@@ -191,7 +191,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "b3b0449a6cf3ff12"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "8d0c5c8c5773ba4a"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
