@@ -40,7 +40,7 @@ var prohibitions = []prohibition{
 	},
 	{
 		reason: "a backend that imports the client must not get the dependencies of the servers",
-		from:   `client`, to: anything, except: `client|proto/gen|internal/(?:subscription|resolve|wait)`,
+		from:   `client`, to: anything, except: `client|proto/gen|internal/(?:failure|subscription|resolve|wait)`,
 		example: [2]string{"client", "pkg/rpc"},
 	},
 	{

@@ -77,7 +77,7 @@ func patiently(run func(*fleet)) func(*fleet) {
 func pausedRouter(f *fleet) {
 	f.underTraffic(noLoss, func() {
 		f.signal(f.routers[0], syscall.SIGSTOP)
-		wait.Sleep(f.t.Context(), 16*time.Second)
+		wait.Sleep(f.t.Context(), 15*time.Second) // the longest pause for which the manual advises 20s
 		f.signal(f.routers[0], syscall.SIGCONT)
 	})
 }
