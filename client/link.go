@@ -83,7 +83,7 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 	if status.Code(err) == codes.DeadlineExceeded {
 		l.gauge() //nolint:contextcheck // it serves later calls
 	}
-	return err
+	return explainWrongPort(err, conn.Target())
 }
 
 // measure takes the round trip from a call that has got a response.
@@ -125,7 +125,7 @@ func (l *link) NewStream(
 	stream, err := conn.NewStream(ctx, desc, method, append(options, grpc.OnFinish(func(error) { go release() }))...)
 	if err != nil {
 		release()
-		return nil, err
+		return nil, explainWrongPort(err, conn.Target())
 	}
 	l.gauge() //nolint:contextcheck // it serves later calls
 	return stream, nil
