@@ -51,6 +51,9 @@ type Server struct {
 //
 // The program must be in PATH, or in the folder that the environment variable SKEIN_BIN names. It inherits the test's
 // environment, and uses any database or Redis that its configuration names.
+//
+// go test does not reuse a cached result after a change of the program, of the configuration file, or of a file or
+// variable that the configuration names.
 func Start(tb testing.TB, args ...string) *Server {
 	tb.Helper()
 	handlers, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", freePort)
@@ -81,6 +84,7 @@ func (s *Server) launch(args []string) {
 
 	var log strings.Builder
 	cmd := command(ctx, args)
+	declareInputs(cmd.Path, args)
 	cmd.Env = append(os.Environ(), "APP_GRPC="+s.handlers.Addr().String())
 	cmd.Stderr = &log
 	stdout, err := cmd.StdoutPipe()
