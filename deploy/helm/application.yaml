@@ -7,7 +7,7 @@ edge:
       events-handler: http://app.default:8000/skein
       strict: true
       namespaces:
-        - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
+        - {topics: "room:*", join: handler, push: deny, handler: "http://app.default:8000/skein", history: {size: 1000}}
     connect: token
     token-keys: /etc/skein/secrets/skein-tokens/token.key
 

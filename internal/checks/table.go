@@ -112,6 +112,10 @@ var (
 	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080).
 			headline("Nothing has failed, but without strict: true, clients may get in by accident")
 
+	// The namespace may rely on the default on purpose.
+	ForgottenRule = note("forgotten-rule", notice, 0, "rules.md#forgotten-rules", asUnevenOptions).
+			headline("Nothing has failed, but a namespace lacks a rule, so clients can bypass its handler")
+
 	// Such a response is valid, and may be meant as it is.
 	DoubtfulResponse = note("doubtful-response", notice, 0, "handlers.md#responses", asUnevenOptions).
 				headline("Nothing has failed, but a handler's response probably has another effect than intended")

@@ -10,6 +10,9 @@ import (
 
 func keysOf(prefix string, of reflect.Type) (keys []string) {
 	for field := range of.Fields() {
+		if !field.IsExported() {
+			continue
+		}
 		if key := prefix + field.Tag.Get("conf"); field.Type.Kind() == reflect.Struct {
 			keys = append(keys, keysOf(key+".", field.Type)...)
 		} else {

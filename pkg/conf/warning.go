@@ -11,6 +11,9 @@ type Warning struct {
 	Text   string // what happens with this setting
 	Fix    string // what to change, as a sentence
 	Minor  bool   // it is printed, but is no finding of skein doctor
+
+	// Omitted means that a rule is left out. That may be intended, so skein doctor shows only a note.
+	Omitted bool
 }
 
 // String returns the warning as one line.

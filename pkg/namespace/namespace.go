@@ -61,6 +61,9 @@ type Namespace struct {
 	LatestEvents []string `conf:"latest-events" usage:"events of which only the latest counts, such as cursor: names, or prefixes with *. They skip the history, and for a client that falls behind, a newer one of the same sender replaces the waiting one"`
 
 	PushOnlyClients bool `conf:"push-only-clients" usage:"let a client join a topic that its token has in the claim push, but not in the claim topics. It can push and is listed in presence, but receives no broadcasts, history or presence list"`
+
+	// These fields record that a namespace with a handler has got a rule from SetDefaults. They cause only warnings.
+	joinOmitted, pushOmitted bool
 }
 
 // History configures how many messages of each topic routers keep, for clients that
@@ -97,6 +100,11 @@ const (
 
 // SetDefaults sets the fields that are empty.
 func (n *Namespace) SetDefaults() {
+	if n.CallsHandler() {
+		n.joinOmitted = n.joinOmitted || n.Join == ""
+		n.pushOmitted = n.pushOmitted || n.Push == ""
+	}
+
 	n.Join = cmp.Or(n.Join, JoinOpen)
 	n.Push = cmp.Or(n.Push, PushRelay)
 	n.Timeout = cmp.Or(n.Timeout, DefaultTimeout)
@@ -109,6 +117,9 @@ func (n *Namespace) SetDefaults() {
 
 // CallsHandler reports whether n has a handler.
 func (n *Namespace) CallsHandler() bool { return n.Handler != "" }
+
+// OpenByDefault reports whether n has a handler, but is open to every client because it has no rule for joins.
+func (n *Namespace) OpenByDefault() bool { return n.joinOmitted && n.Join == JoinOpen && !n.Bound() }
 
 // AllowsEvent reports whether clients may push an event, as far as its name decides.
 func (n *Namespace) AllowsEvent(event string) bool {

@@ -14,12 +14,17 @@ func (c Config) Warnings() []conf.Warning {
 	return slices.Concat(c.unusedOptions(), c.optionalTokens(), c.mountWarnings(), c.namespaceWarnings())
 }
 
+const readableByAll = "every user can read these topics, because the handler is not called for joins"
+
 // namespaceWarnings returns the rules of namespaces that do not fit how clients log in.
 func (c Config) namespaceWarnings() []conf.Warning {
 	logins := map[admit.Connect]bool{}
 	for _, m := range c.mounts() {
 		logins[m.Connect] = true
 	}
+	// An app that leaves connect: token in order to check bans still has private topics.
+	tokensAndHandler := logins[admit.ConnectHandler] && c.Sockets.Enabled()
+
 	var all []conf.Warning
 	if len(c.Effective()) == 0 {
 		all = append(all, conf.Warning{Option: "namespaces", Text: "is empty, so clients can join no topic", Fix: "Add a namespace for the topics of your application."})
@@ -34,10 +39,15 @@ func (c Config) namespaceWarnings() []conf.Warning {
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
 			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
 			if n.CallsHandler() {
-				w.Fix = "Set join: handler in the namespace, because its handler is not asked who may read. " +
-					"Use join: token only if tokens list the topics of their users."
+				w.Text = readableByAll
+				w.Fix = "Set join: handler in the namespace. " +
+					"Set join: token instead if the topics are for all users, or if tokens list them."
 			}
 			w.Minor = len(logins) > 1 // the topics may be meant for the clients of another mount
+		case tokensAndHandler && n.OpenByDefault() && n.Dialect == namespace.DialectPhoenix:
+			w.Text = readableByAll
+			w.Fix = "Set join: handler in the namespace. Set join: open instead if the topics are for all users."
+			w.Omitted = true
 		default:
 			continue
 		}
