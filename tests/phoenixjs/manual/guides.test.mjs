@@ -7,7 +7,7 @@ import { connect, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { createClient } from "@supabase/supabase-js";
 import WebSocket from "ws";
-import { authenticate, backoff, resume } from "../../../clients/js/index.js";
+import { SkeinClient, authenticate, backoff, resume } from "../../../clients/js/index.js";
 import { Client as Backend } from "../../../clients/node/index.js";
 import { Client, Member, versions } from "../lib/client.mjs";
 import { Fleet, host } from "../lib/fleet.mjs";
@@ -32,13 +32,13 @@ const AsyncFunction = (async () => {}).constructor;
 
 /**
  * run executes the block of a page that contains a text. scope replaces its imports; result names its variables.
- * For a block with a loop over a subscription, it returns a promise.
+ * For a block that awaits a result or loops over a subscription, it returns a promise.
  */
 function run(page, text, scope, result = "") {
   const blocks = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8").matchAll(/```js\n(.*?)```/gs);
   const code = [...blocks].map((match) => match[1]).find((block) => block.includes(text));
   assert.ok(code, `${page} has no block with ${text}`);
-  const compile = code.includes("for await") ? AsyncFunction : Function;
+  const compile = /for await|^const .* = await /m.test(code) ? AsyncFunction : Function;
   return compile(...Object.keys(scope), `${code.replace(/^import .*$/gm, "")}\nreturn { ${result} }`)(...Object.values(scope));
 }
 
@@ -123,12 +123,22 @@ for (const [version, phoenix] of Object.entries(versions)) {
     const ids = new Set();
     for (const count of [1, 2]) {
       await eventually("the status", () => !presence.inPendingSyncState() && presence.state[version]?.metas.every(({ status }) => status === "busy"));
-      run("docs/backends.md", "skein:connection", { channel, remember: (id) => ids.add(id) });
+      run("docs/backends.md", 'push("skein:connection"', { channel, remember: (id) => ids.add(id) });
       await eventually("a new id", () => ids.size === count);
       await offline(channel);
     }
   });
 }
+
+test("SkeinClient gets the id of its socket", async (t) => {
+  const client = new SkeinClient(fleet.edges[0].socket, { transport: WebSocket });
+  t.after(() => client.close());
+  client.connect();
+
+  const scope = { room: client.join("chat:1") };
+  const { connection_id } = await run("docs/backends.md", 'send("skein:connection"', scope, "connection_id");
+  assert.match(connection_id, /^\S+\/\S+$/);
+});
 
 /** cable forwards connections to an address. Its offline breaks them, and refuses new ones while a function runs. */
 async function cable(t, address) {
