@@ -235,6 +235,8 @@ part_clients() {
   quietly env SKEIN_SEED=6 SKEIN_RUNS=35 node --test $live/query-property.test.mjs
   suite -parallel 2 ./tests/clients
   suite -parallel 4 ./tests/backends
+  # One driver of SQLite needs C. With these tags, the other packages still come from the cache.
+  quietly env CGO_ENABLED=1 CGO_CFLAGS=-O0 go -C .ci/pinned/stores test -vet=off -tags netgo,osusergo -count 1
 }
 
 # The emulator is several times slower than the machine, so these tests have little traffic and run one at a time.

@@ -25,11 +25,16 @@ import (
 //   - the gRPC statuses UNAVAILABLE, DEADLINE_EXCEEDED, ABORTED and RESOURCE_EXHAUSTED, except for a size limit;
 //   - a failure of pgx to connect, and [driver.ErrBadConn];
 //   - errors whose method SQLState reports a shutdown, a start, a failover, a lack of resources, a timeout, a deadlock
-//     or a serialization failure.
+//     or a serialization failure;
+//   - the errors of go-sql-driver/mysql for the same situations, and for a server that is read-only;
+//   - a database that is busy, full, read-only or inaccessible, with the SQLite drivers of mattn, modernc and ncruces;
+//   - the errors of go-redis for a full pool, a conflict in a transaction, a failover, and a server that is loading,
+//     busy, full or read-only.
 //
 // [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
 // Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
-// applies to a protocol violation that PostgreSQL reports without closing the connection.
+// applies to MySQL's "invalid connection", to a locked table of SQLite, and to a protocol violation that PostgreSQL
+// reports without closing the connection.
 func Temporary(err error) error {
 	if err == nil {
 		return nil
@@ -83,7 +88,8 @@ func isTemporary(err error) bool {
 	// importing its type would make every backend depend on pgx.
 	cannotConnect := fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
 	broken := isAny(err, driver.ErrBadConn, net.ErrClosed, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE)
-	return cannotConnect || broken || isAny(err, context.Canceled, context.DeadlineExceeded)
+	storeIsOut := isTemporaryInMySQL(err) || isTemporaryInSQLite(err) || isTemporaryInRedis(err)
+	return cannotConnect || broken || storeIsOut || isAny(err, context.Canceled, context.DeadlineExceeded)
 }
 
 func isTemporaryState(state string) bool {
@@ -97,13 +103,14 @@ func isTemporaryState(state string) bool {
 		"55P03", // lock timeout
 		"57",    // statement timeout, shutdown, crash or start
 	}
-	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
+	return hasAnyPrefix(state, prefixes...)
 }
 
 // isAmbiguous recognizes errors that a broken connection causes, but that can also recur with every attempt.
 func isAmbiguous(err error) bool {
 	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
-	return unusableConnection || isProtocolViolation(err) || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+	inStore := isProtocolViolation(err) || isAmbiguousInMySQL(err) || isAmbiguousInSQLite(err)
+	return unusableConnection || inStore || isAny(err, io.EOF, io.ErrUnexpectedEOF)
 }
 
 // isProtocolViolation recognizes the error for a NUL in the text of a query, or for a missing parameter. PgBouncer

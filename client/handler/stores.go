@@ -1,0 +1,125 @@
+package handler
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// This file recognizes the errors of drivers by the names of their types and by their texts, because importing a
+// driver would make every backend depend on it. The module .ci/pinned/stores tests it with the real drivers.
+
+// mysqlNumber returns the number of an error from the server, or 0. Its SQL state would not do, because an oversized
+// value has that of a broken connection.
+func mysqlNumber(err error) int {
+	if fmt.Sprintf("%T", err) != "*mysql.MySQLError" {
+		return 0
+	}
+	return integerOf(reflect.ValueOf(err).Elem().FieldByName("Number"))
+}
+
+func isTemporaryInMySQL(err error) bool {
+	numbers := []int{
+		1040, 1135, 1203, 1226, 1637, // too many connections, threads or transactions
+		1021, 1037, 1041, 1114, // the server lacks memory or disk space
+		1053, 1317, 1927, 4031, // shutdown, or the server has ended the query or the connection
+		1290, 1792, 1836, // the server is read-only, as after a failover
+		1020, 1213, 1614, 3101, // deadlock or serialization failure
+		1205, 1969, 3024, 3572, // lock timeout or statement timeout
+		1047, 2002, 2003, 9001, // a node of Galera is not ready, or a proxy cannot reach the server
+	}
+	return slices.Contains(numbers, mysqlNumber(err))
+}
+
+// isAmbiguousInMySQL recognizes a lost connection, whose cause the driver or a proxy has hidden. A server also closes
+// the connection after an oversized packet.
+func isAmbiguousInMySQL(err error) bool {
+	const serverHasGone, connectionLost = 2006, 2013
+	number := mysqlNumber(err)
+	return number == serverHasGone || number == connectionLost || err.Error() == "invalid connection"
+}
+
+// The primary result codes of SQLite.
+const (
+	sqliteBusy        = 5
+	sqliteLocked      = 6
+	sqliteNoMemory    = 7
+	sqliteReadOnly    = 8
+	sqliteInterrupted = 9
+	sqliteIOError     = 10
+	sqliteFull        = 13
+	sqliteCannotOpen  = 14
+	sqliteLockingRace = 15
+)
+
+// sqliteCode returns the primary result code of an error, or 0.
+func sqliteCode(err error) int {
+	const primaryBits = 0xff
+
+	var code reflect.Value
+	switch value := reflect.ValueOf(err); fmt.Sprintf("%T", err) {
+	case "sqlite3.Error": // mattn
+		code = value.FieldByName("Code")
+	case "sqlite3.ErrorCode", "sqlite3.ExtendedErrorCode": // ncruces, for an error without a message
+		code = value
+	case "*sqlite.Error", "*sqlite3.Error": // modernc and ncruces, whose methods have different types
+		code = resultOf(value.MethodByName("Code"))
+	}
+	return integerOf(code) & primaryBits
+}
+
+func isTemporaryInSQLite(err error) bool {
+	codes := []int{
+		sqliteBusy, sqliteNoMemory, sqliteReadOnly, sqliteInterrupted, sqliteIOError, sqliteFull, sqliteCannotOpen,
+		sqliteLockingRace,
+	}
+	return slices.Contains(codes, sqliteCode(err))
+}
+
+// isAmbiguousInSQLite recognizes a locked table. The lock belongs to another connection with the same cache, or to a
+// query that the handler itself has left open.
+func isAmbiguousInSQLite(err error) bool { return sqliteCode(err) == sqliteLocked }
+
+func isTemporaryInRedis(err error) bool {
+	text := err.Error()
+	if _, isReply := err.(interface{ RedisError() }); !isReply {
+		return hasAnyPrefix(text,
+			"redis: connection pool timeout", "redis: connection pool exhausted",
+			"redis: all sentinels specified in configuration are unreachable", "redis: all ring shards are down",
+			"redis: cluster has no nodes",
+		)
+	}
+
+	if strings.HasPrefix(text, "ERR Error running script") { // Redis 6 puts the script's position before the cause
+		_, text, _ = strings.Cut(text, " -")
+	}
+	text = strings.TrimPrefix(text, "EXECABORT Transaction discarded because of: ")
+	return hasAnyPrefix(text,
+		"LOADING ", "BUSY ", // the server is starting, or runs a long script
+		"READONLY ", "MASTERDOWN ", "NOREPLICAS ", "CLUSTERDOWN ", "TRYAGAIN ", "UNBLOCKED ", // failover or resharding
+		"OOM ", "MISCONF ", "ERR max number of clients", // the server lacks memory, disk space or connections
+		"redis: transaction failed", // another client has changed a watched key
+	)
+}
+
+func hasAnyPrefix(text string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
+}
+
+// resultOf calls a getter. It returns the zero Value for a missing method, or one of another form.
+func resultOf(method reflect.Value) reflect.Value {
+	isGetter := method.IsValid() && method.Type().NumIn() == 0 && method.Type().NumOut() == 1
+	if !isGetter {
+		return reflect.Value{}
+	}
+	return method.Call(nil)[0]
+}
+
+// integerOf returns 0 unless v is an integer.
+func integerOf(v reflect.Value) int {
+	if !v.CanInt() && !v.CanUint() {
+		return 0
+	}
+	return int(v.Convert(reflect.TypeFor[int]()).Int())
+}
