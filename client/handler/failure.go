@@ -17,8 +17,8 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
-// Reject returns an error that rejects a join or a push, even if it is wrapped. The client receives the reason.
-// Avoid Skein's own temporary reasons, such as "unavailable" and "timeout", because clients retry after them.
+// Reject returns an error that rejects a socket, a join or a push, even if it is wrapped. The client receives the
+// reason. Avoid Skein's own temporary reasons, such as "unavailable" and "timeout", because clients retry after them.
 func Reject(reason string) error { return rejectionError(reason) }
 
 type rejectionError string

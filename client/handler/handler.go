@@ -1,6 +1,6 @@
-// Package handler lets a Go backend decide about joins and pushes with ordinary functions, which receive the
-// backend's own structs for claims and payloads. Routers call them over gRPC, for the namespaces that have
-// "join: handler" or "push: handler".
+// Package handler lets a Go backend decide about sockets, joins and pushes with ordinary functions, which receive the
+// backend's own structs for claims and payloads. Routers call them over gRPC, if the configuration has
+// "connect: handler", or a namespace has "join: handler" or "push: handler".
 //
 //	handlerv1.RegisterChannelHandlerServer(server, handler.New(
 //		handler.OnJoin("room:*", join),
@@ -11,14 +11,15 @@
 //
 // # Errors
 //
-// A function accepts the join or push by returning nil. If it returns an error, none of its replies and broadcasts
-// are sent, and the error decides what the client does:
+// A function accepts the socket, join or push by returning nil. If it returns an error, none of its replies and
+// broadcasts are sent, and the error decides what the client does:
 //
 //   - After an error from [Reject], the client receives its reason.
-//   - After a network error, a deadline, an outage of PostgreSQL or another [Temporary] error, a client that uses
+//   - After a network error, a deadline, an outage of a database or another [Temporary] error, a client that uses
 //     send tries again.
 //   - After any other error or a panic, that message fails with "channel_crash", and a join with "join crashed".
 //     The client joins again, and continues with its next message.
+//   - A socket is refused after any error, and its client keeps trying to connect.
 //
 // Except for rejections, errors go to the default logger of package slog. Neither Skein nor the client gets their text.
 //
@@ -32,24 +33,29 @@ package handler
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
-// Route is a function together with the calls that it handles. [OnJoin] and [OnPush] make one.
+// Route is a function together with the calls that it handles. [OnConnect], [OnJoin] and [OnPush] make one.
 type Route struct {
 	topics, event pattern
 
 	// One of these is set.
-	join func(context.Context, *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error)
-	push func(context.Context, *handlerv1.PushRequest) (*handlerv1.PushResponse, error)
+	connect func(context.Context, *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error)
+	join    func(context.Context, *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error)
+	push    func(context.Context, *handlerv1.PushRequest) (*handlerv1.PushResponse, error)
 }
 
 // pattern is a name, or a prefix followed by *.
@@ -73,7 +79,11 @@ func (r Route) check(earlier []Route) error {
 	}
 
 	for _, e := range earlier {
-		sameKind := (e.join == nil) == (r.join == nil)
+		if e.connect != nil && r.connect != nil {
+			return errors.New("handler: the second OnConnect is never called: put both checks into one function")
+		}
+
+		sameKind := e.join != nil && r.join != nil || e.push != nil && r.push != nil
 		if sameKind && e.topics.matches(string(r.topics)) && e.event.matches(string(r.event)) {
 			return fmt.Errorf("handler: %s is never called: remove it, or put it before %s", r.describe(), e.describe())
 		}
@@ -92,8 +102,8 @@ func (r Route) describe() string {
 // Without one, a join is rejected with "unknown topic", and a push with "unknown event". New panics if a route has an
 // invalid pattern, or if an earlier route hides it.
 //
-// The service ignores Leave, and implements neither Connect nor CheckOrigin. To handle these calls, embed it in a
-// struct that has their methods.
+// The service ignores Leave, and does not implement CheckOrigin. To handle these calls, embed it in a struct that has
+// their methods. Without [OnConnect], Connect fails, so "connect: handler" admits nobody.
 func New(routes ...Route) handlerv1.ChannelHandlerServer {
 	s := &service{}
 	for _, route := range routes {
@@ -110,6 +120,34 @@ type service struct {
 
 	routes    []Route
 	ambiguous ambiguousFailures
+}
+
+// Connect implements skein.handler.v1.
+func (s *service) Connect(
+	ctx context.Context, req *handlerv1.ConnectRequest,
+) (_ *handlerv1.ConnectResponse, err error) {
+	i := slices.IndexFunc(s.routes, func(route Route) bool { return route.connect != nil })
+	if i < 0 {
+		return nil, status.Error(codes.Unimplemented, "method Connect not implemented: add handler.OnConnect")
+	}
+
+	ctx = continueTrace(ctx)
+	id := messageID{user: subjectOf(req.GetClaims()), event: "connect"}
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = s.fail(ctx, id, panicError(cause))
+		}
+	}()
+
+	resp, err := s.routes[i].connect(ctx, req)
+	if err == nil {
+		return resp, nil
+	}
+
+	if rejection := rejectionIn(err); rejection != nil {
+		return &handlerv1.ConnectResponse{Rejection: rejection}, nil
+	}
+	return nil, s.fail(ctx, id, err)
 }
 
 // Join implements skein.handler.v1.

@@ -61,6 +61,12 @@ func (j *Join[C]) Send(event string, payload any) {
 	j.Response.Pushes = append(j.Response.Pushes, j.encoder.event(event, payload))
 }
 
+// Assigns decodes what [Connect.Assign] has stored with the socket into the pointer v. If nothing is stored, it leaves
+// v unchanged.
+func (j *Join[C]) Assigns(v any) error {
+	return decodeState("assigns", j.Request.GetCaller().GetAssigns(), v)
+}
+
 // Assign stores a struct or a map with the channel, for [Push.Assigns]. The client never sees it.
 func (j *Join[C]) Assign(assigns any) {
 	j.Response.Assigns = j.encoder.text(assigns)
