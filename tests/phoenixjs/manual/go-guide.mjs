@@ -10,6 +10,8 @@ import path from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import WebSocket from "ws";
+import { SkeinClient } from "../../../clients/js/index.js";
 import { Browser } from "../lib/browser.mjs";
 import { host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -22,6 +24,7 @@ let postgres, ada, bob;
 let failed = false;
 
 const sql = (statement) => reader.run(`psql chat -Atc "${statement}"`);
+const restartSkein = () => reader.restartSkein(reader.commands(1)[1].trim().split("\n").at(-1));
 const logIn = (user) => browser.page(`http://${host}:8000/login/${user}`);
 
 async function startPostgres() {
@@ -41,6 +44,14 @@ async function shows(page, id, wanted) {
 async function say(page, text) {
   await page.fill("input", text);
   await page.press("input", "Enter");
+}
+
+function connect(t, token) {
+  const getToken = token && (() => token);
+  const client = new SkeinClient(`ws://${host}:4000/socket`, { transport: WebSocket, getToken, onError() {} });
+  t.after(() => client.close());
+  client.connect();
+  return client;
 }
 
 async function build(number) {
@@ -83,8 +94,17 @@ step("a publish reaches the page", async () => {
   ada = await logIn("ada");
   await eventually("Ada has joined, and sees a wave", async () => {
     await reader.run(reader.commands(3)[0]);
-    return (await ada.textContent("#notice")) === "bob waves";
+    return (await ada.textContent("#notice")) === "Welcome";
   });
+  await shows(ada, "inbox", "Waves from bob");
+});
+
+step("the inbox has a wave that it missed during a restart", async () => {
+  await reader.interrupt("skein");
+  await sql("INSERT INTO waves VALUES ('ada', 'eve')");
+  await restartSkein();
+  await shows(ada, "inbox", "Waves from bob,eve");
+  assert.deepEqual(browser.complaints.filter((text) => text.includes("GapError")), []);
 });
 
 step("only members join", async () => {
@@ -165,6 +185,26 @@ step("a removed member loses the room, and can return", async () => {
   await post("back again");
   await shows(bob, "messages", chat.join("\n"));
   await shows(bob, "members", "Members: ada,bob,eve");
+});
+
+step("a banned user cannot return with the old token, or without one", async (t) => {
+  await restartSkein();
+  assert.doesNotMatch(reader.output("skein"), /namespace/);
+
+  const tokenRequest = `curl -b user=eve http://${host}:8000/token`;
+  const { token } = JSON.parse(await reader.run(tokenRequest));
+  const kept = connect(t, token);
+  const news = kept.join("news");
+  await eventually("Eve has joined", () => news.state === "joined");
+
+  const [, ban] = reader.commands(7);
+  assert.equal(await reader.run(ban.replace("user=ada", "user=bob")), "forbidden\n");
+  await reader.run(ban);
+  await eventually("the old token is refused", () => kept.refusal === "no access");
+  assert.equal(await reader.run(tokenRequest), "forbidden\n");
+
+  const guest = connect(t);
+  await eventually("a socket without a token is refused", () => guest.refusal === "no access");
 });
 
 step("a redaction reaches the pages and the history", async () => {

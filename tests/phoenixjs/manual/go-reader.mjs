@@ -66,16 +66,22 @@ export class Reader {
       else if (code.includes("mux.Handle")) this.insert("main.go", "// Add routes here.", code);
       else if (code.includes("handler.On")) this.insert("main.go", "// Add handlers here.", code);
       else if (code.includes("tracer.Start")) this.insert("messages.go", "d draft) error {", code);
+      else if (language === "yaml") this.replace("skein.yaml", "connect: token\n", code);
       else assert.equal(language, "sh", `no place for ${code}`);
     }
   }
 
   /** @type {(name: string, after: string, code: string) => void} */
   insert(name, after, code) {
+    this.replace(name, after, `${after}\n${code}`);
+  }
+
+  /** @type {(name: string, old: string, code: string) => void} */
+  replace(name, old, code) {
     const file = path.join(this.#folder, name);
     const text = readFileSync(file, "utf8");
-    assert.ok(text.includes(after), `${name} lacks ${after}`);
-    writeFileSync(file, text.replace(after, () => `${after}\n${code}`));
+    assert.ok(text.includes(old), `${name} lacks ${old}`);
+    writeFileSync(file, text.replace(old, () => code));
   }
 
   /** @type {(commands: string, cwd?: string) => Promise<string>} */
