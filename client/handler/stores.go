@@ -103,6 +103,12 @@ func isTemporaryInRedis(err error) bool {
 	)
 }
 
+// isAmbiguousInRedis recognizes a transaction with a command that Redis has refused. go-redis leaves the reason with
+// that command, so it may be an outage or a mistake.
+func isAmbiguousInRedis(err error) bool {
+	return err.Error() == "EXECABORT Transaction discarded because of previous errors."
+}
+
 func hasAnyPrefix(text string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 }

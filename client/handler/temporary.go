@@ -33,8 +33,8 @@ import (
 //
 // [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
 // Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
-// applies to MySQL's "invalid connection", to a locked table of SQLite, and to a protocol violation that PostgreSQL
-// reports without closing the connection.
+// applies to MySQL's "invalid connection", to a locked table of SQLite, to EXECABORT of Redis, and to a protocol
+// violation that PostgreSQL reports without closing the connection.
 func Temporary(err error) error {
 	if err == nil {
 		return nil
@@ -109,7 +109,7 @@ func isTemporaryState(state string) bool {
 // isAmbiguous recognizes errors that a broken connection causes, but that can also recur with every attempt.
 func isAmbiguous(err error) bool {
 	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
-	inStore := isProtocolViolation(err) || isAmbiguousInMySQL(err) || isAmbiguousInSQLite(err)
+	inStore := isProtocolViolation(err) || isAmbiguousInMySQL(err) || isAmbiguousInSQLite(err) || isAmbiguousInRedis(err)
 	return unusableConnection || inStore || isAny(err, io.EOF, io.ErrUnexpectedEOF)
 }
 

@@ -40,7 +40,7 @@ func expectOfWrites(t *testing.T, situation string, db *redis.Client) {
 	expect(t, retries, situation+" in a script", db.Eval(ctx, "return redis.call('SET', 'k', 1)", nil).Err())
 
 	_, err := db.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "k", 1, 0).Err() })
-	expect(t, retries, situation+" in a transaction", err)
+	expectRetry(t, situation+" in a transaction", err)
 }
 
 func TestRedisRejectsTheMessage(t *testing.T) {
@@ -55,7 +55,7 @@ func TestRedisRejectsTheMessage(t *testing.T) {
 	expect(t, fails, "an error that quotes the message", db.Do(ctx, "unknown", " -OOM ").Err())
 
 	_, err := db.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Do(ctx, "SET", "k").Err() })
-	expect(t, fails, "a malformed transaction", err)
+	expect(t, retriesAtFirst, "a malformed transaction", err)
 }
 
 func TestRedisRejectsWrites(t *testing.T) {
@@ -117,7 +117,7 @@ func TestRedisIsLoading(t *testing.T) {
 	ctx := t.Context()
 	folder := t.TempDir()
 	first, kill := startRedis(t, "--dir", folder, "--rdbcompression", "no")
-	first.Eval(ctx, "for i = 1, 10000 do redis.call('SET', i, string.rep('x', 1024)) end", nil)
+	first.Eval(ctx, "for i = 1, 2000 do redis.call('SET', i, string.rep('x', 1024)) end", nil)
 	first.Save(ctx)
 	kill()
 
@@ -129,5 +129,5 @@ func TestRedisIsLoading(t *testing.T) {
 func TestRedisHasTooManyClients(t *testing.T) {
 	db, _ := startRedis(t, "--maxclients", "1")
 	err := connectRedis(t, redis.Options{Addr: db.Options().Addr}).Ping(t.Context()).Err()
-	expect(t, retries, "too many clients", err)
+	expectRetry(t, "too many clients", err)
 }

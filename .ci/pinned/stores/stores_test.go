@@ -38,6 +38,21 @@ const (
 
 func expect(t *testing.T, want, situation string, cause error) {
 	t.Helper()
+	if got := outcome(t, situation, cause); got != want {
+		t.Errorf("after %s, the message %s; want that it %s", situation, got, want)
+	}
+}
+
+// expectRetry is for a situation in which a driver does not always report the cause.
+func expectRetry(t *testing.T, situation string, cause error) {
+	t.Helper()
+	if outcome(t, situation, cause) == fails {
+		t.Errorf("after %s, the message fails at once; want that it retries", situation)
+	}
+}
+
+func outcome(t *testing.T, situation string, cause error) string {
+	t.Helper()
 	if cause == nil {
 		t.Fatalf("%s has caused no error", situation)
 	}
@@ -61,9 +76,7 @@ func expect(t *testing.T, want, situation string, cause error) {
 	})
 
 	t.Logf("%s: %T: %.120v", situation, cause, cause)
-	if got != want {
-		t.Errorf("after %s, the message %s; want that it %s", situation, got, want)
-	}
+	return got
 }
 
 // start runs a server, and returns a function that kills it.
