@@ -35,7 +35,7 @@ func TestChangedSettingsEndTheCachedResult(t *testing.T) {
 		}
 	}
 
-	const rules = "\nnamespaces: [{topics: '${TOPICS:-room}'}]\n"
+	const rules = "\nnamespaces: [{topics: room, push: handler, handler: 'http://${APP_GRPC}/${ROUTE:-a}'}]\n"
 	keys := "token_keys: " + filepath.Join(folder, "token.key")
 	write("token.key", "Zk3v9QpX1mC7tLw0Rb5yHn8sJd2gEa6uVo4iTc")
 	write("skein.yaml", keys+rules)
@@ -49,7 +49,7 @@ func TestChangedSettingsEndTheCachedResult(t *testing.T) {
 	write("token.key", "Ua7e2MxK9qB4zPf1Wd6hYs3nGr8jLc0vTo5iEb")
 	expectCached("a change of the key", false)
 
-	t.Setenv("TOPICS", "lobby")
+	t.Setenv("ROUTE", "b")
 	expectCached("a change of a variable", false)
 	expectCached("no further change", true)
 }
