@@ -116,6 +116,7 @@ var elsewhere = []struct {
 	{ref{"examples/go-chat/README.md", "./run"}, "tests/e2e/examples/chat_test.go", "TestGoChat"},
 	{ref{"examples/python-inbox/README.md", "./run"}, "tests/inbox/browser_test.go", "TestInboxInChromium"},
 	{ref{"examples/workspace/README.md", "./run"}, "tests/workspace/browser_test.go", "TestWorkspaceInChromium"},
+	{ref{"examples/ai-chat/README.md", "./run"}, "tests/workspace/browser_test.go", "TestAIChatInChromium"},
 	{ref{"examples/node-chat/README.md", "npm start"}, "tests/e2e/examples/chat_test.go", "TestNodeChat"},
 	{ref{"docs/go.md", "mkdir"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},
 	{ref{"docs/go.md", "createdb chat\n"}, "tests/outbox/go_guide_test.go", "TestGoGuide"},

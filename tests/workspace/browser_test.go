@@ -11,8 +11,15 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-func TestWorkspaceInChromium(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", "manual/workspace.mjs")
+func TestWorkspaceInChromium(t *testing.T) { runNodeTests(t, "manual/workspace.mjs") }
+
+func TestAIChatInChromium(t *testing.T) { runNodeTests(t, "manual/ai-chat.mjs") }
+
+func TestInterruptedAnswers(t *testing.T) { runNodeTests(t, "manual/ai-chat-chunks.mjs") }
+
+func runNodeTests(t *testing.T, file string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=spec", file)
 	cmd.Dir = filepath.Join(process.Root(), "tests", "phoenixjs")
 	cmd.Env = append(os.Environ(), "SKEIN_BIN="+filepath.Dir(process.Built(t, "skein")))
 	out, err := cmd.CombinedOutput()

@@ -1,2 +1,2 @@
-// Package workspace tests examples/workspace, and the recipes that quote it.
+// Package workspace tests examples/workspace and examples/ai-chat, and the recipes that quote them.
 package workspace

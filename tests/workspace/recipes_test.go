@@ -19,13 +19,19 @@ func TestRecipesQuoteTheExample(t *testing.T) {
 	}
 	_, chat, _ := strings.Cut(read("docs/never-miss-a-message.md"), "## Store each message once\n")
 	chat, _, _ = strings.Cut(chat, "\n## ")
-	for page, text := range map[string]string{"docs/never-miss-a-message.md": chat, "docs/streamed-answers.md": read("docs/streamed-answers.md")} {
+	_, model, _ := strings.Cut(read("examples/ai-chat/README.md"), "## Use a real model\n")
+	for _, recipe := range []struct{ page, text, example string }{
+		{"docs/never-miss-a-message.md", chat, "examples/workspace/"},
+		{"docs/streamed-answers.md", read("docs/streamed-answers.md"), "examples/ai-chat/"},
+		{"examples/ai-chat/README.md", model, "examples/ai-chat/"},
+	} {
+		page, text := recipe.page, recipe.text
 		quotes := block.FindAllStringSubmatch(text, -1)
 		if len(quotes) == 0 || 2*len(quotes) != strings.Count(text, "```") {
 			t.Errorf("%s: only %d blocks name their file", page, len(quotes))
 		}
 		for _, quote := range quotes {
-			if code := strings.TrimPrefix(quote[2], "namespaces:\n"); !strings.Contains(read("examples/workspace/"+quote[1]), code) {
+			if code := strings.TrimPrefix(quote[2], "namespaces:\n"); !strings.Contains(read(recipe.example+quote[1]), code) {
 				t.Errorf("%s: %s does not contain\n%s", page, quote[1], code)
 			}
 		}

@@ -1,0 +1,39 @@
+// Turns an answer into a stream. It needs neither React nor the AI SDK.
+
+import type { SkeinChannel } from "@skein-mesh/client";
+import type { Batch, Chunk } from "../types";
+import { request } from "./request";
+import { client, user } from "./session";
+
+/** followAnswer returns each chunk of an answer once, from its beginning to its end. */
+export function followAnswer(id: string): ReadableStream<Chunk> {
+  let channel: SkeinChannel;
+  let length = 0;
+
+  return new ReadableStream({
+    start(stream) {
+      function receive({ start, chunks }: Batch) {
+        if (start > length) return channel.loaded && channel.reload(); // a batch is missing
+
+        for (const chunk of chunks.slice(length - start)) stream.enqueue(chunk);
+        length = Math.max(length, start + chunks.length);
+
+        if (chunks.at(-1)?.type !== "finish") return;
+        channel.leave();
+        stream.close();
+      }
+
+      function fail(error: Error & { status?: number }) {
+        if (error.status !== 404) throw error; // the client loads again
+        channel.leave();
+        stream.error(error);
+      }
+
+      const onLoad = (signal: AbortSignal) => request<Batch>(`/answers/${id}`, undefined, signal).then(receive, fail);
+      channel = client.join(`answer:${user}:${id}`, { onLoad, storeCursor: false });
+      channel.on("batch", receive);
+      stream.enqueue({ type: "start", messageId: id, messageMetadata: { status: "running" } });
+    },
+    cancel: () => channel.leave(),
+  });
+}

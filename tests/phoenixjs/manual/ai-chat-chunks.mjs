@@ -1,0 +1,68 @@
+// Interrupts an answer of examples/ai-chat after each of its chunks. It needs the npm packages of that example.
+
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import path from "node:path";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { counted, example } from "./ai-chat-app.mjs";
+
+const outfile = path.join(example, "dist/under-test.js");
+const modules = ["./server/chunks", "./server/model", "./server/scripted-model", "ai"];
+await createRequire(path.join(example, "package.json"))("esbuild").build({
+  stdin: { contents: modules.map((name) => `export * from "${name}";`).join(""), resolveDir: example },
+  bundle: true,
+  packages: "external",
+  format: "esm",
+  outfile,
+});
+const bundle = await import(pathToFileURL(outfile));
+const { addChunk, closeParts, generate, readUIMessageStream, scriptedModel, toMessage } = bundle;
+
+const question = { id: "q", role: "user", parts: [{ type: "text", text: "Count to 5 at 1000" }] };
+
+/** complete returns the earlier chunks, and those of a further attempt. */
+async function complete(earlier) {
+  const chunks = [...earlier];
+  const begun = await toMessage("a", earlier);
+  for await (const chunk of generate([question], begun, new AbortController().signal)) chunks.push(chunk);
+  return chunks;
+}
+
+const whole = await complete([]);
+
+test("merged tokens make the same message", async () => {
+  const merged = [];
+  for (const chunk of structuredClone(whole)) addChunk(merged, chunk);
+
+  assert.equal(merged.filter(({ type }) => type.endsWith("-delta")).length, 3);
+  let expected = { id: "a", role: "assistant", parts: [] };
+  const stream = ReadableStream.from(structuredClone(whole));
+  for await (const message of readUIMessageStream({ message: expected, stream })) expected = message;
+  assert.deepEqual(await toMessage("a", merged), expected);
+});
+
+test("an answer that is interrupted anywhere has no open part, and can be continued", async (t) => {
+  const errors = t.mock.method(console, "error");
+  const calls = t.mock.method(scriptedModel, "doStream");
+  t.mock.method(console, "log", () => {});
+
+  await Promise.all(whole.map(async (_, length) => {
+    const written = whole.slice(0, length);
+    const closed = [...written, ...closeParts(written)];
+    const [stopped, continued] = [await toMessage("a", closed), await toMessage("a", await complete(closed))];
+
+    for (const { type, state } of [...stopped.parts, ...continued.parts]) {
+      if (type === "step-start") continue;
+      assert.match(state, /^(done|output-available|output-error)$/, `after ${length} chunks`);
+    }
+    const texts = continued.parts.filter(({ type }) => type === "text").map(({ text }) => text);
+    assert.equal(texts.join(""), counted(5), `after ${length} chunks`);
+  }));
+  assert.deepEqual(errors.mock.calls.map((call) => call.arguments), []);
+
+  // Providers reject a message that is empty, or has only reasoning.
+  for (const { content } of calls.mock.calls.flatMap((call) => call.arguments[0].prompt)) {
+    assert.ok(content.some(({ type }) => type !== "reasoning"), JSON.stringify(content));
+  }
+});
