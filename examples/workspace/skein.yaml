@@ -1,4 +1,4 @@
-grpc: 127.0.0.1:5000 # the server and skein outbox publish here
+grpc: 127.0.0.1:5000 # skein outbox publishes here
 demo: false
 sse: true
 
@@ -12,10 +12,6 @@ namespaces:
     push: handler
     handler: 127.0.0.1:50051
     history: {size: 1000, ttl: 1h}
-  - topics: "answer:*" # one topic for each answer
-    push: deny
-    history: {size: 1000, ttl: 1h}
-    replay: 1000 # a page that joins late receives the answer from its beginning
   - topics: board
     join: handler
     handler: 127.0.0.1:50051

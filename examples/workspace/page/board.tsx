@@ -14,7 +14,7 @@ interface Position {
 const notes = [
   ["Point", "Open a second window with another name. Each one shows the cursor of the other."],
   ["Write", "Go offline, send a message, and return. It arrives once, and you miss nothing."],
-  ["Ask", "Ask the assistant, and reload the page while it writes. The answer continues."],
+  ["Reload", "Reload the page. The chat and the activity come back, and stay live."],
   ["Follow", "The activity below is a plain EventSource, so curl can read it too."],
 ];
 

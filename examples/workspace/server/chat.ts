@@ -9,8 +9,8 @@ export async function latestMessages(): Promise<Message[]> {
   return (await pool.query<Message>("SELECT id, author, text FROM messages ORDER BY id DESC LIMIT 200")).rows;
 }
 
-/** post stores a message once for each key. With ask, it also adds an empty answer for the assistant to write. */
-export function post(author: string, key: string, text: string, ask: boolean): Promise<void> {
+/** post stores a message once for each key. */
+export function post(author: string, key: string, text: string): Promise<void> {
   return transaction(async (db) => {
     const { rows: [message] } = await db.query<Message>(
       "INSERT INTO messages (author, key, text) VALUES ($1, $2, $3) ON CONFLICT (author, key) DO NOTHING RETURNING id, author, text",
@@ -18,34 +18,7 @@ export function post(author: string, key: string, text: string, ask: boolean): P
     );
     if (!message) return; // send has repeated it
     await publish(db, "chat", "message", message);
-    await addToFeed(db, `${author} ${ask ? "asked" : "wrote"} “${text}”`);
-    if (ask) await beginAnswer(db, text);
-  });
-}
-
-async function beginAnswer(db: PoolClient, question: string): Promise<void> {
-  const { rows } = await db.query<Message>("INSERT INTO messages (author, question) VALUES ('Assistant', $1) RETURNING id, author, text", [question]);
-  await publish(db, "chat", "message", rows[0]!);
-}
-
-/** Question is an answer that has no text yet. */
-export interface Question {
-  id: number;
-  question: string;
-}
-
-/** openQuestions returns the oldest answers that the assistant has to write. */
-export async function openQuestions(): Promise<Question[]> {
-  return (await pool.query<Question>("SELECT id, question FROM messages WHERE text IS NULL ORDER BY id LIMIT 10")).rows;
-}
-
-/** finishAnswer stores the text of an answer, unless it has one. */
-export function finishAnswer({ id, question }: Question, text: string): Promise<void> {
-  return transaction(async (db) => {
-    const { rows: [message] } = await db.query<Message>("UPDATE messages SET text = $2 WHERE id = $1 AND text IS NULL RETURNING id, author, text", [id, text]);
-    if (!message) return;
-    await publish(db, "chat", "message", message);
-    await addToFeed(db, `The assistant answered “${question}”`);
+    await addToFeed(db, `${author} wrote “${text}”`);
   });
 }
 

@@ -27,9 +27,9 @@ function join({ caller }: Pick<Push, "caller">): object {
 
 async function push({ caller, event, payload, key }: Push): Promise<object> {
   const text: unknown = JSON.parse(payload.json || "{}")?.text;
-  if (event !== "say" && event !== "ask") return reject("event must be say or ask");
+  if (event !== "say") return reject("event must be say");
   if (typeof text !== "string" || !text.trim() || text.length > maxText) return reject(`text must have 1 to ${maxText} characters`);
-  await post(caller.user, key || randomUUID(), text, event === "ask");
+  await post(caller.user, key || randomUUID(), text);
   return { reply: { status: "ok" } };
 }
 

@@ -1,10 +1,8 @@
-// Serves the page and the handler, and runs the assistant. No client has a lasting connection to this process.
+// Serves the page and the handler. No client has a lasting connection to this process.
 
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { ServerCredentials } from "@grpc/grpc-js";
-import { Client } from "@skein-mesh/server";
-import { runAssistant } from "./assistant";
 import { latestMessages } from "./chat";
 import { handler } from "./handler";
 
@@ -12,7 +10,6 @@ const {
   WORKSPACE_URL = "http://127.0.0.1:8080",
   WORKSPACE_SOCKET = "ws://127.0.0.1:4000/socket",
   WORKSPACE_HANDLER = "127.0.0.1:50051",
-  SKEIN_ROUTER = "127.0.0.1:5000",
 } = process.env;
 
 const file = (name: string) => readFile(name, "utf8");
@@ -40,4 +37,3 @@ handler.bindAsync(WORKSPACE_HANDLER, ServerCredentials.createInsecure(), (error)
   const { hostname, port } = new URL(WORKSPACE_URL);
   web.listen(Number(port || 80), hostname, () => console.log(`\nOpen the workspace in two windows: ${WORKSPACE_URL}\n`));
 });
-await runAssistant(new Client(SKEIN_ROUTER.split(",")));

@@ -19,7 +19,6 @@ import { eventually } from "../lib/wait.mjs";
 
 const cwd = path.join(import.meta.dirname, "../../../examples/workspace");
 const execute = promisify(execFile);
-const lastWords = "after this last word.";
 const browser = new Browser();
 before(() => browser.start());
 after(() => browser.stop());
@@ -53,7 +52,7 @@ class Workspace {
       page.sockets++;
       socket.on("framereceived", ({ payload: frame }) => {
         const [, , topic, event, payload] = JSON.parse(frame);
-        if (event === "message" || event === "chunk") page.received.push({ topic, ...payload });
+        if (event === "message") page.received.push({ topic, ...payload });
       });
     });
     const loaded = page.waitForResponse("**/messages");
@@ -119,14 +118,9 @@ describe("the workspace, started by its command", () => {
     await eventually("only Grace has a cursor", async () => String(await texts(ada, ".cursor")) === "Grace");
   });
 
-  test("the assistant answers, and a reloaded page has the chat and the feed", async () => {
-    await submit(grace, "Ask", "What happens if I reload?");
-    await shows(ada, "#chat p", "You asked “What happens if I reload?”");
+  test("a reloaded page has the chat and the feed", async () => {
     await ada.reload();
-    await shows(ada, "#chat p:not(.streaming)", lastWords);
-    for (const page of [ada, grace]) await shows(page, "#feed p", "The assistant answered");
-    await shows(grace, "#chat p:not(.streaming)", lastWords);
-    await shows(ada, "#chat p", "<b>launch</b>"); // the answer can arrive before the loaded messages
+    for (const page of [ada, grace]) for (const part of ["#chat p", "#feed p"]) await shows(page, part, "the last review");
     assert.deepEqual(await texts(ada, "#chat p, #feed p"), await texts(grace, "#chat p, #feed p"));
   });
 
@@ -136,7 +130,7 @@ describe("the workspace, started by its command", () => {
     const { channel } = await client.join("chat");
     for (const text of ["Once is enough.", "Once is enough.", "Goodbye."]) await send(channel, "say", { text }, { key: text });
     for (const [event, payload, reason] of [
-      ["say", { text: " " }, /text must/], ["say", { text: 1 }, /text must/], ["ask", { text: "x".repeat(1001) }, /text must/],
+      ["say", { text: " " }, /text must/], ["say", { text: 1 }, /text must/], ["say", { text: "x".repeat(1001) }, /text must/],
       ["say", new Uint8Array(3), /text must/], ["say", { text: "a\0" }, /cannot store/], ["message", { text: "a" }, /event must/],
     ]) await assert.rejects(send(channel, event, payload), { reason });
     await shows(ada, "#feed p", "Goodbye.");
@@ -164,7 +158,7 @@ describe("the workspace, started by its command", () => {
   });
 });
 
-test("each message and entry once, and whole answers, while every process restarts and an edge is killed", async (t) => {
+test("each message and entry once, while every process restarts and an edge is killed", async (t) => {
   const workspace = new Workspace();
   await workspace.prepare();
   const redis = await startRedis(); // histories in memory end if a router stalls
@@ -183,36 +177,28 @@ test("each message and entry once, and whole answers, while every process restar
   await execute("npm", ["run", "build"], { cwd });
   await eventually("PostgreSQL responds", () => sql("SELECT").catch(() => pause(200)));
   await sql((await run("skein", ["outbox", "schema"])) + readFileSync(path.join(cwd, "schema.sql"), "utf8"));
-  // No answer can be stored for now, so the pages have to get all of its text from the stream.
-  await sql(`CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
-    CREATE TRIGGER hold BEFORE UPDATE ON messages FOR EACH ROW EXECUTE FUNCTION skip()`);
   const outbox = workspace.spawn(path.join(binaries, "skein"), "outbox");
   const server = workspace.spawn("node", "dist/server.js");
 
   const pages = [await workspace.enter("Ada"), await workspace.enter("Grace")];
   const [ada] = pages;
-  const [sent, entries, questions] = [[], [], []];
-  const write = async (button) => {
+  const [sent, entries] = [[], []];
+  const write = async () => {
     const [page, text] = [pages[sent.length % pages.length], `number ${sent.length}.`];
     sent.push(text);
-    entries.push(`${page.user} ${button === "Ask" ? "asked" : "wrote"} “${text}”`);
-    await submit(page, button, text);
-    return text;
+    entries.push(`${page.user} wrote “${text}”`);
+    await submit(page, "Send", text);
   };
-  /** during makes a change while messages flow and the assistant writes. */
+  /** during makes a change while messages flow. */
   const during = async (change) => {
-    if ((await texts(ada, ".streaming")).every((text) => text.length > 300)) {
-      questions.push(await write("Ask"));
-      for (const page of pages) await shows(page, ".streaming", questions.at(-1));
-    }
     let done = false;
     const changed = change().finally(() => (done = true));
     const flow = async () => {
       // The feed of a page keeps 100 entries.
-      for (let count = 0; count < 4 && !done; count++) await Promise.all([write("Send"), pause(200)]);
+      for (let count = 0; count < 4 && !done; count++) await Promise.all([write(), pause(200)]);
     };
     await Promise.all([flow(), changed]);
-    await write("Send");
+    await write();
     for (const page of pages) await Promise.all(["#chat p", "#feed p"].map((part) => shows(page, part, sent.at(-1))));
   };
 
@@ -226,30 +212,19 @@ test("each message and entry once, and whole answers, while every process restar
     for (const page of pages) {
       await shows(page, "#status", "Connecting");
       for (const part of ["#chat h2", "#feed h2"]) await shows(page, part, "not connected");
-      await shows(page, ".streaming", "(waiting)");
     }
-    await pause(1000); // for messages and chunks that no page can receive now
+    await pause(1000); // for messages that no page can receive now
     await edge.start();
   });
 
   const late = await workspace.enter("Ken"); // has only the history, like a page after a reload
-  for (const page of [...pages, late]) await page.locator(".streaming", { hasText: lastWords }).nth(questions.length - 1).waitFor();
-  const streamed = await Promise.all([...pages, late].map((page) => texts(page, ".streaming")));
-  await sql("DROP TRIGGER hold ON messages");
-  entries.push(...questions.map((question) => `The assistant answered “${question}”`));
 
-  for (const [i, page] of [...pages, late].entries()) {
-    await page.locator(".streaming").first().waitFor({ state: "detached" });
+  for (const page of [...pages, late]) {
     await page.locator("#feed p").nth(entries.length - 1).waitFor({ state: "attached" });
     assert.deepEqual((await texts(page, "#feed p")).sort(), entries.toSorted());
     assert.deepEqual(await texts(page, "#feed p"), await texts(ada, "#feed p"));
     const stored = (await (await fetch(`${workspace.url}/messages`)).json()).toReversed();
     assert.deepEqual(await texts(page, "#chat li p"), stored.map(({ text }) => text));
-    const answers = stored.filter(({ author }) => author === "Assistant");
-    assert.deepEqual(streamed[i], answers.map(({ text }) => text));
-    for (const { id, text } of answers) {
-      assert.equal(page.received.filter(({ topic }) => topic === `answer:${id}`).map((chunk) => chunk.text).join(""), text, "each chunk arrives once");
-    }
     if (page === late) continue;
     for (const [j, { user }] of pages.entries()) {
       assert.deepEqual(page.received.filter(({ author }) => author === user).map(({ text }) => text), sent.filter((_, n) => n % pages.length === j));
@@ -261,5 +236,5 @@ test("each message and entry once, and whole answers, while every process restar
   await sql("ALTER TABLE messages ADD CHECK (text <> 'refused')");
   await submit(ada, "Send", "refused");
   await shows(ada, "#chat output", "cannot store");
-  t.diagnostic(`${sent.length} messages, ${questions.length} answers`);
+  t.diagnostic(`${sent.length} messages`);
 });
