@@ -33,7 +33,8 @@ type ErasureServiceClient interface {
 	// EraseHistory removes the messages of a topic that the receiver owns.
 	//
 	// Errors: FAILED_PRECONDITION if the topic has no history, and UNAVAILABLE if the caller
-	// should try again, at the owner in its latest view.
+	// should try again, at the owner in its latest view. If messages were removed nevertheless,
+	// the details of the status have the response.
 	EraseHistory(ctx context.Context, in *EraseHistoryRequest, opts ...grpc.CallOption) (*EraseHistoryResponse, error)
 	// EraseBacklogs keeps the resume tokens of the receiver's subscriptions from leading to
 	// these messages.
@@ -78,7 +79,8 @@ type ErasureServiceServer interface {
 	// EraseHistory removes the messages of a topic that the receiver owns.
 	//
 	// Errors: FAILED_PRECONDITION if the topic has no history, and UNAVAILABLE if the caller
-	// should try again, at the owner in its latest view.
+	// should try again, at the owner in its latest view. If messages were removed nevertheless,
+	// the details of the status have the response.
 	EraseHistory(context.Context, *EraseHistoryRequest) (*EraseHistoryResponse, error)
 	// EraseBacklogs keeps the resume tokens of the receiver's subscriptions from leading to
 	// these messages.

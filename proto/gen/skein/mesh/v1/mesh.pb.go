@@ -1491,7 +1491,9 @@ type HistoryPart struct {
 	// Entries of this part, in order.
 	Entries []*HistoryEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Last is set in the last part.
-	Last          bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
+	Last bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
+	// ErasedOffset is as in ReadHistoryResponse.
+	ErasedOffset  uint64 `protobuf:"varint,6,opt,name=erased_offset,json=erasedOffset,proto3" json:"erased_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1561,6 +1563,13 @@ func (x *HistoryPart) GetLast() bool {
 	return false
 }
 
+func (x *HistoryPart) GetErasedOffset() uint64 {
+	if x != nil {
+		return x.ErasedOffset
+	}
+	return 0
+}
+
 // HistoryEntry is one broadcast in a history.
 type HistoryEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1573,7 +1582,10 @@ type HistoryEntry struct {
 	// AgeMs is the time since the broadcast was ordered, in milliseconds.
 	AgeMs uint64 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Content of the publish.
-	Content       []byte `protobuf:"bytes,5,opt,name=content,proto3" json:"content,omitempty"`
+	Content []byte `protobuf:"bytes,5,opt,name=content,proto3" json:"content,omitempty"`
+	// ErasedAgeMs replaces age_ms if the broadcast was erased, and would not have expired yet.
+	// Routers before 0.13.0 take it for one that has just expired.
+	ErasedAgeMs   *uint64 `protobuf:"varint,6,opt,name=erased_age_ms,json=erasedAgeMs,proto3,oneof" json:"erased_age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1641,6 +1653,13 @@ func (x *HistoryEntry) GetContent() []byte {
 		return x.Content
 	}
 	return nil
+}
+
+func (x *HistoryEntry) GetErasedAgeMs() uint64 {
+	if x != nil && x.ErasedAgeMs != nil {
+		return *x.ErasedAgeMs
+	}
+	return 0
 }
 
 // HistoryResponse is the response to the last part of a history.
@@ -1852,7 +1871,10 @@ type ReadHistoryResponse struct {
 	Offset uint64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Messages in order, about 1 MiB at most. Read the rest after the position of the last
 	// one.
-	Messages      []*Broadcast `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	Messages []*Broadcast `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	// ErasedOffset is the offset up to which the history was cleared in this epoch, or 0. It may
+	// also be 0 if complete is true. Routers before 0.13.0 send none.
+	ErasedOffset  uint64 `protobuf:"varint,5,opt,name=erased_offset,json=erasedOffset,proto3" json:"erased_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1913,6 +1935,13 @@ func (x *ReadHistoryResponse) GetMessages() []*Broadcast {
 		return x.Messages
 	}
 	return nil
+}
+
+func (x *ReadHistoryResponse) GetErasedOffset() uint64 {
+	if x != nil {
+		return x.ErasedOffset
+	}
+	return 0
 }
 
 // Subscriptions are the topics that backends subscribe to through one router.
@@ -3133,19 +3162,22 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassed\x12'\n" +
 	"\x0ebypassed_group\x18\a \x01(\rH\x00R\rbypassedGroup\x12\x14\n" +
 	"\x05store\x18\x06 \x01(\tR\x05storeB\x06\n" +
-	"\x04note\"\x9c\x01\n" +
+	"\x04note\"\xc1\x01\n" +
 	"\vHistoryPart\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x125\n" +
 	"\aentries\x18\x04 \x03(\v2\x1b.skein.mesh.v1.HistoryEntryR\aentries\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\xa1\x01\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\x12#\n" +
+	"\rerased_offset\x18\x06 \x01(\x04R\ferasedOffset\"\xdc\x01\n" +
 	"\fHistoryEntry\x126\n" +
 	"\tbroadcast\x18\x01 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x15\n" +
 	"\x06age_ms\x18\x04 \x01(\x04R\x05ageMs\x12\x18\n" +
-	"\acontent\x18\x05 \x01(\fR\acontent\"C\n" +
+	"\acontent\x18\x05 \x01(\fR\acontent\x12'\n" +
+	"\rerased_age_ms\x18\x06 \x01(\x04H\x00R\verasedAgeMs\x88\x01\x01B\x10\n" +
+	"\x0e_erased_age_ms\"C\n" +
 	"\x0fHistoryResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\"8\n" +
@@ -3157,12 +3189,13 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06latest\x18\x04 \x01(\rR\x06latest\x12\x1c\n" +
-	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"\x95\x01\n" +
+	"\tforwarded\x18\x05 \x01(\bR\tforwarded\"\xba\x01\n" +
 	"\x13ReadHistoryResponse\x12\x1a\n" +
 	"\bcomplete\x18\x01 \x01(\bR\bcomplete\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x124\n" +
-	"\bmessages\x18\x04 \x03(\v2\x18.skein.mesh.v1.BroadcastR\bmessages\"\xbf\x01\n" +
+	"\bmessages\x18\x04 \x03(\v2\x18.skein.mesh.v1.BroadcastR\bmessages\x12#\n" +
+	"\rerased_offset\x18\x05 \x01(\x04R\ferasedOffset\"\xbf\x01\n" +
 	"\rSubscriptions\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1a\n" +
@@ -3399,6 +3432,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*HistoryNote_Bypassed)(nil),
 		(*HistoryNote_BypassedGroup)(nil),
 	}
+	file_skein_mesh_v1_mesh_proto_msgTypes[15].OneofWrappers = []any{}
 	file_skein_mesh_v1_mesh_proto_msgTypes[25].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),
 		(*EdgeCall_Poll)(nil),

@@ -50,7 +50,9 @@ type SiteMessage struct {
 	// group. A receiver that does not have that message treats it as lost.
 	Uncertain bool `protobuf:"varint,9,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
 	// Status of a router, sent every second in group 0.
-	Status        *SiteStatus `protobuf:"bytes,10,opt,name=status,proto3" json:"status,omitempty"`
+	Status *SiteStatus `protobuf:"bytes,10,opt,name=status,proto3" json:"status,omitempty"`
+	// Fences follow all items of the group that the sender had queued before them.
+	Fences        []*SiteFence `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +157,87 @@ func (x *SiteMessage) GetStatus() *SiteStatus {
 	return nil
 }
 
+func (x *SiteMessage) GetFences() []*SiteFence {
+	if x != nil {
+		return x.Fences
+	}
+	return nil
+}
+
+// SiteFence proves that a router has received the earlier items of a group. The router sends it,
+// and each router of another site sends it back unchanged.
+type SiteFence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Site of the router that waits for the fence.
+	Site string `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	// Sender is the id and incarnation of that router.
+	Sender string `protobuf:"bytes,2,opt,name=sender,proto3" json:"sender,omitempty"`
+	// Group of topics.
+	Group uint32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
+	// Number increases with each fence of that router.
+	Number        uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteFence) Reset() {
+	*x = SiteFence{}
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteFence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteFence) ProtoMessage() {}
+
+func (x *SiteFence) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteFence.ProtoReflect.Descriptor instead.
+func (*SiteFence) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SiteFence) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *SiteFence) GetSender() string {
+	if x != nil {
+		return x.Sender
+	}
+	return ""
+}
+
+func (x *SiteFence) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *SiteFence) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // SiteStatus lets routers notice that a sender ended before it had sent everything.
 type SiteStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -170,14 +253,16 @@ type SiteStatus struct {
 	Invalidations uint64 `protobuf:"varint,5,opt,name=invalidations,proto3" json:"invalidations,omitempty"`
 	// Rules is equal in sites whose namespaces have the same rules for access, and histories for the
 	// same topics. Routers before 0.8.0 send none.
-	Rules         string `protobuf:"bytes,6,opt,name=rules,proto3" json:"rules,omitempty"`
+	Rules string `protobuf:"bytes,6,opt,name=rules,proto3" json:"rules,omitempty"`
+	// ReturnsFences is set by routers since 0.13.0.
+	ReturnsFences bool `protobuf:"varint,7,opt,name=returns_fences,json=returnsFences,proto3" json:"returns_fences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -189,7 +274,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -202,7 +287,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{1}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SiteStatus) GetRouters() []string {
@@ -247,6 +332,13 @@ func (x *SiteStatus) GetRules() string {
 	return ""
 }
 
+func (x *SiteStatus) GetReturnsFences() bool {
+	if x != nil {
+		return x.ReturnsFences
+	}
+	return false
+}
+
 // SiteSender is a router that has not sent its last message.
 type SiteSender struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -255,14 +347,17 @@ type SiteSender struct {
 	// Sender is the id and incarnation of the router.
 	Sender string `protobuf:"bytes,2,opt,name=sender,proto3" json:"sender,omitempty"`
 	// Unresponsive is set if its status is overdue.
-	Unresponsive  bool `protobuf:"varint,3,opt,name=unresponsive,proto3" json:"unresponsive,omitempty"`
+	Unresponsive bool `protobuf:"varint,3,opt,name=unresponsive,proto3" json:"unresponsive,omitempty"`
+	// SilentMs is the time without its status while the bridge worked, in milliseconds. Routers
+	// before 0.13.0 send none.
+	SilentMs      uint64 `protobuf:"varint,4,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SiteSender) Reset() {
 	*x = SiteSender{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -274,7 +369,7 @@ func (x *SiteSender) String() string {
 func (*SiteSender) ProtoMessage() {}
 
 func (x *SiteSender) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -287,7 +382,7 @@ func (x *SiteSender) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteSender.ProtoReflect.Descriptor instead.
 func (*SiteSender) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{2}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SiteSender) GetSite() string {
@@ -311,6 +406,13 @@ func (x *SiteSender) GetUnresponsive() bool {
 	return false
 }
 
+func (x *SiteSender) GetSilentMs() uint64 {
+	if x != nil {
+		return x.SilentMs
+	}
+	return 0
+}
+
 // SiteItem is for the routers or for the presence instances of other sites.
 type SiteItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -327,7 +429,7 @@ type SiteItem struct {
 
 func (x *SiteItem) Reset() {
 	*x = SiteItem{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +441,7 @@ func (x *SiteItem) String() string {
 func (*SiteItem) ProtoMessage() {}
 
 func (x *SiteItem) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +454,7 @@ func (x *SiteItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteItem.ProtoReflect.Descriptor instead.
 func (*SiteItem) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{3}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SiteItem) GetItem() isSiteItem_Item {
@@ -422,7 +524,7 @@ type SitePresences struct {
 
 func (x *SitePresences) Reset() {
 	*x = SitePresences{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +536,7 @@ func (x *SitePresences) String() string {
 func (*SitePresences) ProtoMessage() {}
 
 func (x *SitePresences) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +549,7 @@ func (x *SitePresences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SitePresences.ProtoReflect.Descriptor instead.
 func (*SitePresences) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{4}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SitePresences) GetTopic() string {
@@ -503,7 +605,7 @@ var File_skein_mesh_v1_site_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/site.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\x1a skein/presence/v1/presence.proto\"\xb2\x02\n" +
+	"\x18skein/mesh/v1/site.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\x1a skein/presence/v1/presence.proto\"\xe4\x02\n" +
 	"\vSiteMessage\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
 	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x16\n" +
@@ -515,7 +617,13 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\bdatabase\x18\b \x01(\rR\bdatabase\x12\x1c\n" +
 	"\tuncertain\x18\t \x01(\bR\tuncertain\x121\n" +
 	"\x06status\x18\n" +
-	" \x01(\v2\x19.skein.mesh.v1.SiteStatusR\x06status\"\xc3\x01\n" +
+	" \x01(\v2\x19.skein.mesh.v1.SiteStatusR\x06status\x120\n" +
+	"\x06fences\x18\v \x03(\v2\x18.skein.mesh.v1.SiteFenceR\x06fences\"e\n" +
+	"\tSiteFence\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
+	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\rR\x05group\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"\xea\x01\n" +
 	"\n" +
 	"SiteStatus\x12\x18\n" +
 	"\arouters\x18\x01 \x03(\tR\arouters\x123\n" +
@@ -523,12 +631,14 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x14\n" +
 	"\x05store\x18\x04 \x01(\tR\x05store\x12$\n" +
 	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\x12\x14\n" +
-	"\x05rules\x18\x06 \x01(\tR\x05rules\"\\\n" +
+	"\x05rules\x18\x06 \x01(\tR\x05rules\x12%\n" +
+	"\x0ereturns_fences\x18\a \x01(\bR\rreturnsFences\"y\n" +
 	"\n" +
 	"SiteSender\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
 	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\"\n" +
-	"\funresponsive\x18\x03 \x01(\bR\funresponsive\"\x84\x01\n" +
+	"\funresponsive\x18\x03 \x01(\bR\funresponsive\x12\x1b\n" +
+	"\tsilent_ms\x18\x04 \x01(\x04R\bsilentMs\"\x84\x01\n" +
 	"\bSiteItem\x122\n" +
 	"\apublish\x18\x01 \x01(\v2\x16.skein.mesh.v1.PublishH\x00R\apublish\x12<\n" +
 	"\tpresences\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SitePresencesH\x00R\tpresencesB\x06\n" +
@@ -554,28 +664,30 @@ func file_skein_mesh_v1_site_proto_rawDescGZIP() []byte {
 	return file_skein_mesh_v1_site_proto_rawDescData
 }
 
-var file_skein_mesh_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_skein_mesh_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_skein_mesh_v1_site_proto_goTypes = []any{
 	(*SiteMessage)(nil),   // 0: skein.mesh.v1.SiteMessage
-	(*SiteStatus)(nil),    // 1: skein.mesh.v1.SiteStatus
-	(*SiteSender)(nil),    // 2: skein.mesh.v1.SiteSender
-	(*SiteItem)(nil),      // 3: skein.mesh.v1.SiteItem
-	(*SitePresences)(nil), // 4: skein.mesh.v1.SitePresences
-	(*Publish)(nil),       // 5: skein.mesh.v1.Publish
-	(*v1.Presence)(nil),   // 6: skein.presence.v1.Presence
+	(*SiteFence)(nil),     // 1: skein.mesh.v1.SiteFence
+	(*SiteStatus)(nil),    // 2: skein.mesh.v1.SiteStatus
+	(*SiteSender)(nil),    // 3: skein.mesh.v1.SiteSender
+	(*SiteItem)(nil),      // 4: skein.mesh.v1.SiteItem
+	(*SitePresences)(nil), // 5: skein.mesh.v1.SitePresences
+	(*Publish)(nil),       // 6: skein.mesh.v1.Publish
+	(*v1.Presence)(nil),   // 7: skein.presence.v1.Presence
 }
 var file_skein_mesh_v1_site_proto_depIdxs = []int32{
-	3, // 0: skein.mesh.v1.SiteMessage.items:type_name -> skein.mesh.v1.SiteItem
-	1, // 1: skein.mesh.v1.SiteMessage.status:type_name -> skein.mesh.v1.SiteStatus
-	2, // 2: skein.mesh.v1.SiteStatus.senders:type_name -> skein.mesh.v1.SiteSender
-	5, // 3: skein.mesh.v1.SiteItem.publish:type_name -> skein.mesh.v1.Publish
-	4, // 4: skein.mesh.v1.SiteItem.presences:type_name -> skein.mesh.v1.SitePresences
-	6, // 5: skein.mesh.v1.SitePresences.put:type_name -> skein.presence.v1.Presence
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	4, // 0: skein.mesh.v1.SiteMessage.items:type_name -> skein.mesh.v1.SiteItem
+	2, // 1: skein.mesh.v1.SiteMessage.status:type_name -> skein.mesh.v1.SiteStatus
+	1, // 2: skein.mesh.v1.SiteMessage.fences:type_name -> skein.mesh.v1.SiteFence
+	3, // 3: skein.mesh.v1.SiteStatus.senders:type_name -> skein.mesh.v1.SiteSender
+	6, // 4: skein.mesh.v1.SiteItem.publish:type_name -> skein.mesh.v1.Publish
+	5, // 5: skein.mesh.v1.SiteItem.presences:type_name -> skein.mesh.v1.SitePresences
+	7, // 6: skein.mesh.v1.SitePresences.put:type_name -> skein.presence.v1.Presence
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_site_proto_init() }
@@ -584,7 +696,7 @@ func file_skein_mesh_v1_site_proto_init() {
 		return
 	}
 	file_skein_mesh_v1_mesh_proto_init()
-	file_skein_mesh_v1_site_proto_msgTypes[3].OneofWrappers = []any{
+	file_skein_mesh_v1_site_proto_msgTypes[4].OneofWrappers = []any{
 		(*SiteItem_Publish)(nil),
 		(*SiteItem_Presences)(nil),
 	}
@@ -594,7 +706,7 @@ func file_skein_mesh_v1_site_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_site_proto_rawDesc), len(file_skein_mesh_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -591,6 +591,7 @@ type SubscribeResponse struct {
 	//	*SubscribeResponse_Resumed
 	//	*SubscribeResponse_Moving
 	//	*SubscribeResponse_Heartbeat
+	//	*SubscribeResponse_Erased
 	Kind isSubscribeResponse_Kind `protobuf_oneof:"kind"`
 	// ResumeToken is the position of the subscription after this response. Every response
 	// has one if the request has one, except from routers before 0.7.0.
@@ -681,6 +682,15 @@ func (x *SubscribeResponse) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+func (x *SubscribeResponse) GetErased() *Erased {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeResponse_Erased); ok {
+			return x.Erased
+		}
+	}
+	return nil
+}
+
 func (x *SubscribeResponse) GetResumeToken() string {
 	if x != nil && x.ResumeToken != nil {
 		return *x.ResumeToken
@@ -705,6 +715,7 @@ type SubscribeResponse_Message struct {
 type SubscribeResponse_Resumed struct {
 	// Resumed comes once for each topic that was requested with since, before its messages.
 	// Those for empty cursors directly follow Subscribed, with a position from before it.
+	// It comes again, with recovered false, in place of messages that ClearHistory has erased.
 	Resumed *Resumed `protobuf:"bytes,3,opt,name=resumed,proto3,oneof"`
 }
 
@@ -718,6 +729,11 @@ type SubscribeResponse_Heartbeat struct {
 	Heartbeat *Heartbeat `protobuf:"bytes,6,opt,name=heartbeat,proto3,oneof"`
 }
 
+type SubscribeResponse_Erased struct {
+	// Erased takes the place of erased messages in a topic that was requested without since.
+	Erased *Erased `protobuf:"bytes,7,opt,name=erased,proto3,oneof"`
+}
+
 func (*SubscribeResponse_Subscribed) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Message) isSubscribeResponse_Kind() {}
@@ -727,6 +743,8 @@ func (*SubscribeResponse_Resumed) isSubscribeResponse_Kind() {}
 func (*SubscribeResponse_Moving) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Heartbeat) isSubscribeResponse_Kind() {}
+
+func (*SubscribeResponse_Erased) isSubscribeResponse_Kind() {}
 
 // Moving announces that the router stops, and that another router keeps the subscription.
 // Messages continue until the stream ends with UNAVAILABLE, which then means no loss.
@@ -869,14 +887,61 @@ func (x *Resumed) GetCursor() string {
 	return ""
 }
 
+// Erased reports that ClearHistory has erased messages before the subscription received them.
+// The subscription continues, and loses no other message.
+type Erased struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic of the messages.
+	Topic         string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Erased) Reset() {
+	*x = Erased{}
+	mi := &file_skein_router_v1_router_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Erased) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Erased) ProtoMessage() {}
+
+func (x *Erased) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_router_v1_router_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Erased.ProtoReflect.Descriptor instead.
+func (*Erased) Descriptor() ([]byte, []int) {
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Erased) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
 // Subscribed confirms a subscription at every router.
 type Subscribed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Router that serves the subscription.
 	Router string `protobuf:"bytes,1,opt,name=router,proto3" json:"router,omitempty"`
 	// Continued is true if the stream continues exactly after the resume_token of the request.
-	// No message is lost or repeated then, and the cursors in since are ignored. Otherwise this
-	// is a new subscription, and earlier messages may be lost, as after a crash.
+	// No message is repeated then, only erased ones are lost, and the cursors in since are ignored.
+	// Otherwise this is a new subscription, and earlier messages may be lost, as after a crash.
 	Continued *bool `protobuf:"varint,2,opt,name=continued,proto3,oneof" json:"continued,omitempty"`
 	// Warning says why a pattern probably matches no topic, as with a star before its end.
 	Warning       *string `protobuf:"bytes,3,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
@@ -886,7 +951,7 @@ type Subscribed struct {
 
 func (x *Subscribed) Reset() {
 	*x = Subscribed{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[12]
+	mi := &file_skein_router_v1_router_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +963,7 @@ func (x *Subscribed) String() string {
 func (*Subscribed) ProtoMessage() {}
 
 func (x *Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[12]
+	mi := &file_skein_router_v1_router_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +976,7 @@ func (x *Subscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribed.ProtoReflect.Descriptor instead.
 func (*Subscribed) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{12}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Subscribed) GetRouter() string {
@@ -960,7 +1025,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[13]
+	mi := &file_skein_router_v1_router_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1037,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[13]
+	mi := &file_skein_router_v1_router_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1050,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{13}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Message) GetTopic() string {
@@ -1053,7 +1118,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[14]
+	mi := &file_skein_router_v1_router_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1130,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[14]
+	mi := &file_skein_router_v1_router_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1143,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{14}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryRequest) GetTopic() string {
@@ -1120,7 +1185,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[15]
+	mi := &file_skein_router_v1_router_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1197,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[15]
+	mi := &file_skein_router_v1_router_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1210,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{15}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HistoryResponse) GetMessages() []*Message {
@@ -1187,7 +1252,7 @@ type ClearHistoryRequest struct {
 
 func (x *ClearHistoryRequest) Reset() {
 	*x = ClearHistoryRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	mi := &file_skein_router_v1_router_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1264,7 @@ func (x *ClearHistoryRequest) String() string {
 func (*ClearHistoryRequest) ProtoMessage() {}
 
 func (x *ClearHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[16]
+	mi := &file_skein_router_v1_router_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1277,7 @@ func (x *ClearHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ClearHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{16}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ClearHistoryRequest) GetTopic() string {
@@ -1236,7 +1301,7 @@ type ClearHistoryResponse struct {
 
 func (x *ClearHistoryResponse) Reset() {
 	*x = ClearHistoryResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	mi := &file_skein_router_v1_router_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1313,7 @@ func (x *ClearHistoryResponse) String() string {
 func (*ClearHistoryResponse) ProtoMessage() {}
 
 func (x *ClearHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[17]
+	mi := &file_skein_router_v1_router_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1326,7 @@ func (x *ClearHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ClearHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{17}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ClearHistoryResponse) GetCursor() string {
@@ -1296,7 +1361,7 @@ type DisconnectRequest struct {
 
 func (x *DisconnectRequest) Reset() {
 	*x = DisconnectRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[18]
+	mi := &file_skein_router_v1_router_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1373,7 @@ func (x *DisconnectRequest) String() string {
 func (*DisconnectRequest) ProtoMessage() {}
 
 func (x *DisconnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[18]
+	mi := &file_skein_router_v1_router_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1386,7 @@ func (x *DisconnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{18}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DisconnectRequest) GetTarget() isDisconnectRequest_Target {
@@ -1387,7 +1452,7 @@ type DisconnectResponse struct {
 
 func (x *DisconnectResponse) Reset() {
 	*x = DisconnectResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[19]
+	mi := &file_skein_router_v1_router_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1464,7 @@ func (x *DisconnectResponse) String() string {
 func (*DisconnectResponse) ProtoMessage() {}
 
 func (x *DisconnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[19]
+	mi := &file_skein_router_v1_router_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1477,7 @@ func (x *DisconnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{19}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DisconnectResponse) GetConnections() uint32 {
@@ -1450,7 +1515,7 @@ type CloseChannelsRequest struct {
 
 func (x *CloseChannelsRequest) Reset() {
 	*x = CloseChannelsRequest{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[20]
+	mi := &file_skein_router_v1_router_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1527,7 @@ func (x *CloseChannelsRequest) String() string {
 func (*CloseChannelsRequest) ProtoMessage() {}
 
 func (x *CloseChannelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[20]
+	mi := &file_skein_router_v1_router_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1475,7 +1540,7 @@ func (x *CloseChannelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChannelsRequest.ProtoReflect.Descriptor instead.
 func (*CloseChannelsRequest) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{20}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CloseChannelsRequest) GetTopic() string {
@@ -1567,7 +1632,7 @@ type CloseChannelsResponse struct {
 
 func (x *CloseChannelsResponse) Reset() {
 	*x = CloseChannelsResponse{}
-	mi := &file_skein_router_v1_router_proto_msgTypes[21]
+	mi := &file_skein_router_v1_router_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1644,7 @@ func (x *CloseChannelsResponse) String() string {
 func (*CloseChannelsResponse) ProtoMessage() {}
 
 func (x *CloseChannelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_router_v1_router_proto_msgTypes[21]
+	mi := &file_skein_router_v1_router_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1657,7 @@ func (x *CloseChannelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChannelsResponse.ProtoReflect.Descriptor instead.
 func (*CloseChannelsResponse) Descriptor() ([]byte, []int) {
-	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{21}
+	return file_skein_router_v1_router_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CloseChannelsResponse) GetChannels() uint32 {
@@ -1664,7 +1729,7 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\x11TopicSubscription\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x19\n" +
 	"\x05since\x18\x02 \x01(\tH\x00R\x05since\x88\x01\x01B\b\n" +
-	"\x06_since\"\xee\x02\n" +
+	"\x06_since\"\xa1\x03\n" +
 	"\x11SubscribeResponse\x12=\n" +
 	"\n" +
 	"subscribed\x18\x01 \x01(\v2\x1b.skein.router.v1.SubscribedH\x00R\n" +
@@ -1672,7 +1737,8 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\v2\x18.skein.router.v1.MessageH\x00R\amessage\x124\n" +
 	"\aresumed\x18\x03 \x01(\v2\x18.skein.router.v1.ResumedH\x00R\aresumed\x121\n" +
 	"\x06moving\x18\x04 \x01(\v2\x17.skein.router.v1.MovingH\x00R\x06moving\x12:\n" +
-	"\theartbeat\x18\x06 \x01(\v2\x1a.skein.router.v1.HeartbeatH\x00R\theartbeat\x12&\n" +
+	"\theartbeat\x18\x06 \x01(\v2\x1a.skein.router.v1.HeartbeatH\x00R\theartbeat\x121\n" +
+	"\x06erased\x18\a \x01(\v2\x17.skein.router.v1.ErasedH\x00R\x06erased\x12&\n" +
 	"\fresume_token\x18\x05 \x01(\tH\x01R\vresumeToken\x88\x01\x01B\x06\n" +
 	"\x04kindB\x0f\n" +
 	"\r_resume_token\"\b\n" +
@@ -1681,7 +1747,9 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\aResumed\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\trecovered\x18\x02 \x01(\bR\trecovered\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"\x80\x01\n" +
+	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"\x1e\n" +
+	"\x06Erased\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\"\x80\x01\n" +
 	"\n" +
 	"Subscribed\x12\x16\n" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12!\n" +
@@ -1757,7 +1825,7 @@ func file_skein_router_v1_router_proto_rawDescGZIP() []byte {
 	return file_skein_router_v1_router_proto_rawDescData
 }
 
-var file_skein_router_v1_router_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_skein_router_v1_router_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_skein_router_v1_router_proto_goTypes = []any{
 	(*PublishRequest)(nil),        // 0: skein.router.v1.PublishRequest
 	(*PublishResponse)(nil),       // 1: skein.router.v1.PublishResponse
@@ -1771,54 +1839,56 @@ var file_skein_router_v1_router_proto_goTypes = []any{
 	(*Moving)(nil),                // 9: skein.router.v1.Moving
 	(*Heartbeat)(nil),             // 10: skein.router.v1.Heartbeat
 	(*Resumed)(nil),               // 11: skein.router.v1.Resumed
-	(*Subscribed)(nil),            // 12: skein.router.v1.Subscribed
-	(*Message)(nil),               // 13: skein.router.v1.Message
-	(*HistoryRequest)(nil),        // 14: skein.router.v1.HistoryRequest
-	(*HistoryResponse)(nil),       // 15: skein.router.v1.HistoryResponse
-	(*ClearHistoryRequest)(nil),   // 16: skein.router.v1.ClearHistoryRequest
-	(*ClearHistoryResponse)(nil),  // 17: skein.router.v1.ClearHistoryResponse
-	(*DisconnectRequest)(nil),     // 18: skein.router.v1.DisconnectRequest
-	(*DisconnectResponse)(nil),    // 19: skein.router.v1.DisconnectResponse
-	(*CloseChannelsRequest)(nil),  // 20: skein.router.v1.CloseChannelsRequest
-	(*CloseChannelsResponse)(nil), // 21: skein.router.v1.CloseChannelsResponse
-	(*v1.Payload)(nil),            // 22: skein.payload.v1.Payload
-	(*anypb.Any)(nil),             // 23: google.protobuf.Any
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*Erased)(nil),                // 12: skein.router.v1.Erased
+	(*Subscribed)(nil),            // 13: skein.router.v1.Subscribed
+	(*Message)(nil),               // 14: skein.router.v1.Message
+	(*HistoryRequest)(nil),        // 15: skein.router.v1.HistoryRequest
+	(*HistoryResponse)(nil),       // 16: skein.router.v1.HistoryResponse
+	(*ClearHistoryRequest)(nil),   // 17: skein.router.v1.ClearHistoryRequest
+	(*ClearHistoryResponse)(nil),  // 18: skein.router.v1.ClearHistoryResponse
+	(*DisconnectRequest)(nil),     // 19: skein.router.v1.DisconnectRequest
+	(*DisconnectResponse)(nil),    // 20: skein.router.v1.DisconnectResponse
+	(*CloseChannelsRequest)(nil),  // 21: skein.router.v1.CloseChannelsRequest
+	(*CloseChannelsResponse)(nil), // 22: skein.router.v1.CloseChannelsResponse
+	(*v1.Payload)(nil),            // 23: skein.payload.v1.Payload
+	(*anypb.Any)(nil),             // 24: google.protobuf.Any
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
 }
 var file_skein_router_v1_router_proto_depIdxs = []int32{
-	22, // 0: skein.router.v1.PublishRequest.payload:type_name -> skein.payload.v1.Payload
+	23, // 0: skein.router.v1.PublishRequest.payload:type_name -> skein.payload.v1.Payload
 	0,  // 1: skein.router.v1.PublishBatchRequest.messages:type_name -> skein.router.v1.PublishRequest
 	4,  // 2: skein.router.v1.PublishBatchResponse.results:type_name -> skein.router.v1.PublishResult
 	5,  // 3: skein.router.v1.PublishResult.error:type_name -> skein.router.v1.PublishError
-	23, // 4: skein.router.v1.PublishError.details:type_name -> google.protobuf.Any
+	24, // 4: skein.router.v1.PublishError.details:type_name -> google.protobuf.Any
 	7,  // 5: skein.router.v1.SubscribeRequest.topics:type_name -> skein.router.v1.TopicSubscription
-	12, // 6: skein.router.v1.SubscribeResponse.subscribed:type_name -> skein.router.v1.Subscribed
-	13, // 7: skein.router.v1.SubscribeResponse.message:type_name -> skein.router.v1.Message
+	13, // 6: skein.router.v1.SubscribeResponse.subscribed:type_name -> skein.router.v1.Subscribed
+	14, // 7: skein.router.v1.SubscribeResponse.message:type_name -> skein.router.v1.Message
 	11, // 8: skein.router.v1.SubscribeResponse.resumed:type_name -> skein.router.v1.Resumed
 	9,  // 9: skein.router.v1.SubscribeResponse.moving:type_name -> skein.router.v1.Moving
 	10, // 10: skein.router.v1.SubscribeResponse.heartbeat:type_name -> skein.router.v1.Heartbeat
-	22, // 11: skein.router.v1.Message.payload:type_name -> skein.payload.v1.Payload
-	24, // 12: skein.router.v1.Message.published:type_name -> google.protobuf.Timestamp
-	13, // 13: skein.router.v1.HistoryResponse.messages:type_name -> skein.router.v1.Message
-	0,  // 14: skein.router.v1.RouterService.Publish:input_type -> skein.router.v1.PublishRequest
-	2,  // 15: skein.router.v1.RouterService.PublishBatch:input_type -> skein.router.v1.PublishBatchRequest
-	6,  // 16: skein.router.v1.RouterService.Subscribe:input_type -> skein.router.v1.SubscribeRequest
-	14, // 17: skein.router.v1.RouterService.History:input_type -> skein.router.v1.HistoryRequest
-	16, // 18: skein.router.v1.RouterService.ClearHistory:input_type -> skein.router.v1.ClearHistoryRequest
-	18, // 19: skein.router.v1.RouterService.Disconnect:input_type -> skein.router.v1.DisconnectRequest
-	20, // 20: skein.router.v1.RouterService.CloseChannels:input_type -> skein.router.v1.CloseChannelsRequest
-	1,  // 21: skein.router.v1.RouterService.Publish:output_type -> skein.router.v1.PublishResponse
-	3,  // 22: skein.router.v1.RouterService.PublishBatch:output_type -> skein.router.v1.PublishBatchResponse
-	8,  // 23: skein.router.v1.RouterService.Subscribe:output_type -> skein.router.v1.SubscribeResponse
-	15, // 24: skein.router.v1.RouterService.History:output_type -> skein.router.v1.HistoryResponse
-	17, // 25: skein.router.v1.RouterService.ClearHistory:output_type -> skein.router.v1.ClearHistoryResponse
-	19, // 26: skein.router.v1.RouterService.Disconnect:output_type -> skein.router.v1.DisconnectResponse
-	21, // 27: skein.router.v1.RouterService.CloseChannels:output_type -> skein.router.v1.CloseChannelsResponse
-	21, // [21:28] is the sub-list for method output_type
-	14, // [14:21] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 11: skein.router.v1.SubscribeResponse.erased:type_name -> skein.router.v1.Erased
+	23, // 12: skein.router.v1.Message.payload:type_name -> skein.payload.v1.Payload
+	25, // 13: skein.router.v1.Message.published:type_name -> google.protobuf.Timestamp
+	14, // 14: skein.router.v1.HistoryResponse.messages:type_name -> skein.router.v1.Message
+	0,  // 15: skein.router.v1.RouterService.Publish:input_type -> skein.router.v1.PublishRequest
+	2,  // 16: skein.router.v1.RouterService.PublishBatch:input_type -> skein.router.v1.PublishBatchRequest
+	6,  // 17: skein.router.v1.RouterService.Subscribe:input_type -> skein.router.v1.SubscribeRequest
+	15, // 18: skein.router.v1.RouterService.History:input_type -> skein.router.v1.HistoryRequest
+	17, // 19: skein.router.v1.RouterService.ClearHistory:input_type -> skein.router.v1.ClearHistoryRequest
+	19, // 20: skein.router.v1.RouterService.Disconnect:input_type -> skein.router.v1.DisconnectRequest
+	21, // 21: skein.router.v1.RouterService.CloseChannels:input_type -> skein.router.v1.CloseChannelsRequest
+	1,  // 22: skein.router.v1.RouterService.Publish:output_type -> skein.router.v1.PublishResponse
+	3,  // 23: skein.router.v1.RouterService.PublishBatch:output_type -> skein.router.v1.PublishBatchResponse
+	8,  // 24: skein.router.v1.RouterService.Subscribe:output_type -> skein.router.v1.SubscribeResponse
+	16, // 25: skein.router.v1.RouterService.History:output_type -> skein.router.v1.HistoryResponse
+	18, // 26: skein.router.v1.RouterService.ClearHistory:output_type -> skein.router.v1.ClearHistoryResponse
+	20, // 27: skein.router.v1.RouterService.Disconnect:output_type -> skein.router.v1.DisconnectResponse
+	22, // 28: skein.router.v1.RouterService.CloseChannels:output_type -> skein.router.v1.CloseChannelsResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_skein_router_v1_router_proto_init() }
@@ -1836,25 +1906,26 @@ func file_skein_router_v1_router_proto_init() {
 		(*SubscribeResponse_Resumed)(nil),
 		(*SubscribeResponse_Moving)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
+		(*SubscribeResponse_Erased)(nil),
 	}
-	file_skein_router_v1_router_proto_msgTypes[12].OneofWrappers = []any{}
-	file_skein_router_v1_router_proto_msgTypes[18].OneofWrappers = []any{
+	file_skein_router_v1_router_proto_msgTypes[13].OneofWrappers = []any{}
+	file_skein_router_v1_router_proto_msgTypes[19].OneofWrappers = []any{
 		(*DisconnectRequest_User)(nil),
 		(*DisconnectRequest_ConnectionId)(nil),
 	}
-	file_skein_router_v1_router_proto_msgTypes[20].OneofWrappers = []any{
+	file_skein_router_v1_router_proto_msgTypes[21].OneofWrappers = []any{
 		(*CloseChannelsRequest_User)(nil),
 		(*CloseChannelsRequest_ConnectionId)(nil),
 		(*CloseChannelsRequest_AllUsers)(nil),
 	}
-	file_skein_router_v1_router_proto_msgTypes[21].OneofWrappers = []any{}
+	file_skein_router_v1_router_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_router_v1_router_proto_rawDesc), len(file_skein_router_v1_router_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

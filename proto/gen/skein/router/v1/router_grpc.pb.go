@@ -216,12 +216,12 @@ type RouterServiceServer interface {
 	// ClearHistory erases all messages in the history of a topic. After its success, no new
 	// read, join or subscription receives a message that was acknowledged before the call.
 	// A subscriber that has missed such a message is told to refetch, and the others continue.
-	// Idempotency keys stay for at least 30 seconds. An empty history is no error.
+	// Idempotency keys stay as long as without the call. An empty history is no error.
 	//
 	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when the topic is malformed
 	// or ends with "*"; FAILED_PRECONDITION when its namespace has no history, or its owner is
-	// older than 0.12.0; UNAVAILABLE when the store, or a router that may have the messages,
-	// is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
+	// older than 0.12.0; UNAVAILABLE when the store, the bridge, or a router that may have the
+	// messages, is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
 	ClearHistory(context.Context, *ClearHistoryRequest) (*ClearHistoryResponse, error)
 	// Disconnect closes sockets: all sockets of a user, or one. Clients reconnect,
 	// unless their next connection is rejected. The call returns when every edge
@@ -456,12 +456,12 @@ type RouterServiceClearHistoryClient interface {
 	// ClearHistory erases all messages in the history of a topic. After its success, no new
 	// read, join or subscription receives a message that was acknowledged before the call.
 	// A subscriber that has missed such a message is told to refetch, and the others continue.
-	// Idempotency keys stay for at least 30 seconds. An empty history is no error.
+	// Idempotency keys stay as long as without the call. An empty history is no error.
 	//
 	// Errors: INVALID_ARGUMENT with google.rpc.BadRequest details when the topic is malformed
 	// or ends with "*"; FAILED_PRECONDITION when its namespace has no history, or its owner is
-	// older than 0.12.0; UNAVAILABLE when the store, or a router that may have the messages,
-	// is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
+	// older than 0.12.0; UNAVAILABLE when the store, the bridge, or a router that may have the
+	// messages, is unreachable. They may be erased nevertheless: repeat the call until it succeeds.
 	ClearHistory(ctx context.Context, in *ClearHistoryRequest, opts ...grpc.CallOption) (*ClearHistoryResponse, error)
 }
 
