@@ -22,6 +22,7 @@ type Histories interface {
 type Page struct {
 	Last       channel.Position    // of the latest broadcast when the page was read
 	Broadcasts []channel.Broadcast // consecutive, in order; can end before Last if there are many
+	Erased     uint64              // offset up to which the history was cleared; 0 if that is unknown
 
 	mu     sync.Mutex
 	frames map[Format][]wsframe.Frame // of all broadcasts; the zero frame if the serializer cannot encode it

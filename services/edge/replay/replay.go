@@ -167,6 +167,7 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		c.page = &hub.Page{} // the beginning of the page has expired
 	}
 	c.page.Last = last
+	c.page.Erased = resp.GetErasedOffset()
 	for _, b := range resp.GetMessages() {
 		d := c.reader.decode(b)
 		d.Published = b.GetPublishedUs()

@@ -29,20 +29,32 @@ type Log struct {
 	limits namespace.History
 	last   channel.Position // of the latest broadcast
 	// entries are in the order of their offsets. Those before head are empty. Those before
-	// first have expired, and only their keys are left.
+	// first have only their keys left: up to aging they have expired, and the others were erased.
 	entries  []entry
 	head     int
+	aging    int
 	first    int
 	bytes    int               // of the broadcasts
 	keys     map[string]uint64 // offsets by key, see find
 	keyBytes int               // memory of keys
 	used     time.Time         // time of the last broadcast, or of the creation
+
+	erased         uint64 // offset up to which the log was cleared
+	erasedKeyBytes int    // the part of keyBytes for the entries from aging to first
 }
 
 type entry struct {
-	broadcast *meshv1.Broadcast // nil if it has expired
+	broadcast *meshv1.Broadcast // nil if it has expired, or was erased
 	key       string            // "" for none
 	at        time.Time         // time when it was added; after it has expired, time of that
+}
+
+// keyBytes returns the approximate memory of the key.
+func (e entry) keyBytes() int {
+	if e.key == "" {
+		return 0
+	}
+	return keyOverhead + len(e.key)
 }
 
 // NewLog returns an empty log with a new epoch.
@@ -67,6 +79,9 @@ const keyOverhead = 96
 
 // Memory returns the approximate size of the broadcasts and keys.
 func (l *Log) Memory() int { return l.bytes + l.keyBytes }
+
+// ErasedKeyBytes returns the part of [Log.Memory] for the keys of erased broadcasts that would not have expired yet.
+func (l *Log) ErasedKeyBytes() int { return l.erasedKeyBytes }
 
 // Has reports whether the log knows the key of a publish.
 func (l *Log) Has(key string) bool { return l.find(key) != 0 }
@@ -119,7 +134,7 @@ func (l *Log) add(e entry) {
 			listed = e.key
 		}
 		l.keys[listed] = l.last.Offset
-		l.keyBytes += keyOverhead + len(e.key)
+		l.keyBytes += e.keyBytes()
 	}
 	l.bytes += Size(e.broadcast)
 	l.entries = append(l.entries, e)
@@ -137,16 +152,16 @@ func Size(b *meshv1.Broadcast) int {
 // Trim removes what exceeds the limits or has expired. It reports whether the log is still
 // needed.
 func (l *Log) Trim(now time.Time) bool {
-	for l.first < len(l.entries) {
-		e := &l.entries[l.first]
-		if len(l.entries)-l.first <= l.limits.Size && l.bytes <= int(l.limits.Bytes) && now.Sub(e.at) < l.limits.TTL {
+	for l.aging < len(l.entries) {
+		e := &l.entries[l.aging]
+		if len(l.entries)-l.aging <= l.limits.Size && l.bytes <= int(l.limits.Bytes) && now.Sub(e.at) < l.limits.TTL {
 			break
 		}
 		l.expire(now)
 	}
-	for l.head < l.first && (l.entries[l.head].key == "" || now.Sub(l.entries[l.head].at) >= KeyTime) {
+	for l.head < l.aging && (l.entries[l.head].key == "" || now.Sub(l.entries[l.head].at) >= KeyTime) {
 		if key := l.entries[l.head].key; key != "" {
-			l.keyBytes -= keyOverhead + len(key)
+			l.keyBytes -= l.entries[l.head].keyBytes()
 			if l.keys[key] == 0 {
 				key, _ = pushkey.Cut(key)
 			}
@@ -162,7 +177,11 @@ func (l *Log) Trim(now time.Time) bool {
 }
 
 // Evict removes the oldest broadcasts until it has freed some bytes, and returns their number.
+// Erased broadcasts are older, so they expire first.
 func (l *Log) Evict(bytes int, now time.Time) (removed uint64) {
+	for bytes > 0 && l.aging < l.first {
+		l.expire(now)
+	}
 	for keep := max(l.bytes-bytes, 0); l.bytes > keep; removed++ {
 		l.expire(now)
 	}
@@ -170,21 +189,36 @@ func (l *Log) Evict(bytes int, now time.Time) (removed uint64) {
 	return removed
 }
 
-// Clear removes all broadcasts. The position stays, and so do the keys for [KeyTime].
-func (l *Log) Clear(now time.Time) { l.Evict(l.bytes, now) }
+// Clear erases all broadcasts, and keeps the position. Their entries go on aging, so each key stays at least as long
+// as it would have otherwise. A late retry would publish the message again.
+func (l *Log) Clear(now time.Time) {
+	for ; l.first < len(l.entries); l.first++ {
+		e := &l.entries[l.first]
+		e.broadcast = nil
+		l.erasedKeyBytes += e.keyBytes()
+	}
+	l.bytes = 0
+	l.erased = l.last.Offset
+	l.Trim(now)
+}
 
-// expire removes the oldest broadcast, and leaves its key.
+// expire ends the life of the oldest broadcast, which may have been erased, and leaves its key.
 func (l *Log) expire(now time.Time) {
-	e := &l.entries[l.first]
+	e := &l.entries[l.aging]
+	if l.aging < l.first {
+		l.erasedKeyBytes -= e.keyBytes()
+	}
 	l.bytes -= Size(e.broadcast)
 	e.broadcast, e.at = nil, now
-	l.first++
+
+	l.aging++
+	l.first = max(l.first, l.aging)
 }
 
 // compact releases the memory of removed entries. A map never shrinks, so it is replaced, too.
 func (l *Log) compact() {
 	l.entries = append([]entry(nil), l.entries[l.head:]...)
-	l.first, l.head = l.first-l.head, 0
+	l.first, l.aging, l.head = l.first-l.head, l.aging-l.head, 0
 	keys := l.keys
 	l.keys = nil
 	if len(keys) > 0 {
@@ -230,6 +264,7 @@ func (l *Log) Latest(n int) []*meshv1.Broadcast {
 // Page returns the messages that a request selects.
 func (l *Log) Page(req *meshv1.ReadHistoryRequest) *meshv1.ReadHistoryResponse {
 	page := &meshv1.ReadHistoryResponse{Epoch: l.last.Epoch, Offset: l.last.Offset, Complete: true}
+	page.ErasedOffset = l.erased
 	switch {
 	case req.GetLatest() > 0:
 		page.Messages = l.Latest(int(req.GetLatest()))

@@ -18,7 +18,7 @@ const (
 // Parts returns the log as messages for another router.
 func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 	part := func() *meshv1.HistoryPart {
-		return &meshv1.HistoryPart{Topic: topic, Epoch: l.last.Epoch, Offset: l.last.Offset}
+		return &meshv1.HistoryPart{Topic: topic, Epoch: l.last.Epoch, Offset: l.last.Offset, ErasedOffset: l.erased}
 	}
 	parts, bytes := []*meshv1.HistoryPart{part()}, 0
 	for i := l.head; i < len(l.entries); i++ {
@@ -29,10 +29,15 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 		}
 		bytes += Size(e.broadcast)
 		key, content := pushkey.Cut(e.key)
-		p.Entries = append(p.Entries, &meshv1.HistoryEntry{
+		sent := &meshv1.HistoryEntry{
 			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(key), Content: []byte(content),
 			AgeMs: uint64(max(now.Sub(e.at), 0).Milliseconds()), //nolint:gosec // not negative
-		})
+		}
+		if l.aging <= i && i < l.first {
+			sent.ErasedAgeMs = new(sent.GetAgeMs())
+			sent.AgeMs = 0 // otherwise an earlier release would forget the key at once
+		}
+		p.Entries = append(p.Entries, sent)
 	}
 	parts[len(parts)-1].Last = true
 	return parts
@@ -45,11 +50,21 @@ func Receive(l *Log, p *meshv1.HistoryPart, limits namespace.History, now time.T
 	}
 	for _, e := range p.GetEntries() {
 		l.last.Offset = e.GetOffset()
-		if e.GetBroadcast() == nil {
+		ageMs := max(e.GetAgeMs(), e.GetErasedAgeMs())
+		age := time.Duration(ageMs) * time.Millisecond //nolint:gosec // a router sends it
+		received := entry{e.GetBroadcast(), pushkey.Whole(e), now.Add(-age)}
+		l.add(received)
+
+		switch {
+		case e.ErasedAgeMs != nil:
 			l.first++
+			l.erasedKeyBytes += received.keyBytes()
+		case e.GetBroadcast() == nil:
+			l.first++
+			l.aging++
 		}
-		l.add(entry{e.GetBroadcast(), pushkey.Whole(e), now.Add(-time.Duration(e.GetAgeMs()) * time.Millisecond)}) //nolint:gosec // a router sends it
 	}
 	l.last.Offset = p.GetOffset()
+	l.erased = p.GetErasedOffset()
 	return l
 }

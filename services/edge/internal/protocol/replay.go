@@ -84,11 +84,17 @@ func (j *join) reportResume(s *step) {
 	if j.Resume.Since != (channel.Position{}) {
 		j.span.Facts.Recovered = j.recovered()
 		s.do(Resumed{j.span.Facts.Recovered})
-		if !j.recovered() && j.page.Last.Epoch == j.Resume.Since.Epoch { // A new history has other causes.
+		if !j.recovered() && tooShort(j.page, j.Resume.Since) {
 			s.do(Limited{steps.ShortHistory, j.channel.Topic()})
 		}
 	}
 	s.traceReplay(j.channel, j.page, j.live.Start, &j.span)
+}
+
+// tooShort reports whether the limits of a history are the reason why a page does not continue a cursor. Higher ones
+// would not help if the history is a new one, or if a missed message was erased.
+func tooShort(page *hub.Page, since channel.Position) bool {
+	return page.Last.Epoch == since.Epoch && page.Erased <= since.Offset
 }
 
 var errNoObject = errors.New("the reply to a join with _skein must be a JSON object")
@@ -251,8 +257,7 @@ func (e Page) apply(s *step) {
 		c.lose(s)
 	case !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
 		// The page begins too late, or ends before a broadcast that is known to exist.
-		historyTooShort := e.Page.Last.Epoch == r.last.Epoch && !e.Page.Recovers(r.last)
-		if historyTooShort {
+		if !e.Page.Recovers(r.last) && tooShort(e.Page, r.last) {
 			s.do(Limited{steps.ShortHistory, c.Topic()})
 		}
 		c.lose(s)

@@ -74,7 +74,8 @@ type result struct {
 	process string    // identifies the Redis process that has responded
 	parts   headParts // the parsed head
 	// offsets has the offset of each message of a read, or of each publish of an append. For a publish, it is negative
-	// if the publish is a duplicate, and 0 if a later publish of its site has overtaken it.
+	// if the publish is a duplicate, and 0 if a later publish of its site has overtaken it. A read can end with
+	// the last erased offset, which has no body.
 	offsets []int64
 	// texts has the bodies of a read, or the idempotency keys of the messages that an append has removed.
 	texts []string

@@ -3,3 +3,5 @@
 head, saved = head:match('^(.+) %d+$') .. ' 0', true
 call('DEL', KEYS[3])
 call('SET', KEYS[2], head, 'PX', head_ttl_text)
+-- Reads report this position, so that nobody takes the gap for a history that is too short.
+call('HSET', KEYS[1], 'erased:' .. cluster, ('%s %d'):format(epoch, last))

@@ -38,6 +38,24 @@ func TestClearThatAFailoverUndoesEndsTheHistory(t *testing.T) {
 	}
 }
 
+func TestReadAfterAGapReportsTheClear(t *testing.T) {
+	t.Parallel()
+	store := open(t, redisstore.Options{Address: redistest.Start(t).Address()})
+	before := appendTo(t, store, "t")
+	erased := appendTo(t, store, "t")
+	if _, err := tryClear(store); err != nil {
+		t.Fatal(err)
+	}
+
+	for messages := range 2 {
+		page := read(t, t, store, &meshv1.ReadHistoryRequest{Epoch: before.Epoch, Offset: before.Offset})
+		if page.GetErasedOffset() != erased.Offset || len(page.GetMessages()) != messages {
+			t.Errorf("got %v, want %d messages and the erased offset %d", page, messages, erased.Offset)
+		}
+		appendTo(t, store, "t")
+	}
+}
+
 func TestClearFailsUnlessReplicasConfirmIt(t *testing.T) {
 	t.Parallel()
 	primary := redistest.Start(t)

@@ -35,7 +35,13 @@ func (s *Store) Read(
 	}
 
 	page := &meshv1.ReadHistoryResponse{Epoch: c.at.Epoch, Offset: c.at.Offset}
-	for i, offset := range c.offsets {
+	offsets := c.offsets
+	if n := len(c.texts); len(offsets) > n {
+		page.ErasedOffset = min(uint64(offsets[n]), c.at.Offset) //nolint:gosec // never negative
+		offsets = offsets[:n]
+	}
+
+	for i, offset := range offsets {
 		b := &meshv1.Broadcast{}
 		if err := proto.Unmarshal([]byte(c.texts[i]), b); err != nil {
 			return nil, s.explain(fmt.Errorf("message %d has an unknown format: %w", offset, err))

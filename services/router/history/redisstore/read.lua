@@ -1,6 +1,7 @@
 -- Responds with the offsets and the bodies of messages. ARGV[1] ends with the epoch and the offset
 -- of the position after which they begin, the maximum number of the latest messages or 0, and
--- their maximum size in bytes.
+-- their maximum size in bytes. If messages after that position are missing, and the history was
+-- cleared in this epoch, one more offset follows: the last erased one.
 local since_epoch, since, latest, max_read = struct.unpack('<sddd', ARGV[1], unread)
 local count, found = 0, 0
 
@@ -28,4 +29,9 @@ if latest > 0 then
   read('XREVRANGE', '+', '-')
 elseif since_epoch == epoch and since < last then
   read('XRANGE', since + 1, '+')
+  if response[4] ~= since + 1 then
+    local erased = call('HMGET', KEYS[1], 'erased:' .. cluster)[1] or ''
+    local erased_epoch, offset = erased:match('^(%d+) (%d+)$')
+    if erased_epoch == epoch then response[2 * count + 4] = tonumber(offset) end
+  end
 end

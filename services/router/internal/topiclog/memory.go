@@ -129,7 +129,7 @@ func (m *memory) clear(group int) {
 
 // recount updates the totals after a change of k, and requests an eviction if they exceed the limit.
 func (m *memory) recount(k *keptLog) {
-	keyBytes := k.Memory() - k.Bytes()
+	keyBytes := k.Memory() - k.Bytes() - k.ErasedKeyBytes() // an eviction lets those expire
 	extraKeyBytes := max(keyBytes-k.Bytes(), 0)
 	if extraKeyBytes != k.extraKeyBytes {
 		m.extraKeyBytes.Add(int64(extraKeyBytes - k.extraKeyBytes))
