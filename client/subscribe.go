@@ -30,8 +30,9 @@ type Subscription struct {
 	// fails. Messages between the two calls may be lost, except those of topics in Since.
 	// A planned stop of a router is no interruption if another router takes over.
 	// OnGap, if set, is called when messages of such a topic are lost, because its history
-	// does not have them any more. All later messages are delivered, so reload the state
-	// of the topic in this function. All functions run on the goroutine that ranges over
+	// does not have them any more, or when messages of any topic were erased before they
+	// arrived. All later messages are delivered, so reload the state of the topic in this
+	// function. All functions run on the goroutine that ranges over
 	// the messages. Without OnInterrupted, a subscription that keeps failing logs a warning
 	// with the default logger of package slog.
 	OnSubscribed  func(router string)

@@ -107,7 +107,8 @@ export interface Subscription {
   onInterrupted?: (error: SkeinError) => void | Promise<void>;
   /**
    * Called when messages of a topic in `since` are lost, because its history does not have them any
-   * more. All later messages are delivered, so reload the state of the topic in this function.
+   * more, or when messages of any topic were erased before they arrived.
+   * All later messages are delivered, so reload the state of the topic in this function.
    */
   onGap?: (topic: string) => void | Promise<void>;
 }

@@ -12,6 +12,7 @@ import { pause } from "./pause.js";
  * @property {{router: string, continued?: boolean}} [subscribed]
  * @property {{topic: string, cursor: string, recovered: boolean}} [resumed]
  * @property {{topic: string, cursor: string}} [message]
+ * @property {{topic: string}} [erased]
  * @property {object} [moving]
  * @property {string} [resumeToken]
  * @property {boolean} [state]
@@ -163,7 +164,7 @@ export async function* subscribe(routers, subscription, extra = 0) {
     onInterrupted: onInterrupted && ((error) => (confirmed ? interruptions.failed(error) : onInterrupted(error))),
   };
   for await (const response of stream(watched(routers, SILENCE + extra / 1000), "subscribe", request, options)) {
-    const { subscribed, resumed, message, moving } = response;
+    const { subscribed, resumed, erased, message, moving } = response;
     resumeToken = response.resumeToken ?? "";
     if (message) {
       if (!confirmed) await confirm();
@@ -180,6 +181,9 @@ export async function* subscribe(routers, subscription, extra = 0) {
       const gap = (empty.delete(resumed.topic) && confirmed) || !resumed.recovered;
       if (!confirmed && (gap || empty.size === 0)) await confirm();
       if (gap) await onGap?.(resumed.topic);
+    } else if (erased) {
+      if (!confirmed) await confirm();
+      await onGap?.(erased.topic);
     } else if (moving) {
       interruptions.moving = true;
     }

@@ -88,6 +88,9 @@ func (f *Follower[M]) Add(e Entry[M]) {
 	}
 }
 
+// Skip gives up the messages up to a later position of the same log. The sink does not learn of it.
+func (f *Follower[M]) Skip(to channel.Position) { f.last = to }
+
 // Interrupt reports that live entries may have been dropped.
 func (f *Follower[M]) Interrupt() { f.interrupted = true }
 

@@ -32,7 +32,7 @@ var (
 type Handler interface {
 	// Subscribed begins each stream. If messages may be lost, lost is the error that was withheld.
 	Subscribed(router string, lost error) error
-	// Gap reports that a history no longer has the messages after the cursor.
+	// Gap reports that a history no longer has the messages after the cursor, or that missed ones were erased.
 	Gap(topic string)
 	Message(m *routerv1.Message) error
 }
@@ -155,6 +155,11 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 		l.moving = true
 	case *routerv1.SubscribeResponse_Resumed:
 		return l.resumed(kind.Resumed)
+	case *routerv1.SubscribeResponse_Erased:
+		if err := l.confirm(); err != nil {
+			return err
+		}
+		l.handler.Gap(kind.Erased.GetTopic())
 	case *routerv1.SubscribeResponse_Message:
 		l.silence = l.timeout.Extend(silence)
 		if cursor := kind.Message.GetCursor(); cursor != "" { // a message can skip the history

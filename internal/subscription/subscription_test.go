@@ -58,6 +58,8 @@ func (s *scripted) Recv() (*routerv1.SubscribeResponse, error) {
 		r.Kind = &routerv1.SubscribeResponse_Resumed{Resumed: resumed}
 	case "message":
 		r.Kind = &routerv1.SubscribeResponse_Message{Message: &routerv1.Message{Topic: topic, Cursor: "3"}}
+	case "erased":
+		r.Kind = &routerv1.SubscribeResponse_Erased{Erased: &routerv1.Erased{Topic: topic}}
 	case "moving":
 		r.Kind = &routerv1.SubscribeResponse_Moving{}
 	}

@@ -69,7 +69,7 @@ func TestClearHistoryLeavesTheKeysToTheNextOwner(t *testing.T) {
 		time.Sleep(time.Minute) // virtual time
 		f.nodes[0].clear(t, "room:1")
 
-		late := time.After(29 * time.Second)
+		late := time.After(4*time.Minute + 25*time.Second) // history.ttl is five minutes
 		f.stop(f.owner("room:1"))
 		<-late
 
@@ -117,17 +117,17 @@ func (n *node) follow(
 	return stream, first
 }
 
-func TestClearHistoryEndsResumeTokensFromBeforeAMessage(t *testing.T) {
+func TestClearHistoryTakesOnlyItsMessagesFromASubscription(t *testing.T) {
 	for name, c := range map[string]struct {
-		steps     string
-		continued bool
+		steps  string
+		erased bool
 	}{
-		"sent":                      {"publish clear", false},
-		"sent, and then moved":      {"publish clear stop", false},
-		"waiting":                   {"stop publish clear", false},
-		"processed":                 {"publish read clear", true},
-		"processed, and then moved": {"publish read clear stop", true},
-		"nothing to erase":          {"stop clear", true},
+		"sent":                      {"publish other clear", true},
+		"sent, and then moved":      {"publish other clear stop", true},
+		"waiting":                   {"stop publish other clear", true},
+		"processed":                 {"publish read other clear", false},
+		"processed, and then moved": {"publish read other clear stop", false},
+		"nothing to erase":          {"stop other clear", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for at := range 2 { // the router that has the subscription, and another one
@@ -135,6 +135,7 @@ func TestClearHistoryEndsResumeTokensFromBeforeAMessage(t *testing.T) {
 					stream, last := f.nodes[0].follow(t, "")
 					steps := map[string]func(){
 						"publish": func() { f.nodes[1].publishKeyed(t, "room:1", "secret", "") },
+						"other":   func() { f.nodes[1].publishKeyed(t, "room:2", "other", "") },
 						"read":    func() { last, _ = stream.Recv() },
 						"clear":   func() { f.nodes[1-at].clear(t, "room:1") },
 						"stop":    func() { f.stop(f.nodes[0]) },
@@ -145,11 +146,17 @@ func TestClearHistoryEndsResumeTokensFromBeforeAMessage(t *testing.T) {
 					}
 
 					stream, first := f.nodes[at].follow(t, last.GetResumeToken())
-					if first.GetSubscribed().GetContinued() != c.continued {
-						t.Errorf("got %v, want continued to be %t", first, c.continued)
+					if !first.GetSubscribed().GetContinued() {
+						t.Errorf("got %v, want the subscription to continue", first)
+					}
+					if c.erased {
+						notice, err := stream.Recv()
+						if notice.GetErased().GetTopic() != "room:1" {
+							t.Errorf("got %v and %v, want a notice of the erasure", notice, err)
+						}
 					}
 					f.nodes[1].publishKeyed(t, "room:1", "next", "")
-					compare(t, "the subscription", receive(t, stream, 1), []string{"next"})
+					compare(t, "the subscription", receive(t, stream, 2), []string{"other", "next"})
 				})
 			}
 		})

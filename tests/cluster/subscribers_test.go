@@ -35,6 +35,9 @@ func (r *remote) connect()    { r.site.network.unplug(r.host, false) }
 func (r *remote) disconnect() { r.site.network.unplug(r.host, true) }
 
 func (r *remote) load(topic string) {
+	if r.topics[topic] == nil { // a prefix also matches topics that nobody follows
+		return
+	}
 	r.site.world.trace(r.name, "loads", topic)
 	r.topics[topic].Load("")
 }
@@ -185,6 +188,8 @@ func (b *stream) handle(r *routerv1.SubscribeResponse) {
 		if !resumed.GetRecovered() {
 			b.load(resumed.GetTopic())
 		}
+	case r.GetErased() != nil:
+		b.load(r.GetErased().GetTopic())
 	case m != nil:
 		payload := cmp.Or(m.GetPayload().GetJson(), string(m.GetPayload().GetBinary()))
 		b.receive(backend.Message{Topic: m.GetTopic(), Cursor: m.GetCursor(), Payload: payload})

@@ -64,64 +64,64 @@ esults":{"rule":"repeated","type":"PublishResult","id":1}}},"PublishResult":{"on
 t":{"oneofs":{"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"topics":{"rule":"repeated","type":"TopicSubscription","id":1},"resumeToken":{"type":"string",
 "id":2,"options":{"proto3_optional":true}}}},"TopicSubscription":{"oneofs":{"_since":{"oneof":["since"]}},"fields":{"pattern":{"type":"string","id":1},"since":{
 "type":"string","id":2,"options":{"proto3_optional":true}}}},"SubscribeResponse":{"oneofs":{"kind":{"oneof":["subscribed","message","resumed","moving","heartbea\
-t"]},"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"subscribed":{"type":"Subscribed","id":1},"message":{"type":"Message","id":2},"resumed":{"type":"Resume\
-d","id":3},"moving":{"type":"Moving","id":4},"heartbeat":{"type":"Heartbeat","id":6},"resumeToken":{"type":"string","id":5,"options":{"proto3_optional":true}}}},
-"Moving":{"fields":{}},"Heartbeat":{"fields":{}},"Resumed":{"fields":{"topic":{"type":"string","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"stri\
-ng","id":3}}},"Subscribed":{"oneofs":{"_continued":{"oneof":["continued"]},"_warning":{"oneof":["warning"]}},"fields":{"router":{"type":"string","id":1},"contin\
-ued":{"type":"bool","id":2,"options":{"proto3_optional":true}},"warning":{"type":"string","id":3,"options":{"proto3_optional":true}}}},"Message":{"fields":{"top\
-ic":{"type":"string","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{
-"type":"google.protobuf.Timestamp","id":5},"traceparent":{"type":"string","id":6},"tracestate":{"type":"string","id":7}}},"HistoryRequest":{"fields":{"topic":{"\
-type":"string","id":1},"since":{"type":"string","id":2},"pageSize":{"type":"uint32","id":3}}},"HistoryResponse":{"fields":{"messages":{"rule":"repeated","type":"\
-Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"string","id":3},"more":{"type":"bool","id":4}}},"ClearHistoryRequest":{"fields":{"topic":{
-"type":"string","id":1}}},"ClearHistoryResponse":{"fields":{"cursor":{"type":"string","id":1},"onlyThisSite":{"type":"bool","id":2}}},"DisconnectRequest":{"oneo\
-fs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"type":"string","id":1},"connectionId":{"type":"string","id":2},"reason":{"type":"string","id":3}}},
-"DisconnectResponse":{"fields":{"connections":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2}}},"CloseChannelsRequest":{"oneofs":{"target":{"oneof":["\
-user","connectionId","allUsers"]}},"fields":{"topic":{"type":"string","id":1},"user":{"type":"string","id":2},"connectionId":{"type":"string","id":3},"allUsers":{
-"type":"bool","id":4},"reason":{"type":"string","id":5}}},"CloseChannelsResponse":{"oneofs":{"_prefix":{"oneof":["prefix"]}},"fields":{"channels":{"type":"uint3\
-2","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"bool","id":3,"options":{"proto3_optional":true}}}}}}}},"payload":{"nested":{"v1":{"options":{"go_p\
-ackage":"github.com/skein-mesh/skein/proto/gen/skein/payload/v1;payloadv1"},"nested":{"Payload":{"oneofs":{"kind":{"oneof":["json","binary"]}},"fields":{"json":{
-"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},"presence":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/\
-presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{"List":{"requestType":"ListRequest","responseType":"ListResponse"},"Count":{"requestType":"Coun\
-tRequest","responseType":"CountResponse"},"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","responseStream":true},"IsOnline":{"requestType":"\
-IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{"fields":{"key":{"type":"string","id":1},"ref":{"type":"string","id":2},"refPrev":{"type":"str\
-ing","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fields":{"topic":{"type":"string","id":1},"pageSize":{"type":"uint32","id":2},"pageToken":{"type":"\
-string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"repeated","type":"Presence","id":1},"nextPageToken":{"type":"string","id":2}}},"CountRequest":{
-"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"CountResponse":{"fields":{"counts":{"rule":"repeated","type":"TopicCount","id":1}}},"TopicCount":{
-"fields":{"topic":{"type":"string","id":1},"presences":{"type":"uint32","id":2},"keys":{"type":"uint32","id":3}}},"WatchRequest":{"fields":{"topic":{"type":"str\
-ing","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool","id":1},"more":{"type":"bool","id":2},"joins":{"rule":"repeated","type":"Presence","id":3},"lea\
-ves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequest":{"fields":{"keys":{"rule":"repeated","type":"string","id":1},"topics":{"rule":"repeated","\
-type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{"rule":"repeated","type":"string","id":1},"occupied":{"rule":"repeated","type":"string","id":2}}}}}}},
-"handler":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/handler/v1;handlerv1"},"nested":{"ChannelHandler":{"methods":{"C\
-onnect":{"requestType":"ConnectRequest","responseType":"ConnectResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"Push":{"requestTyp\
-e":"PushRequest","responseType":"PushResponse"},"Leave":{"requestType":"LeaveRequest","responseType":"LeaveResponse"},"CheckOrigin":{"requestType":"CheckOriginR\
-equest","responseType":"CheckOriginResponse"}}},"Header":{"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2}}},"ConnectInfo":{"fields":{
-"mount":{"type":"string","id":1},"transport":{"type":"string","id":2},"uri":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"peerPort":{"type":"\
-uint32","id":5},"userAgent":{"type":"string","id":6},"origin":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":8},"traceContextHeader\
-s":{"rule":"repeated","type":"Header","id":9},"secWebsocketHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","id":11},"cookies":{
-"keyType":"string","type":"string","id":12},"headers":{"keyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionId":{"type":"string",
-"id":1},"params":{"keyType":"string","type":"string","id":2},"info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"ConnectResponse":{"fields":{
-"rejection":{"type":"Rejection","id":1},"user":{"type":"string","id":2},"assigns":{"type":"string","id":3},"claims":{"type":"string","id":4}}},"Rejection":{"fie\
-lds":{"reason":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"fields":{"connectionId":{"type":"string","id":1},"topic":{"type":"str\
-ing","id":2},"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"type":"string","id":5},"assigns":{"type":"string","id":6},"private":{
-"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{
-"rejection":{"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"\
-Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"expiresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{
-"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"stri\
-ng","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"\
-ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Re\
-ply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"s\
-top":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"\
-Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadca\
-st":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},
-"latestKey":{"type":"string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"valu\
-es":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"L\
-EAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","\
-id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvent\
-s":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyE\
-vent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"\
-type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"goog\
-le":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"t\
-ype":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;var PROBE_DELAY=6e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(
+t","erased"]},"_resumeToken":{"oneof":["resumeToken"]}},"fields":{"subscribed":{"type":"Subscribed","id":1},"message":{"type":"Message","id":2},"resumed":{"type":"\
+Resumed","id":3},"moving":{"type":"Moving","id":4},"heartbeat":{"type":"Heartbeat","id":6},"erased":{"type":"Erased","id":7},"resumeToken":{"type":"string","id":5,
+"options":{"proto3_optional":true}}}},"Moving":{"fields":{}},"Heartbeat":{"fields":{}},"Resumed":{"fields":{"topic":{"type":"string","id":1},"recovered":{"type":"\
+bool","id":2},"cursor":{"type":"string","id":3}}},"Erased":{"fields":{"topic":{"type":"string","id":1}}},"Subscribed":{"oneofs":{"_continued":{"oneof":["continu\
+ed"]},"_warning":{"oneof":["warning"]}},"fields":{"router":{"type":"string","id":1},"continued":{"type":"bool","id":2,"options":{"proto3_optional":true}},"warni\
+ng":{"type":"string","id":3,"options":{"proto3_optional":true}}}},"Message":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"string","id":2},"payloa\
+d":{"type":"skein.payload.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{"type":"google.protobuf.Timestamp","id":5},"traceparent":{"type":"s\
+tring","id":6},"tracestate":{"type":"string","id":7}}},"HistoryRequest":{"fields":{"topic":{"type":"string","id":1},"since":{"type":"string","id":2},"pageSize":{
+"type":"uint32","id":3}}},"HistoryResponse":{"fields":{"messages":{"rule":"repeated","type":"Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"\
+string","id":3},"more":{"type":"bool","id":4}}},"ClearHistoryRequest":{"fields":{"topic":{"type":"string","id":1}}},"ClearHistoryResponse":{"fields":{"cursor":{
+"type":"string","id":1},"onlyThisSite":{"type":"bool","id":2}}},"DisconnectRequest":{"oneofs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"ty\
+pe":"string","id":1},"connectionId":{"type":"string","id":2},"reason":{"type":"string","id":3}}},"DisconnectResponse":{"fields":{"connections":{"type":"uint32",
+"id":1},"edges":{"type":"uint32","id":2}}},"CloseChannelsRequest":{"oneofs":{"target":{"oneof":["user","connectionId","allUsers"]}},"fields":{"topic":{"type":"s\
+tring","id":1},"user":{"type":"string","id":2},"connectionId":{"type":"string","id":3},"allUsers":{"type":"bool","id":4},"reason":{"type":"string","id":5}}},"Cl\
+oseChannelsResponse":{"oneofs":{"_prefix":{"oneof":["prefix"]}},"fields":{"channels":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"\
+bool","id":3,"options":{"proto3_optional":true}}}}}}}},"payload":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/payload/v\
+1;payloadv1"},"nested":{"Payload":{"oneofs":{"kind":{"oneof":["json","binary"]}},"fields":{"json":{"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},
+"presence":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{
+"List":{"requestType":"ListRequest","responseType":"ListResponse"},"Count":{"requestType":"CountRequest","responseType":"CountResponse"},"Watch":{"requestType":"\
+WatchRequest","responseType":"WatchResponse","responseStream":true},"IsOnline":{"requestType":"IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{
+"fields":{"key":{"type":"string","id":1},"ref":{"type":"string","id":2},"refPrev":{"type":"string","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fie\
+lds":{"topic":{"type":"string","id":1},"pageSize":{"type":"uint32","id":2},"pageToken":{"type":"string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"\
+repeated","type":"Presence","id":1},"nextPageToken":{"type":"string","id":2}}},"CountRequest":{"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"\
+CountResponse":{"fields":{"counts":{"rule":"repeated","type":"TopicCount","id":1}}},"TopicCount":{"fields":{"topic":{"type":"string","id":1},"presences":{"type":"\
+uint32","id":2},"keys":{"type":"uint32","id":3}}},"WatchRequest":{"fields":{"topic":{"type":"string","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool",
+"id":1},"more":{"type":"bool","id":2},"joins":{"rule":"repeated","type":"Presence","id":3},"leaves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequ\
+est":{"fields":{"keys":{"rule":"repeated","type":"string","id":1},"topics":{"rule":"repeated","type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{
+"rule":"repeated","type":"string","id":1},"occupied":{"rule":"repeated","type":"string","id":2}}}}}}},"handler":{"nested":{"v1":{"options":{"go_package":"github\
+.com/skein-mesh/skein/proto/gen/skein/handler/v1;handlerv1"},"nested":{"ChannelHandler":{"methods":{"Connect":{"requestType":"ConnectRequest","responseType":"Co\
+nnectResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"Push":{"requestType":"PushRequest","responseType":"PushResponse"},"Leave":{"\
+requestType":"LeaveRequest","responseType":"LeaveResponse"},"CheckOrigin":{"requestType":"CheckOriginRequest","responseType":"CheckOriginResponse"}}},"Header":{
+"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2}}},"ConnectInfo":{"fields":{"mount":{"type":"string","id":1},"transport":{"type":"stri\
+ng","id":2},"uri":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"peerPort":{"type":"uint32","id":5},"userAgent":{"type":"string","id":6},"orig\
+in":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":8},"traceContextHeaders":{"rule":"repeated","type":"Header","id":9},"secWebsocke\
+tHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","id":11},"cookies":{"keyType":"string","type":"string","id":12},"headers":{"k\
+eyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionId":{"type":"string","id":1},"params":{"keyType":"string","type":"string","id":2},
+"info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"ConnectResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"user":{"type":"st\
+ring","id":2},"assigns":{"type":"string","id":3},"claims":{"type":"string","id":4}}},"Rejection":{"fields":{"reason":{"type":"string","id":1},"httpStatus":{"typ\
+e":"uint32","id":2}}},"Caller":{"fields":{"connectionId":{"type":"string","id":1},"topic":{"type":"string","id":2},"joinRef":{"type":"string","id":3},"user":{"t\
+ype":"string","id":4},"claims":{"type":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{
+"type":"Caller","id":1},"params":{"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"reply":{"type":"\
+skein.payload.v1.Payload","id":2},"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"u\
+ser":{"type":"string","id":6},"expiresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"sk\
+ein.payload.v1.Payload","id":2}}},"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"typ\
+e":"Caller","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string",
+"id":5}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"push\
+es":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"str\
+ing","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"\
+fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"even\
+t":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"string","id":5}}},"LeaveRequest":{
+"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,
+"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REAS\
+ON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOrigin\
+Response":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"Ha\
+ndleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"Occu\
+pancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.prot\
+obuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"typ\
+e_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var import_node_timers2=require("node:timers");var HANDSHAKE_TIMEOUT=2e4;var PROBE_DELAY=6e4;function limitHandshakes(credentials){const _createSecureConnector=(...args)=>limited(
 credentials._createSecureConnector(...args));return Object.assign(Object.create(credentials),{_createSecureConnector})}function limited(connector){let destroyed=false;
 let abandon=()=>{};const overrides={async connect(socket){if(destroyed)throw new Error("the client is closed");let secured;abandon=()=>{if(secured?.bytesRead)return;
 (secured??socket).on("error",()=>{}).destroy(new Error("no response to the handshake"))};(0,import_node_timers2.setTimeout)(abandon,HANDSHAKE_TIMEOUT).unref();socket.
@@ -195,17 +195,17 @@ Object.entries(since));const interruptions=new Interruptions(onInterrupted,MOVE_
 pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).filter(topic=>since[topic]===
 ""));let router="";let confirmed=false;const confirm=()=>{confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:onInterrupted&&(error=>confirmed?
 interruptions.failed(error):onInterrupted(error))};for await(const response of stream(watched(routers,SILENCE+extra/1e3),"subscribe",request,options)){const{subscribed,
-resumed,message:message2,moving}=response;resumeToken=response.resumeToken??"";if(message2){if(!confirmed)await confirm();yield message2;if(message2.cursor&&cursors.
-has(message2.topic))cursors.set(message2.topic,message2.cursor)}else if(subscribed){await interruptions.subscribed(response);router=subscribed.router;if(confirmed||
+resumed,erased,message:message2,moving}=response;resumeToken=response.resumeToken??"";if(message2){if(!confirmed)await confirm();yield message2;if(message2.cursor&&
+cursors.has(message2.topic))cursors.set(message2.topic,message2.cursor)}else if(subscribed){await interruptions.subscribed(response);router=subscribed.router;if(confirmed||
 empty.size===0)await confirm()}else if(resumed){cursors.set(resumed.topic,resumed.cursor);const gap=empty.delete(resumed.topic)&&confirmed||!resumed.recovered;if(!confirmed&&
-(gap||empty.size===0))await confirm();if(gap)await onGap?.(resumed.topic)}else if(moving){interruptions.moving=true}}}async function*stream(routers,method,request,{
-signal,onInterrupted}){const stop=AbortSignal.any([routers.closing,...signal?[signal]:[]]);for(let failures=0,brief=0;!stop.aborted;){const router=routers.current();
-const began=import_node_perf_hooks2.performance.now();let active=false;let last;for await(const response of routers.receive(router,method,request(),stop)){if(stop.
-aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}const error=last?.error;if(finalCodes.has(error.
-code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.now()-began>=STEADY_TIME)brief=
-0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console2.default.warn(
-`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();if(active||
-failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses,options={}){
+(gap||empty.size===0))await confirm();if(gap)await onGap?.(resumed.topic)}else if(erased){if(!confirmed)await confirm();await onGap?.(erased.topic)}else if(moving){
+interruptions.moving=true}}}async function*stream(routers,method,request,{signal,onInterrupted}){const stop=AbortSignal.any([routers.closing,...signal?[signal]:
+[]]);for(let failures=0,brief=0;!stop.aborted;){const router=routers.current();const began=import_node_perf_hooks2.performance.now();let active=false;let last;for await(const response of routers.
+receive(router,method,request(),stop)){if(stop.aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}
+const error=last?.error;if(finalCodes.has(error.code))throw error.during(`${method} through ${router.address}`);if(lossCodes.has(error.code)||import_node_perf_hooks2.performance.
+now()-began>=STEADY_TIME)brief=0;failures=active?brief++:failures+1;if(onInterrupted)await onInterrupted(error);else if(failures===QUIET_ROUNDS*routers.count){import_node_console2.default.
+warn(`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`)}if(!active||!lossCodes.has(error.code))router.failover();
+if(active||failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#extra;#allowDuplicates;constructor(addresses,options={}){
 checkOptions("Client",options);const{tls,apiKey,insecure=false,timeout,failureTimeout,allowDuplicates=false}=options;this.#extra=extraPatience(failureTimeout);this.#routers=
 new Routers(addresses,{tls,apiKey,insecure,extra:this.#extra});this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){this.#routers.close()}async publish(topic,event,payload,options={}){
 checkOptions("publish",options);const message2=encode({...options,topic,event,payload});const limits={deadline:this.#deadline([message2]),...this.#retries([message2]),

@@ -168,6 +168,21 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 		} else if err != nil {
 			return err
 		}
+		if err := f.skipErased(stream, page.erased); err != nil {
+			return err
+		}
 		f.follower.EndRead(page.entries, page.head)
 	}
+}
+
+// skipErased reports the missing messages that were erased, and continues after them. Any other gap ends the
+// subscription, which costs it the messages of all topics.
+func (f *feed) skipErased(stream handover.Stream, erased channel.Position) error {
+	last := f.follower.Last()
+	if last.Epoch != erased.Epoch || last.Offset >= erased.Offset {
+		return nil
+	}
+
+	f.follower.Skip(erased)
+	return stream.Send(handover.ErasureNotice(f.topic, erased.String(), f.resumes))
 }

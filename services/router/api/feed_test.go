@@ -40,6 +40,12 @@ func (s *scripted) Send(r *routerv1.SubscribeResponse) error {
 	if m := r.GetMessage(); m != nil {
 		s.got = append(s.got, m.GetEvent())
 	}
+	if r.GetErased() != nil {
+		s.got = append(s.got, "ERASED")
+	}
+	if r.GetResumed() != nil && !r.GetResumed().GetRecovered() {
+		s.got = append(s.got, "GAP")
+	}
 	return nil
 }
 
@@ -49,6 +55,8 @@ func (s *scripted) play(sub *subscriber, step string, stored map[string]*meshv1.
 	switch {
 	case step == "epoch":
 		s.log = history.NewLog(namespace.History{Size: 2, TTL: time.Hour, Bytes: 1 << 20}, time.Time{})
+	case step == "clear":
+		s.log.Clear(time.Time{})
 	case step == "head":
 		sub.Announce("t", s.log.Last())
 	case step == "doubt":
@@ -110,6 +118,9 @@ func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {
 		"a epoch -b -c -d -e +b +d":       {"a ABORTED", "a b ABORTED", "a b ABORTED", "a b ABORTED"},
 		"a epoch -b -c -d -e +b head":     {"a ABORTED", "a b ABORTED", "a b ABORTED", "a b ABORTED"},
 		"a skipped b":                     {"a skipped b", "a skipped b", "a skipped b", "a skipped b"},
+		"a -b clear head +b c":            {"a GAP c", "a ERASED c", "a ERASED c", "a ERASED c"},
+		"a -b clear -c d":                 {"a GAP c d", "a ERASED c d", "a ERASED c d", "a ERASED c d"},
+		"a clear -b -c -d head":           {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
 		"a unlogged":                      {"a ABORTED", "a unlogged", "a unlogged", "a unlogged"},
 	} {
 		for i, kind := range kinds {

@@ -78,6 +78,7 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 type page struct {
 	entries   []entry
 	head      channel.Position
+	erased    channel.Position // up to which the history was cleared
 	recovered bool
 }
 
@@ -92,6 +93,7 @@ func (s *Server) read(ctx context.Context, topic string, since channel.Position,
 		return page{}, err
 	}
 	p := page{head: channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}}
+	p.erased = channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetErasedOffset()}
 	var first channel.Position
 	for _, b := range resp.GetMessages() {
 		p.entries, first = append(p.entries, entryOf(b)), cmp.Or(first, positionOf(b))

@@ -110,6 +110,7 @@ const steps = {
   resumed: (topic) => ({ resumed: { topic, cursor: "2", recovered: true } }),
   lost: (topic) => ({ resumed: { topic, cursor: "2", recovered: false } }),
   message: (topic) => ({ message: { topic, cursor: "3" } }),
+  erased: (topic) => ({ erased: { topic } }),
   moving: () => moving,
 };
 

@@ -55,6 +55,7 @@ func parseToken(token string) (p position, ok bool) {
 type backlog struct {
 	memory   *memory
 	erasures *erasures // of the router; nil for none
+	request  *routerv1.SubscribeRequest
 
 	mu        sync.Mutex // guards the fields below
 	changed   sync.Cond
@@ -69,13 +70,14 @@ type backlog struct {
 	released  bool   // memory does not count this backlog any more
 	err       error  // why no more items follow
 
-	erased      uint64 // number of responses up to the last erased message; no new reader begins before it
 	readerSince uint64 // number of erasures before the reader attached
+	reported    uint64 // the latest erasure of which add has queued a notice
 }
 
 // item is a response. Its encoding needs half of the memory, and has no pointers for the garbage collector to follow.
 type item struct {
 	encoded []byte
+	erased  bool      // it is a message that only the current reader may still receive
 	sentAt  time.Time // when the reader took it, or it moved to this router
 }
 
@@ -147,10 +149,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	if b.hurried && b.memory.exceeded(b.counted) {
 		return errTooLarge
 	}
-	if err := b.noteErased(r); err != nil {
-		return err
-	}
-	it := item{encoded: encoded}
+	it := b.screen(r.GetMessage(), item{encoded: encoded})
 	b.items = append(b.items, it)
 	b.unsent += it.bytes()
 	b.count()
@@ -170,12 +169,12 @@ func (b *backlog) end(reason error) {
 	})
 }
 
-// attach replaces the reader with one that has seen a number of responses, unless the next one is unknown, or
-// an erased message follows.
+// attach replaces the reader with one that has seen a number of responses, unless the next one is unknown.
 func (b *backlog) attach(seen uint64) (reader int, ok bool) {
 	b.update(func() {
-		ok = seen >= b.erased && b.seek(seen)
+		ok = b.seek(seen)
 		if ok {
+			b.replaceErased()
 			b.readerSince = b.erasures.total()
 			b.reader++
 			reader = b.reader
@@ -234,7 +233,7 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 
 // forget drops the oldest responses that were sent. The caller holds mu.
 func (b *backlog) forget(keep retention) {
-	for b.kept > keep.bytes || b.memory.exceeded(b.kept) || keep.ages && b.oldestExpired() || b.keepsErased() {
+	for b.kept > keep.bytes || b.memory.exceeded(b.kept) || keep.ages && b.oldestExpired() {
 		b.kept -= b.items[0].bytes()
 		b.items[0] = item{}
 		b.items = b.items[1:]
@@ -266,7 +265,7 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 	return false
 }
 
-// contents is a copy of a backlog for another router. It begins after the last erased message.
+// contents is a copy of a backlog for another router. It has no erased message.
 type contents struct {
 	items           []item
 	forgotten, sent uint64 // numbers of responses
@@ -275,17 +274,14 @@ type contents struct {
 func (b *backlog) contents() contents {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	first := max(b.forgotten, b.erased)
-	sent := b.forgotten + uint64(b.sent)                    //nolint:gosec // an index
-	skipped := min(first-b.forgotten, uint64(len(b.items))) // release may have dropped some
-	return contents{slices.Clone(b.items[skipped:]), first, max(sent, first)}
+	b.replaceErased()
+	return contents{slices.Clone(b.items), b.forgotten, b.forgotten + uint64(b.sent)} //nolint:gosec // an index
 }
 
 // restore numbers the responses that a new backlog has received from another router, as in [contents].
 func (b *backlog) restore(forgotten, sent uint64) {
 	b.update(func() {
 		b.forgotten, b.hurried = forgotten, false
-		b.erased += forgotten
 		b.seek(sent)
 		for i := range b.sent {
 			b.items[i].sentAt = time.Now()

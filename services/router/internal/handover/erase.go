@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -20,10 +18,19 @@ import (
 // has no stream, and they can arrive with a session that is moving.
 const erasureTime = 2 * HoldTime
 
-var errErased = status.Error(codes.Aborted, "a history was cleared before its messages were sent: subscribe again")
+// ErasureNotice returns the response that takes the place of a topic's erased messages up to a cursor. resumes says
+// whether the request has a cursor for the topic. Otherwise Resumed is not safe: released clients add its topic to
+// their next request, which then does not match their token.
+func ErasureNotice(topic, cursor string, resumes bool) *routerv1.SubscribeResponse {
+	if resumes {
+		gap := &routerv1.Resumed{Topic: topic, Cursor: cursor}
+		return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: gap}}
+	}
+	return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Erased{Erased: &routerv1.Erased{Topic: topic}}}
+}
 
-// Erase keeps new streams from receiving the messages of a topic up to head: a token from before such a message does
-// not continue its session. Open streams are not interrupted, because they would lose the messages of other topics.
+// Erase keeps new streams from receiving the messages of a topic up to head. Other responses take their places, so all
+// tokens stay valid. An open stream still receives them, and notices nothing.
 func (s *Sessions) Erase(topic string, head channel.Position) {
 	s.erasures.add(topic, head) // first, so that no message enters a backlog unnoticed after its search
 
@@ -100,43 +107,78 @@ func (es *erasures) find(m *routerv1.Message) uint64 {
 	return e.number
 }
 
-// erase finds the last erased message that the backlog has already.
+// erase marks the erased messages that the backlog has already.
 func (b *backlog) erase(topic string, head channel.Position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	name := []byte(topic)
-	for i, it := range slices.Backward(b.items) {
-		if bytes.Contains(it.encoded, name) && it.isErased(topic, head) { // the first test saves most of the decoding
-			b.erased = max(b.erased, b.forgotten+uint64(i)+1) //nolint:gosec // an index
-			return
+	for i, it := range b.items {
+		mayMatch := !it.erased && bytes.Contains(it.encoded, name) // this saves most of the decoding
+		if mayMatch && isErased(it.message(), topic, head) {
+			b.items[i].erased = true
 		}
 	}
 }
 
-// isErased reports whether a response is a message from the history of a topic that does not follow head.
-func (it item) isErased(topic string, head channel.Position) bool {
+// message returns nil for another kind of response.
+func (it item) message() *routerv1.Message {
 	var r routerv1.SubscribeResponse
 	_ = proto.Unmarshal(it.encoded, &r) // this process has encoded it
+	return r.GetMessage()
+}
 
-	at, inHistory := channel.ParsePosition(r.GetMessage().GetCursor())
+// isErased reports whether m is from the history of a topic, and does not follow head. m may be nil.
+func isErased(m *routerv1.Message, topic string, head channel.Position) bool {
+	at, inHistory := channel.ParsePosition(m.GetCursor())
 	follows := at.Epoch == head.Epoch && at.Offset > head.Offset
-	return r.GetMessage().GetTopic() == topic && inHistory && !follows
+	return m.GetTopic() == topic && inHistory && !follows
 }
 
-// noteErased checks the response that is added next. It fails if that was erased before the reader attached. The
-// caller holds mu.
-func (b *backlog) noteErased(r *routerv1.SubscribeResponse) error {
-	number := b.erasures.find(r.GetMessage())
-	if number == 0 {
-		return nil
+// screen returns the item to add for a response, whose message m may be nil. The caller holds mu.
+func (b *backlog) screen(m *routerv1.Message, it item) item {
+	number := b.erasures.find(m)
+	erasedBeforeReader := number != 0 && number <= b.readerSince
+	if !erasedBeforeReader {
+		it.erased = number != 0
+		return it
 	}
-	if number <= b.readerSince {
-		return errErased
-	}
-	b.erased = b.forgotten + uint64(len(b.items)) + 1
-	return nil
+
+	standIn := b.standIn(m, number == b.reported)
+	b.reported = number
+	return item{encoded: standIn}
 }
 
-// keepsErased reports whether the first response was sent, and no token leads to it any more. The caller holds mu.
-func (b *backlog) keepsErased() bool { return b.sent > 0 && b.forgotten < b.erased }
+// replaceErased removes the marked messages for good. The notice takes the place of each topic's last one, so that
+// every token from before that message leads to it. The caller holds mu.
+func (b *backlog) replaceErased() {
+	reported := map[string]bool{}
+	for i, it := range slices.Backward(b.items) {
+		if !it.erased {
+			continue
+		}
+		m := it.message()
+		b.items[i] = item{encoded: b.standIn(m, reported[m.GetTopic()]), sentAt: it.sentAt}
+		reported[m.GetTopic()] = true
+
+		growth := b.items[i].bytes() - it.bytes()
+		if i < b.sent {
+			b.kept += growth
+		} else {
+			b.unsent += growth
+		}
+	}
+	b.count()
+}
+
+// standIn encodes the response that takes the number of an erased message. Each notice makes a backend refetch, so
+// it is only a heartbeat if another response reports the erasure.
+func (b *backlog) standIn(m *routerv1.Message, reported bool) []byte {
+	r := heartbeat()
+	if !reported {
+		resumes := patterns(b.request)[m.GetTopic()]
+		r = ErasureNotice(m.GetTopic(), m.GetCursor(), resumes)
+	}
+	encoded, _ := proto.Marshal(r) // its texts were encoded before
+	return encoded
+}

@@ -1,38 +1,87 @@
 package handover
 
 import (
-	"errors"
+	"cmp"
+	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-// A message can still wait in the queue of a source when its history is cleared.
-func TestErasedMessageThatArrivesLateReachesOnlyAnEarlierStream(t *testing.T) {
-	b := newBacklog(newMemory(1 << 20))
-	b.erasures = &erasures{}
-	add := func(topic string, offset uint64) error {
-		m := &routerv1.Message{Topic: topic, Cursor: channel.Position{Epoch: 1, Offset: offset}.String()}
-		return b.add(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: m}})
+// In the steps, "a1" adds the first message of the topic a, and "clear" erases the first three. A message can follow
+// its erasure, because it has waited in the queue of a source.
+func TestErasedMessagesReachOnlyAnEarlierStream(t *testing.T) {
+	for name, c := range map[string]struct {
+		steps, want string
+		since       *string
+	}{
+		"an open stream":          {steps: "attach a1 b1 clear a2 a4", want: "a1 b1 a2 a4"},
+		"a new stream":            {steps: "a1 b1 a2 clear a3 b2 a4 attach", want: "- b1 - erased b2 a4"},
+		"a new one with a cursor": {steps: "a1 b1 clear attach", since: new(""), want: "gap b1"},
+		"sent to an earlier one":  {steps: "attach a1 b1 take take clear attach", want: "erased b1"},
+		"late for a new stream":   {steps: "clear attach a1 b1 a2 a4", want: "erased b1 - a4"},
+		"a move":                  {steps: "attach a1 b1 clear move", want: "erased b1"},
+	} {
+		b := newBacklog(newMemory(1 << 20))
+		b.erasures = &erasures{}
+		b.request = &routerv1.SubscribeRequest{Topics: []*routerv1.TopicSubscription{{Pattern: "a", Since: c.since}}}
+		for step := range strings.FieldsSeq(c.steps) {
+			play(t, b, step)
+		}
+
+		var got []string
+		bytes := 0
+		for _, it := range b.items {
+			got = append(got, describe(t, it))
+			bytes += it.bytes()
+		}
+		if strings.Join(got, " ") != c.want || bytes != b.kept+b.unsent {
+			t.Errorf("%s: got %q with %d bytes, want %q with %d", name, got, b.kept+b.unsent, c.want, bytes)
+		}
+	}
+}
+
+func play(t *testing.T, b *backlog, step string) {
+	t.Helper()
+	var err error
+	switch step {
+	case "attach":
+		if _, ok := b.attach(0); !ok {
+			t.Error("the first token does not continue")
+		}
+	case "take":
+		_, err = b.take(b.reader, retention{bytes: 1 << 20})
+	case "move":
+		b.items = b.contents().items
+	case "clear":
+		head := channel.Position{Epoch: 1, Offset: 3}
+		b.erasures.add("a", head)
+		b.erase("a", head)
+	default:
+		at := channel.Position{Epoch: 1, Offset: uint64(step[1] - '0')}
+		m := &routerv1.Message{Topic: step[:1], Event: step, Cursor: at.String()}
+		err = b.add(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: m}})
+	}
+	if err != nil {
+		t.Errorf("%s: %v", step, err)
+	}
+}
+
+func describe(t *testing.T, it item) string {
+	t.Helper()
+	var r routerv1.SubscribeResponse
+	if err := proto.Unmarshal(it.encoded, &r); err != nil {
+		t.Fatal(err)
 	}
 
-	b.attach(0)
-	b.erasures.add("room", channel.Position{Epoch: 1, Offset: 2})
-	if err := add("room", 1); err != nil {
-		t.Fatalf("the open stream was interrupted: %v", err)
+	switch {
+	case r.GetErased().GetTopic() == "a":
+		return "erased"
+	case r.GetResumed().GetTopic() == "a" && !r.GetResumed().GetRecovered():
+		return "gap"
 	}
-	if _, ok := b.attach(0); ok {
-		t.Error("a new stream continues before the message")
-	}
-	if _, ok := b.attach(1); !ok {
-		t.Fatal("a new stream does not continue after the message")
-	}
-
-	if err := errors.Join(add("other", 2), add("room", 3)); err != nil {
-		t.Errorf("messages that are not erased: %v", err)
-	}
-	if err := add("room", 2); !errors.Is(err, errErased) {
-		t.Errorf("an erased message for the new stream: got %v, want %v", err, errErased)
-	}
+	return cmp.Or(r.GetMessage().GetEvent(), "-")
 }

@@ -155,8 +155,7 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 			c.at.seen++
 			err = c.send(r)
 		case err == nil && staysQuiet():
-			beat := &routerv1.SubscribeResponse_Heartbeat{Heartbeat: &routerv1.Heartbeat{}}
-			err = c.send(&routerv1.SubscribeResponse{Kind: beat})
+			err = c.send(heartbeat())
 		}
 	}
 	return cmp.Or(err, status.FromContextError(ctx.Err()).Err())
@@ -203,6 +202,10 @@ func (s *Sessions) openRelay(
 	}
 	first, err := stream.Recv()
 	return stream, first.GetResponse(), err
+}
+
+func heartbeat() *routerv1.SubscribeResponse {
+	return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Heartbeat{Heartbeat: &routerv1.Heartbeat{}}}
 }
 
 func moving(token *string) *routerv1.SubscribeResponse {
