@@ -159,6 +159,16 @@ func (b *Bridge) SendLoss(group int) {
 	wait.Wake(b.wake)
 }
 
+// SendFence queues a fence behind the items of its group, which must be valid. Unlike an item, a fence can be lost
+// without a report, and a later one of the same router replaces it.
+func (b *Bridge) SendFence(f *meshv1.SiteFence) {
+	b.sendQueue.addFence(f)
+	wait.Wake(b.wake)
+}
+
+// Drop removes the publishes of a topic that still wait. If there are any, it reports their loss to the other sites.
+func (b *Bridge) Drop(topic string) { b.sendQueue.drop(topic) }
+
 // Yield delays the next items by two round trips, so that those which another process of this
 // site has already queued arrive first.
 func (b *Bridge) Yield() { b.yield.Store(true) }

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ const (
 //
 // No item is sent twice. Instead, the other sites must be able to notice each loss:
 //   - Each message with items has the next number of its group, so a missing number reveals one that Redis dropped.
-//   - If the queue was full or a batch failed, the next message of the group has the flag Lost.
+//   - If the queue was full, items were dropped or a batch failed, the next message of the group has the flag Lost.
 //   - If the connection failed soon after a message, the next one has the flag Uncertain. It is sent even without
 //     items, because a quiet group would otherwise never reveal that its last message is missing.
 type sendQueue struct {
@@ -37,10 +38,11 @@ type sendQueue struct {
 	mu     sync.Mutex // guards the fields below
 	groups [ring.Groups]struct {
 		waiting   []*meshv1.SiteItem
-		number    uint64    // of the last message with items or with the flag Lost
-		sentAt    time.Time // time of that message
-		lost      bool      // for the next message
-		uncertain bool      // for the next message
+		fences    []*meshv1.SiteFence // at most one of each router; they go with the message that empties waiting
+		number    uint64              // of the last message with items or with the flag Lost
+		sentAt    time.Time           // time of that message
+		lost      bool                // for the next message
+		uncertain bool                // for the next message
 	}
 	bytes     int // of all items that wait; at most maxQueued
 	nextGroup int // the group with which the next batch begins
@@ -76,6 +78,43 @@ func (q *sendQueue) noteLoss(group int) {
 	q.groups[group].lost = true
 }
 
+func (q *sendQueue) addFence(f *meshv1.SiteFence) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	g := &q.groups[f.GetGroup()]
+	i := slices.IndexFunc(g.fences, func(other *meshv1.SiteFence) bool {
+		return other.GetSite() == f.GetSite() && other.GetSender() == f.GetSender()
+	})
+	if i < 0 {
+		g.fences = append(g.fences, f)
+	} else if f.GetNumber() > g.fences[i].GetNumber() {
+		g.fences[i] = f
+	}
+}
+
+// drop removes the publishes of a topic.
+func (q *sendQueue) drop(topic string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	g := &q.groups[ring.Group(topic)]
+	var kept []*meshv1.SiteItem
+	size := 0
+	for _, item := range g.waiting {
+		if item.GetPublish().GetBroadcast().GetTopic() == topic {
+			size += itemBytes + proto.Size(item)
+		} else {
+			kept = append(kept, item)
+		}
+	}
+
+	g.waiting = kept
+	g.lost = g.lost || size > 0
+	q.bytes -= size
+	q.load.Done(size)
+}
+
 // takeBatch removes about maxBatch bytes of items at most, and returns up to one message for each group. It continues
 // after the group at which the previous batch ended, so that a busy group cannot starve the others.
 func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
@@ -95,7 +134,7 @@ func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
 		}
 
 		numbered := n > 0 || g.lost // a report of a loss can be lost as well, so it has a number
-		if !numbered && !g.uncertain {
+		if !numbered && !g.uncertain && g.fences == nil {
 			continue
 		}
 		if numbered {
@@ -110,6 +149,8 @@ func (q *sendQueue) takeBatch(now time.Time) (batch []message) {
 		g.waiting = g.waiting[n:]
 		if len(g.waiting) == 0 {
 			g.waiting = nil // an empty slice would keep the sent items in memory
+			m.Fences = g.fences
+			g.fences = nil
 		}
 	}
 
@@ -132,7 +173,10 @@ func (q *sendQueue) noteFailure(batch []message, now time.Time) {
 	defer q.mu.Unlock()
 
 	for _, m := range batch {
-		q.groups[m.group].lost = true
+		onlyFences := len(m.GetItems()) == 0 && !m.GetLost() && !m.GetUncertain()
+		if !onlyFences {
+			q.groups[m.group].lost = true
+		}
 	}
 
 	for i := range q.groups {

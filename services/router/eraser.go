@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,7 +23,7 @@ import (
 const eraseTime = 3500 * time.Millisecond
 
 // eraser clears a history in two steps. The owner of the topic removes the messages, and then each router removes the
-// copies that it keeps for resume tokens. docs/decisions/0052-erasure.md has the reasons.
+// copies that it keeps for resume tokens and other sites. docs/decisions/0052-erasure.md has the reasons.
 type eraser struct {
 	meshv1.UnimplementedErasureServiceServer
 
@@ -64,23 +65,26 @@ func timeToErase(ctx context.Context) time.Duration {
 	return min(eraseTime, time.Until(deadline)*9/10)
 }
 
-// attempt runs both steps once.
+// attempt runs both steps once. If the first one fails after it has removed messages, the second still follows.
 func (e eraser) attempt(ctx context.Context, topic string) (channel.Position, error) {
 	erased, err := e.callOwner(ctx, &meshv1.EraseHistoryRequest{Topic: topic})
-	if err != nil {
+	if erased == nil {
 		return channel.Position{}, err
 	}
 
 	head := channel.Position{Epoch: erased.GetEpoch(), Offset: erased.GetOffset()}
-	e.router.sessions.Erase(topic, head)
-	return head, e.callPeers(ctx, &meshv1.EraseBacklogsRequest{Topic: topic, Epoch: head.Epoch, Offset: head.Offset})
+	e.eraseCopies(topic, head)
+	peersErr := e.callPeers(ctx, &meshv1.EraseBacklogsRequest{Topic: topic, Epoch: head.Epoch, Offset: head.Offset})
+	return head, cmp.Or(err, peersErr)
 }
 
+// callOwner can return a response together with an error.
 func (e eraser) callOwner(ctx context.Context, req *meshv1.EraseHistoryRequest) (*meshv1.EraseHistoryResponse, error) {
 	owner := e.router.exchange.Topic(req.GetTopic()).Owner
 	conn, isPeer := e.router.mesh.Conn(owner)
 	if !isPeer { // this router is the owner, or reports that there is none
-		return e.EraseHistory(ctx, req)
+		erased, err := e.EraseHistory(ctx, req)
+		return cmp.Or(erased, erasedDespite(err)), err
 	}
 
 	erased, err := meshv1.NewErasureServiceClient(conn).EraseHistory(ctx, req)
@@ -88,7 +92,17 @@ func (e eraser) callOwner(ctx context.Context, req *meshv1.EraseHistoryRequest) 
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"router %s owns the topic, and is too old to clear a history; upgrade it to 0.12.0 or later", owner)
 	}
-	return erased, peerFailure(owner, err)
+	return cmp.Or(erased, erasedDespite(err)), peerFailure(owner, err)
+}
+
+// erasedDespite returns the response in an error of EraseHistory, or nil.
+func erasedDespite(err error) *meshv1.EraseHistoryResponse {
+	for _, detail := range status.Convert(err).Details() {
+		if erased, ok := detail.(*meshv1.EraseHistoryResponse); ok {
+			return erased
+		}
+	}
+	return nil
 }
 
 // callPeers skips a leaving router, which has handed its subscriptions over. It also skips an unreachable one, which
@@ -131,10 +145,13 @@ func (e eraser) EraseHistory(
 			"topic %q has no history; check its name, and the option history of its namespace", topic)
 	}
 
+	var causes []string
+	if err := e.awaitOtherSites(ctx, topic); err != nil {
+		causes = append(causes, err.Error())
+	}
+
 	rivals := e.rivals() // first, because one can return at any time
 	head, err := e.router.exchange.ClearHistory(ctx, topic)
-
-	var causes []string
 	if err != nil {
 		causes = append(causes, err.Error())
 	}
@@ -143,10 +160,29 @@ func (e eraser) EraseHistory(
 			"unreachable routers may still serve the history from their memory: %s; reconnect or replace them",
 			strings.Join(rivals, ", ")))
 	}
-	if len(causes) > 0 {
-		return nil, status.Error(codes.Unavailable, strings.Join(causes, "; "))
+
+	erased := &meshv1.EraseHistoryResponse{Epoch: head.Epoch, Offset: head.Offset}
+	if len(causes) == 0 {
+		return erased, nil
 	}
-	return &meshv1.EraseHistoryResponse{Epoch: head.Epoch, Offset: head.Offset}, nil
+
+	failure := status.New(codes.Unavailable, strings.Join(causes, "; "))
+	if head.Epoch != 0 {
+		failure, _ = failure.WithDetails(erased) // it fails only for the code OK
+	}
+	return nil, failure.Err()
+}
+
+// awaitOtherSites waits for the messages that are crossing the bridge. It leaves a third of the time for the other
+// steps, so that even a call that fails erases what it can.
+func (e eraser) awaitOtherSites(ctx context.Context, topic string) error {
+	if e.router.sites == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeToErase(ctx)*2/3)
+	defer cancel()
+	return e.router.sites.state.AwaitPublishes(ctx, topic)
 }
 
 // rivals returns the ids of the routers that may have another history of a topic.
@@ -163,6 +199,14 @@ func (e eraser) rivals() []string {
 func (e eraser) EraseBacklogs(
 	_ context.Context, req *meshv1.EraseBacklogsRequest,
 ) (*meshv1.EraseBacklogsResponse, error) {
-	e.router.sessions.Erase(req.GetTopic(), channel.Position{Epoch: req.GetEpoch(), Offset: req.GetOffset()})
+	e.eraseCopies(req.GetTopic(), channel.Position{Epoch: req.GetEpoch(), Offset: req.GetOffset()})
 	return &meshv1.EraseBacklogsResponse{}, nil
+}
+
+// eraseCopies is the second step at this router.
+func (e eraser) eraseCopies(topic string, head channel.Position) {
+	e.router.sessions.Erase(topic, head)
+	if e.router.sites != nil {
+		e.router.sites.state.DropQueued(topic)
+	}
 }

@@ -20,7 +20,10 @@ func (x *Exchange) ClearHistory(ctx context.Context, topic string) (channel.Posi
 	done := make(chan result, 1)
 	var began bool
 	x.inGroup(ring.Group(topic), func() {
-		began = x.logs.Clear(topic, func(head channel.Position, err error) { done <- result{head, err} })
+		// Another site has acknowledged its publishes, so they must not enter the history afterwards.
+		if x.opts.Bridge == nil || !x.routes.Holds(topic) {
+			began = x.logs.Clear(topic, func(head channel.Position, err error) { done <- result{head, err} })
+		}
 	})
 	if !began {
 		return channel.Position{}, errors.New("no router has the history of the topic now")

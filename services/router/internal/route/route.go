@@ -175,6 +175,9 @@ func (t *Table) store(q *queue) {
 // Waits reports whether any publish is buffered or parked.
 func (t *Table) Waits() bool { return t.waiting.Load() > 0 }
 
+// Holds reports whether publishes of a topic are buffered, parked or forwarded.
+func (t *Table) Holds(topic string) bool { return t.queues[ring.Group(topic)][topic] != nil }
+
 // Drain sends all publishes that no longer have to wait.
 func (t *Table) Drain() { t.eachWaiting(t.drain) }
 

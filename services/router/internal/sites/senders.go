@@ -26,6 +26,9 @@ type sender struct {
 	received     time.Time
 	unresponsive bool
 	gone         bool // its site does not list it
+
+	silence time.Duration          // since the latest status, without the time in which the bridge was down here
+	fences  map[int]returnedFences // by group
 }
 
 // receive handles a status. It reports whether messages of the sender's site may be lost.
@@ -36,13 +39,14 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 		// This router may take over histories that still wait for these senders.
 		for _, other := range status.GetSenders() {
 			if n := (name{other.GetSite(), other.GetSender()}); all[n] == nil {
-				all[n] = &sender{received: now, unresponsive: other.GetUnresponsive()}
+				all[n] = &sender{received: now, unresponsive: other.GetUnresponsive(), silence: silenceOf(other, status)}
 			}
 		}
 		s = &sender{first: now}
 		all[from] = s
 	}
 	s.status, s.received, s.unresponsive = status, now, false
+	s.silence = 0
 	for n, other := range all {
 		if n.site != from.site {
 			continue
@@ -70,6 +74,27 @@ func (all senders) stores(site string) (list []string) {
 		}
 	}
 	return list
+}
+
+// allUse reports whether all known routers of a site have a store, whose identity is known.
+func (all senders) allUse(site, store string) bool {
+	stores := all.stores(site)
+	return store != "" && len(stores) == 1 && stores[0] == store
+}
+
+// silenceOf returns the silence of a router that a status lists. Earlier releases do not report it, and list a router
+// that has crashed for ever.
+func silenceOf(listed *meshv1.SiteSender, in *meshv1.SiteStatus) time.Duration {
+	if listed.GetUnresponsive() && !in.GetReturnsFences() {
+		return maxSilence
+	}
+	return time.Duration(listed.GetSilentMs()) * time.Millisecond //nolint:gosec // a router sends it
+}
+
+func (all senders) countSilence(d time.Duration) {
+	for _, s := range all {
+		s.silence += d
+	}
 }
 
 // expire returns the sites of the routers that have just become unresponsive.
@@ -100,7 +125,10 @@ func (all senders) restart(now time.Time) {
 func (all senders) open() (list []*meshv1.SiteSender) {
 	for n, s := range all {
 		if !s.status.GetEnded() {
-			list = append(list, &meshv1.SiteSender{Site: n.site, Sender: n.process, Unresponsive: s.unresponsive})
+			list = append(list, &meshv1.SiteSender{
+				Site: n.site, Sender: n.process, Unresponsive: s.unresponsive,
+				SilentMs: uint64(s.silence.Milliseconds()), //nolint:gosec // never negative
+			})
 		}
 	}
 	return list

@@ -5,7 +5,7 @@
 // in which it misses a publish, and [Sites.Interrupted] handles each one: a broken subscription
 // or a missing number (package bridge), a sender that ends without a last status (senders.go),
 // and a publish that this site refuses or receives out of order. handover.go extends this to
-// histories that move, and store.go to histories in Redis.
+// histories that move, and store.go to histories in Redis. erase.go keeps erased messages from arriving late.
 // docs/decisions/0022-sites.md has the reasons.
 package sites
 
@@ -31,6 +31,8 @@ const tickInterval = 250 * time.Millisecond
 type Bridge interface {
 	Send(group int, item *meshv1.SiteItem)
 	SendLoss(group int)
+	SendFence(f *meshv1.SiteFence)
+	Drop(topic string)
 	Yield()
 	Problem() string
 	Warn(f *adminv1.Finding)
@@ -71,6 +73,7 @@ type Sites struct {
 	c      Config
 	self   name
 	keys   atomic.Uint64
+	fences atomic.Uint64
 	groups [ring.Groups]group
 	stored stored
 
@@ -130,13 +133,20 @@ func (s *Sites) Subscribed(group int) {
 	}
 }
 
-// Receive handles the publishes of another site.
+// Receive handles the publishes of another site, and the fences behind them.
 func (s *Sites) Receive(m *meshv1.SiteMessage) {
+	if s.overtakenByFence(m) {
+		return
+	}
+
 	for _, item := range m.GetItems() {
 		if p := item.GetPublish(); p != nil {
 			p.Site = m.GetSite()
 			s.receive(p, m)
 		}
+	}
+	for _, f := range m.GetFences() {
+		s.receiveFence(f, m)
 	}
 }
 

@@ -25,6 +25,7 @@ type router struct {
 
 	peers                   []cluster.Member
 	ready, owns, storeFails atomic.Bool
+	fence                   atomic.Pointer[meshv1.SiteFence] // the latest one that was sent
 
 	mu     sync.Mutex
 	events []string
@@ -57,6 +58,8 @@ func (r *router) Self() cluster.Member {
 func (r *router) Members() []cluster.Member      { return append([]cluster.Member{r.Self()}, r.peers...) }
 func (r *router) Send(_ int, i *meshv1.SiteItem) { r.record(string(i.GetPublish().GetKey())) }
 func (r *router) SendLoss(int)                   { r.record("loss") }
+func (r *router) SendFence(f *meshv1.SiteFence)  { r.fence.Store(f) }
+func (r *router) Drop(string)                    { r.record("drop") }
 func (r *router) Yield()                         {}
 func (r *router) Problem() string                { return "" }
 func (r *router) Warn(f *adminv1.Finding)        { r.record(f.GetCheck()) }

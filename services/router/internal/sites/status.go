@@ -16,7 +16,7 @@ import (
 func (s *Sites) Status(last bool) *meshv1.SiteStatus {
 	status := &meshv1.SiteStatus{
 		Routers: s.routers(), Ended: last && !s.stored.pending(), Store: s.storeIdentity(), Invalidations: s.stored.invalidations.Load(),
-		Rules: s.c.Rules(),
+		Rules: s.c.Rules(), ReturnsFences: true,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,6 +74,9 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 func (s *Sites) expireSenders(now time.Time) {
 	s.mu.Lock()
 	sites := s.senders.expire(now)
+	if !s.cutOff() {
+		s.senders.countSilence(tickInterval)
+	}
 	if len(sites) > 0 {
 		s.stored.noteGapInAllGroups() // before compare can forget their stores
 	}

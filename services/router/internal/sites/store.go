@@ -40,8 +40,7 @@ func (s *Sites) Shares(site string) bool {
 	own := s.storeIdentity()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stores := s.senders.stores(site)
-	return own != "" && len(stores) == 1 && stores[0] == own
+	return s.senders.allUse(site, own)
 }
 
 // AwaitStore waits briefly for the identity of the store, so that the first status has it.

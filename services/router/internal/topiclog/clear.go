@@ -1,13 +1,16 @@
 package topiclog
 
 import (
+	"slices"
+
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// Clear removes all messages of a topic as if they had expired, and passes its head to done, now or later. It returns
+// Clear removes all messages of a topic, and passes its head to done, now or later. It returns
 // false unless this router orders the topic, because the log may then be elsewhere, or on its way.
 func (l *Logs) Clear(topic string, done func(channel.Position, error)) (began bool) {
 	limits := l.config.limits(topic)
@@ -34,12 +37,43 @@ func (m *memory) Clear(topic string, limits namespace.History, done func(channel
 	done(k.Last(), nil)
 }
 
+// waitingClear is a call of Clear that must follow a publish of another site, which that site has acknowledged.
+type waitingClear struct {
+	after *meshv1.Publish
+	begin func()
+}
+
 // Clear implements [Log].
 func (s *stored) Clear(topic string, limits namespace.History, done func(channel.Position, error)) {
-	s.config.Store.Clear(topic, limits, func(head channel.Position, err error) {
-		if err == nil { // the store may have begun a new epoch, or skipped an offset
-			s.config.Lock(ring.Group(topic), func() { s.config.Subscribers.Announce(topic, head) })
+	begin := func() {
+		s.config.Store.Clear(topic, limits, func(head channel.Position, err error) {
+			if err == nil { // the store may have begun a new epoch, or skipped an offset
+				s.config.Lock(ring.Group(topic), func() { s.config.Subscribers.Announce(topic, head) })
+			}
+			done(head, err)
+		})
+	}
+
+	if work := s.groups[ring.Group(topic)][topic]; work != nil {
+		for _, r := range slices.Backward(work.waiting) {
+			if r.GetSite() != "" {
+				work.clears = append(work.clears, waitingClear{r.Publish, begin})
+				return
+			}
 		}
-		done(head, err)
-	})
+	}
+	begin()
+}
+
+// beginClears passes the calls to the store whose publishes do not wait any more.
+func (s *stored) beginClears(work *topicWork) {
+	for len(work.clears) > 0 {
+		next := work.clears[0]
+		waits := slices.ContainsFunc(work.waiting, func(r publish.Request) bool { return r.Publish == next.after })
+		if waits {
+			return
+		}
+		work.clears = work.clears[1:]
+		next.begin()
+	}
 }

@@ -47,6 +47,8 @@ type topicWork struct {
 	batch     *batch
 	appending bool
 
+	clears []waitingClear // the oldest first; empty unless waiting has publishes
+
 	// headRequests counts the request that began the current read of the head, and those since. It is 0 between reads.
 	// headFailed is set if the latest read has failed, so that Tick retries it.
 	headRequests int

@@ -31,6 +31,8 @@ func (s *stored) Append(r publish.Request, limits namespace.History) {
 
 // advance moves the waiting publishes of a topic on, in their order. It runs after each new publish and each append.
 func (s *stored) advance(work *topicWork) {
+	defer s.beginClears(work)
+
 	// A publish that needs no append waits only so that it does not overtake the earlier ones.
 	historyRemoved := s.config.rulesChanged() && s.config.limits(work.topic) == nil
 	for !work.appending && len(work.waiting) > 0 {

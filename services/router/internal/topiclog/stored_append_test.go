@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
@@ -42,6 +43,23 @@ func TestWaitingPublishOvertakesNoneThatWillBeRepeated(t *testing.T) {
 		}
 		equal(t, name+": the events", strings.Join(r.events, " "), c.events)
 	}
+}
+
+func TestClearFollowsTheWaitingPublishesOfOtherSites(t *testing.T) {
+	s := &store{}
+	r := newFleet(Config{Limits: all, Store: historystore.Adapt(s)}).routers[0]
+	for _, event := range []string{"first", "second"} {
+		m := message("t", event, 0)
+		m.Site = "west"
+		r.Append(publish.Request{Publish: m, Group: ring.Group("t")})
+	}
+
+	var head channel.Position
+	r.log.Clear("t", usual, func(at channel.Position, _ error) { head = at })
+	for len(s.pending) > 0 {
+		s.respond()
+	}
+	equal(t, "the head after the erasure", head, s.log("t").Last())
 }
 
 func TestOnlyAnAppendDelaysTheReleaseOfItsTopic(t *testing.T) {
