@@ -57,6 +57,15 @@ func (f *follower) receive(topic, event string) {
 	f.with(func() { f.got[topic] = append(f.got[topic], n) })
 }
 
+func (f *follower) confirm(s *routerv1.Subscribed) {
+	f.with(func() {
+		if len(f.routers) > 0 && !s.GetContinued() {
+			f.notices++
+		}
+		f.routers = append(f.routers, s.GetRouter())
+	})
+}
+
 func (f *follower) router() (id string) {
 	f.with(func() {
 		if len(f.routers) > 0 {
@@ -179,12 +188,7 @@ func (b *backends) loop(name string, stub routerv1.RouterServiceClient, work fun
 					break
 				}
 				if s := r.GetSubscribed(); s != nil {
-					f.with(func() {
-						if len(f.routers) > 0 && !s.GetContinued() {
-							f.notices++
-						}
-						f.routers = append(f.routers, s.GetRouter())
-					})
+					f.confirm(s)
 				} else if m := r.GetMessage(); m != nil {
 					f.receive(m.GetTopic(), m.GetEvent())
 				}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -82,6 +83,29 @@ func TestErasureBesideARelease(t *testing.T) {
 		router.Replace(released)
 		router.Restart(t)
 		d.checkGone(erased...)
+		d.finish()
+	})
+}
+
+// Routers of 0.12.0 clear histories too. Erased keys and positions move between them and this release.
+func TestErasureBesideTheFirstReleaseThatHasIt(t *testing.T) {
+	t.Parallel()
+	all := releases(t)
+	i := slices.IndexFunc(all, func(folder string) bool { return minorOf(t, folder) == 12 })
+	if i < 0 {
+		t.Skip("0.12.0 is not among the releases")
+	}
+
+	inEachStore(t, func(t *testing.T, config string) {
+		d := startDesk(t, all[i], config)
+		router := d.processes[0]
+		for _, programs := range []string{current(t), all[i]} {
+			secrets := d.paste()
+			d.eraseAll(secrets)
+			router.Replace(programs)
+			d.whileErasing(func() { router.Restart(t) })
+			d.checkGone(secrets...)
+		}
 		d.finish()
 	})
 }

@@ -9,7 +9,7 @@
 //   - A message that a client sends until it has a reply is acknowledged in the end, and follows
 //     the earlier ones of this client, even if these had no reply yet.
 //   - No cursor names two messages.
-//   - After a history was cleared, no read finds a message that was acknowledged before.
+//   - After a history was cleared, no read in that site finds a message that any site had acknowledged before.
 //   - An idle fleet does almost no work.
 package checker
 
@@ -51,9 +51,9 @@ type Message struct {
 type message struct {
 	Message
 	number       int
-	published    int // step
-	acknowledged int // step, or 0
-	erased       int // step, or 0
+	published    int            // step
+	acknowledged int            // step, or 0
+	erased       map[string]int // the step for each site that has erased it
 	received     bool
 	positions    []channel.Position // one for each history that has it
 }

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	backend "github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/internal/wait"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/tests/cluster/internal/checker"
+)
+
+var erasedTopics = []string{"room:secret-1", "room:secret-2"}
+
+// TestErasureUnderRollingRestarts clears some topics all the time, while subscriptions and histories are handed over.
+// The subscribers lose no message of another topic, no later stream has an erased one, and each gap is reported.
+func TestErasureUnderRollingRestarts(t *testing.T) {
+	p := startPrograms(t)
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		random := rand.New(rand.NewPCG(seed, 43))
+		s := size{seed: seed, edges: 1, routers: 2 + random.IntN(2), history: 1000}
+		p.run(t, layout{s, pick(random, oneSite, withRedis)}, func(w *world) {
+			ctx, stop := context.WithCancel(w.ctx)
+			b := &backends{fleet: w.sites[0].fleet, ctx: ctx, acked: map[string][]int{}}
+			defer b.running.Wait()
+			defer b.publishing.Wait()
+			defer stop()
+
+			b.loop("stub", b.stub(b.seedName()), func() {})
+			b.followErased("prompt", &w.checker, 0)
+			b.followErased("late", &w.checker, time.Duration(random.IntN(3000))*time.Millisecond)
+			b.publish(60 * time.Millisecond)
+			stopErasing := b.eraseConstantly(&w.checker, seed)
+
+			for _, r := range slices.Clone(b.routers) {
+				time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond) // virtual time
+				b.replace(random, r)
+			}
+			stopErasing()
+			b.verify()
+		})
+	})
+}
+
+// eraseConstantly publishes to each of erasedTopics, and clears it at once or a little later.
+func (b *backends) eraseConstantly(c *checker.Checker, seed uint64) (stop func()) {
+	ctx, stop := context.WithCancel(b.ctx)
+	client := b.dial(b.seedName(), b.seedName())
+	for i, topic := range erasedTopics {
+		random := rand.New(rand.NewPCG(seed, uint64(44+i)))
+		b.publishing.Go(func() {
+			for wait.Sleep(ctx, time.Duration(random.IntN(100))*time.Millisecond) {
+				n := c.Publish(checker.Message{Topic: topic})
+				receipt, err := client.PublishMessage(b.ctx, backend.Message{Topic: topic, Event: strconv.Itoa(n)})
+				if err == nil {
+					c.Acknowledge(n, receipt.Cursor)
+				}
+
+				time.Sleep(pick(random, 0, 50*time.Millisecond)) // virtual time
+				succeeded := c.Erase(topic, "")
+				if _, err := client.ClearHistory(b.ctx, topic); err == nil {
+					succeeded()
+				}
+			}
+		})
+	}
+	return stop
+}
+
+// followErased is like [backends.loop], but pauses between its streams, and shows erasedTopics to the checker.
+func (b *backends) followErased(name string, c *checker.Checker, pause time.Duration) {
+	b.t.Helper()
+	stub, subscribers := b.stub(b.seedName()), map[string]*checker.Subscriber{}
+	for _, topic := range erasedTopics {
+		subscribers[topic] = c.Subscriber(name, topic)
+		subscribers[topic].Load("")
+	}
+
+	b.add(name, func(f *follower) {
+		handle := func(r *routerv1.SubscribeResponse, found func(int)) {
+			switch m := r.GetMessage(); {
+			case r.GetSubscribed() != nil:
+				f.confirm(r.GetSubscribed())
+			case r.GetErased() != nil:
+				subscribers[r.GetErased().GetTopic()].Load("")
+			case subscribers[m.GetTopic()] != nil:
+				var n int
+				fmt.Sscan(m.GetEvent(), &n)
+				found(n)
+				subscribers[m.GetTopic()].ReceiveByPrefix(n, m.GetCursor())
+			case m != nil:
+				f.receive(m.GetTopic(), m.GetEvent())
+			}
+		}
+
+		for token := ""; wait.Sleep(b.ctx, 100*time.Millisecond+pause); {
+			found := c.Read("")
+			stream, err := stub.Subscribe(b.ctx, requestFor(token, allTopics...))
+			for err == nil {
+				var r *routerv1.SubscribeResponse
+				r, err = stream.Recv()
+				if err == nil {
+					handle(r, found)
+					token = r.GetResumeToken()
+				}
+			}
+		}
+	})
+}
