@@ -28,16 +28,13 @@ var RetryAfter = class {
   constructor() {
     this.until = 0;
   }
-  /** @type {(refusal: { retry_after_ms?: unknown } | null | undefined) => void} */
   refused(refusal) {
     const time = retryTime(refusal);
     this.until = time > 0 ? now() + time : 0;
   }
-  /** @returns {void} */
   release() {
     this.until = 0;
   }
-  /** @type {(pause: number) => number} */
   extend(pause) {
     return Math.max(pause, this.until - now());
   }
@@ -47,10 +44,6 @@ var TokenPace = class {
     this.tries = 0;
     this.notBefore = 0;
   }
-  /**
-   * take reports whether a request may begin now, and counts it if so.
-   * @returns {boolean}
-   */
   take() {
     const time = now();
     if (time < this.notBefore) return false;
@@ -226,10 +219,6 @@ var maxConnections = 8;
 var maxConnectionsSize = 1024;
 var positionOf = ({ ref }) => typeof ref === "string" && ref[1] === ":" ? ref : void 0;
 var Cursor = class {
-  /**
-   * @param {import("./channel.js").ChannelState} owner
-   * @param {string | null} since
-   */
   constructor(owner, since) {
     this.owner = owner;
     this.position = since;
@@ -238,38 +227,26 @@ var Cursor = class {
     this.everyOffset = false;
     this.mayJump = false;
   }
-  /** @returns {object} */
   params() {
     return { _skein: { since: this.position, connections: this.connections } };
   }
-  /**
-   * joined returns the position that the join continues without a gap.
-   * @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null}
-   */
   joined({ cursor, recovered, connection }) {
     const continued = recovered ? this.position : null;
     [this.position, this.everyOffset] = [cursor ?? null, connection !== void 0];
     if (connection) this.remember(connection);
     return continued;
   }
-  /** @type {(connection: string) => void} */
   remember(connection) {
     this.connections = [.../* @__PURE__ */ new Set([connection, ...this.connections])].slice(0, maxConnections);
     while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
   }
-  /** @type {(also: { position: boolean }) => void} */
   forget({ position }) {
     this.connections = [];
     if (position) this.position = null;
   }
-  /** @returns {void} */
   expectJump() {
     this.mayJump = true;
   }
-  /**
-   * accepts reports whether the application gets a frame.
-   * @type {(frame: Frame) => boolean}
-   */
   accepts(frame) {
     const { event, payload } = frame;
     const position = positionOf(frame);
@@ -278,10 +255,6 @@ var Cursor = class {
     if ((position || binary) && !this.owner.isJoined) return false;
     return !position || this.advance(event, position);
   }
-  /**
-   * advance reports whether the message is the next one.
-   * @type {(event: string, position: string) => boolean}
-   */
   advance(event, position) {
     const steps = distance(this.position, position);
     if (steps <= 0) return false;
@@ -293,10 +266,6 @@ var Cursor = class {
     this.owner.abandon("messages missing");
     return false;
   }
-  /**
-   * earliest returns the position that is farthest behind.
-   * @type {(positions: (string | null)[]) => string | null}
-   */
   earliest(positions) {
     const ofOtherEpoch = positions.find((position) => Number.isNaN(distance(position, this.position)));
     if (ofOtherEpoch !== void 0) return ofOtherEpoch;
@@ -322,11 +291,6 @@ var maxKey = 128;
 var maxBinaryEvent = 255;
 var maxDepth = 512;
 var SendError = class extends Error {
-  /**
-   * @param {string | null} event null if the current user must not see it
-   * @param {string} reason
-   * @param {Reply} [reply]
-   */
   constructor(event, reason, reply) {
     super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
     this.name = "SendError";
@@ -339,7 +303,6 @@ function retryError(topic, { event, key, payload }, reason, cancel) {
   const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
   const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
   const name = (
-    /** @type {const} */
     "RetryError"
   );
   return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
@@ -410,37 +373,19 @@ var TimeLimit = class {
     this.shorten = () => {
     };
   }
-  /** @type {(usual?: number) => number} */
   limit(usual = usualTimeLimit) {
     return Math.max(usual, Math.min(usual * this.factor, this.longest));
   }
-  /**
-   * timedOut doubles the limit. It returns true once, when enough failures in a row are worth a report.
-   * @returns {boolean}
-   */
   timedOut() {
     this.factor = Math.min(2 * this.factor, this.longest);
     return this.failed();
   }
-  /**
-   * failed is like timedOut, for a failure that more time would not have prevented.
-   * @returns {boolean}
-   */
   failed() {
     return ++this.failures === worthReporting;
   }
-  /** @returns {void} */
   succeeded() {
     [this.factor, this.failures] = [1, 0];
   }
-  /**
-   * within rejects if a function of the application has no result within the limit.
-   * @template T
-   * @param {number} usual
-   * @param {string} name of the function in the error
-   * @param {T | Promise<T>} result
-   * @returns {Promise<T>}
-   */
   async within(usual, name, result) {
     const timers = [];
     const late = new Promise((_, reject) => {
@@ -470,10 +415,6 @@ var longestLoad = 32e4;
 var quickRepeats = 3;
 var calmTime = 2e4;
 var Loader = class {
-  /**
-   * @param {import("./reader.js").Reader} reader
-   * @param {"onLoad" | "onGap"} name
-   */
   constructor(reader, name) {
     this.reader = reader;
     this.name = name;
@@ -487,48 +428,35 @@ var Loader = class {
     this.timeLimit = new TimeLimit(longestLoad);
     this.timer = void 0;
   }
-  /** @returns {boolean} */
   get exists() {
     return Boolean(this.reader.app[this.name]);
   }
-  /** @returns {void} */
   start() {
     this.failures = 0;
     void this.attempt();
   }
-  /**
-   * request asks for a call that begins later than now, and disturbs none that runs.
-   * @returns {void}
-   */
   request() {
     if (this.call) this.again = true;
     else if (!this.unfinished) this.repeat();
   }
-  /**
-   * repeat plans a requested call. It backs off, because a listener can fail at every message.
-   * @returns {void}
-   */
   repeat() {
     this.repeats = now() - this.repeated < calmTime ? this.repeats + 1 : 0;
     this.repeated = now();
     this.failures = Math.max(this.repeats - quickRepeats, 0);
     this.pause();
   }
-  /** @returns {void} */
   cancel() {
     const { call } = this;
     clearTimeout(this.timer);
     [this.call, this.again] = [null, false];
     call?.abort();
   }
-  /** @type {(shortest?: number) => void} */
   pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
     if (this.reader.finished) return;
     this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
   }
-  /** @returns {Promise<void>} */
   async attempt() {
     const { reader } = this;
     this.cancel();
@@ -553,17 +481,12 @@ var Loader = class {
     }
     reader.proceed();
   }
-  /** @returns {void} */
   succeeded() {
     clearTimeout(this.timer);
     [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
     this.timeLimit.succeeded();
     if (this.again) this.repeat();
   }
-  /**
-   * overdue reports a slow call, and gives it up only if messages wait for it.
-   * @returns {void}
-   */
   overdue() {
     const { reader } = this;
     const limit = this.timeLimit.limit();
@@ -580,11 +503,6 @@ var Loader = class {
 // src/channel/reader.js
 var maxWaiting = 1e4;
 var Reader = class {
-  /**
-   * @param {string} topic
-   * @param {Pick<import("../../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
-   * @param {ReaderOptions} options
-   */
   constructor(topic, app, {
     report,
     listenersOf = () => [],
@@ -620,39 +538,22 @@ var Reader = class {
     this.hasFailedMessage = false;
     this.finished = false;
   }
-  /** @returns {boolean} */
   get incomplete() {
     return this.hasFailedMessage || this.loaders.some(({ unfinished }) => unfinished);
   }
-  /**
-   * Whether the messages have begun, and no load is due.
-   * @returns {boolean}
-   */
   get loaded() {
     return this.placed && !this.needsLoadAtJoin && !this.loaders.some(({ call, unfinished }) => call || unfinished);
   }
-  /** @returns {unknown} */
   get loadError() {
     return this.loaders.find(({ error }) => error !== null)?.error ?? null;
   }
-  /**
-   * The position up to which the application has everything, and which it may store.
-   * @returns {string | null}
-   */
   get cursor() {
     return this.incomplete ? this.complete : this.handled;
   }
-  /** @type {(position: string | null) => void} */
   continueAt(position) {
     this.received = this.handled = this.complete = position;
     this.started ||= position !== null;
   }
-  /**
-   * place begins the messages of a join.
-   * @param {string | null} continued the position that they follow without a gap, if there is one
-   * @param {string | null} position of the channel
-   * @returns {void}
-   */
   place(continued, position) {
     if (this.finished) return;
     const { needsLoadAtJoin } = this;
@@ -662,10 +563,6 @@ var Reader = class {
     if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
-  /**
-   * skipTo lets the application load all before a position.
-   * @type {(position: string | null, options?: { routine: boolean }) => void}
-   */
   skipTo(position, { routine } = { routine: false }) {
     const gap = this.started;
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
@@ -681,7 +578,6 @@ var Reader = class {
     for (const loader of loaders) loader.start();
     this.onProgress();
   }
-  /** @type {(message: Incoming) => void} */
   receive(message) {
     if (!this.placed) return;
     if (this.waiting.length >= maxWaiting) {
@@ -692,10 +588,6 @@ var Reader = class {
     this.waiting.push(message);
     this.proceed();
   }
-  /**
-   * proceed passes on the messages that need not wait.
-   * @returns {void}
-   */
   proceed() {
     const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
     while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
@@ -705,7 +597,6 @@ var Reader = class {
     }
     if (this.placed) this.onProgress();
   }
-  /** @type {(message: Incoming) => void} */
   handle(message) {
     const done = () => {
       this.current = null;
@@ -720,11 +611,6 @@ var Reader = class {
       this.proceed();
     });
   }
-  /**
-   * callListeners returns the promises of the listeners, which never reject. It never throws either, because all
-   * later messages would wait for this one.
-   * @type {(message: Incoming) => PromiseLike<unknown>[]}
-   */
   callListeners(message) {
     const { event, payload, position = this.handled } = message;
     const before = this.cursor;
@@ -744,25 +630,16 @@ var Reader = class {
       }
     });
   }
-  /**
-   * failed keeps the cursor before a message that was not handled, until a load has succeeded.
-   * @type {(before: string | null) => void}
-   */
   failed(before) {
     if (!this.incomplete) this.complete = before;
     if (this.onLoad.exists) this.onLoad.request();
     else this.hasFailedMessage = true;
     this.onProgress();
   }
-  /** @type {(loader: Loader) => void} */
   reload(loader) {
     this.complete = null;
     loader.start();
   }
-  /**
-   * refresh loads again, because the application asks for that.
-   * @returns {void}
-   */
   refresh() {
     if (this.finished || !this.onLoad.exists) return;
     if (!this.placed) return this.loadAtNextJoin();
@@ -770,45 +647,27 @@ var Reader = class {
     this.onLoad.start();
     this.onProgress();
   }
-  /** @returns {void} */
   loadAtNextJoin() {
     this.needsLoadAtJoin = true;
   }
-  /**
-   * forget drops all that belongs to the previous user, so that the next join is a gap.
-   * @returns {void}
-   */
   forget() {
     this.interrupt();
     this.continueAt(null);
     this.hasFailedMessage = false;
     if (this.current) this.current.position = void 0;
   }
-  /** @returns {void} */
   interrupt() {
     [this.placed, this.waiting] = [false, []];
     for (const loader of this.loaders) loader.cancel();
   }
-  /**
-   * finish prevents further loads after the end of the channel. A running load and the waiting messages still count.
-   * @returns {void}
-   */
   finish() {
     this.finished = true;
     for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
-  /**
-   * reopen prepares a finished reader for another channel, whose first join is a gap.
-   * @returns {void}
-   */
   reopen() {
     this.forget();
     this.finished = false;
   }
-  /**
-   * close ends all calls of the application.
-   * @returns {void}
-   */
   close() {
     this.finished = true;
     this.interrupt();
@@ -821,12 +680,6 @@ function gapError(topic) {
 
 // src/channel/screen.js
 var Screen = class {
-  /**
-   * @param {import("./topic.js").SharedTopic} topic
-   * @param {api.JoinOptions} options
-   * @param {(error: unknown) => void} report
-   * @param {Hook} [hook]
-   */
   constructor(topic, options, report, hook) {
     const { channel } = topic;
     this.topic = topic;
@@ -869,15 +722,10 @@ var Screen = class {
     if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
     this.unwatch = this.watchOutbox();
   }
-  /** @returns {(() => void) | undefined} */
   watchOutbox() {
     const { onRestore } = this.options;
     return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
   }
-  /**
-   * moveTo keeps the handle and its listeners, which the application may have passed on.
-   * @type {(topic: import("./topic.js").SharedTopic) => void}
-   */
   moveTo(topic) {
     this.unwatch?.();
     this.topic = topic;
@@ -885,37 +733,23 @@ var Screen = class {
     this.reader.reopen();
     this.unwatch = this.watchOutbox();
   }
-  /**
-   * rejoin follows a call of reload, with which the application says that its user may have access again.
-   * @returns {void}
-   */
   rejoin() {
     if (this.left) return;
     this.reopen();
     this.channel.askToReturn();
   }
-  /**
-   * rejoinUnlessRefused is like rejoin, but a refusal closes the screen again, so that its messages fail.
-   * @returns {void}
-   */
   rejoinUnlessRefused() {
     const { topic } = this;
     this.rejoin();
     if (this.topic !== topic && !this.channel.isJoined) this.closedTopic = topic;
   }
-  /** @type {(event: string) => MessageListener[]} */
   listenersOf(event) {
     const ofHook = this.hook?.listenersOf?.(event);
     return ofHook ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
   }
-  /** @returns {api.ChannelStatus} */
   get status() {
     return this.left ? "closed" : this.channel.wire.status;
   }
-  /**
-   * expectParams reports parameters that cannot take effect.
-   * @type {(ofChannel: () => Params) => void}
-   */
   expectParams(ofChannel) {
     guarded(this.report, () => {
       const used = ofChannel();
@@ -926,21 +760,14 @@ var Screen = class {
       throw new Error(`join "${this.reader.topic}": ${problem}; leave its other screens first`);
     });
   }
-  /** @returns {boolean} */
   get loadHasChanged() {
     return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
   }
-  /**
-   * progressed saves the cursor. The observers come later, because onLoad may have yet to follow an onGap that has
-   * returned.
-   * @returns {void}
-   */
   progressed() {
     this.channel.store?.saveCursor();
     this.onProgress?.();
     if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
   }
-  /** @returns {void} */
   notify() {
     this.onChannelEvent?.();
     const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
@@ -953,7 +780,6 @@ var Screen = class {
     }
     for (const observer of [...this.observers]) callListener(this.report, observer);
   }
-  /** @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing} */
   enqueue(event, payload, options = {}) {
     const { key = randomKey(), signal } = options;
     warnOfUnknown("send", options);
@@ -963,7 +789,6 @@ var Screen = class {
     else this.channel.outbox.add(message, signal);
     return message;
   }
-  /** @type {(event: string, payload?: unknown) => boolean} */
   push(event, payload) {
     const { channel } = this;
     const content = checkedMessage(event, "unused", payload ?? {});
@@ -973,7 +798,6 @@ var Screen = class {
     channel.write(event, content.payload);
     return true;
   }
-  /** @type {(options?: { discard?: boolean }) => void} */
   leave(options = {}) {
     const { discard = false } = options;
     warnOfUnknown("leave", options);
@@ -1022,7 +846,6 @@ function handleOf(screen) {
     on(event, listener) {
       checkFunctions(`on "${event}"`, { listener: listener ?? false });
       return subscribe(screen.listeners, { event, listener: (
-        /** @type {MessageListener} */
         listener
       ) });
     },
@@ -1049,17 +872,14 @@ var PresenceList = class {
     this.entries = [];
     this.early = [];
   }
-  /** @returns {void} */
   expectState() {
     this.early = [];
   }
-  /** @returns {void} */
   clear() {
     if (this.users.size > 0 || this.entries.count !== void 0) this.entries = [];
     this.users.clear();
     this.expectState();
   }
-  /** @type {(event: string, payload: unknown) => void} */
   receive(event, payload) {
     if (event === "presence_state") {
       this.users.clear();
@@ -1073,15 +893,10 @@ var PresenceList = class {
       this.counted(Object(payload).count);
     }
   }
-  /**
-   * counted replaces the list by its count, because it is too large and gets no more diffs.
-   * @type {(count: unknown) => void}
-   */
   counted(count) {
     this.clear();
     if (Number.isSafeInteger(count)) this.entries = Object.defineProperty([], "count", { value: count });
   }
-  /** @type {(diffs: unknown[]) => void} */
   apply(diffs) {
     for (const { joins, leaves } of diffs.map(Object)) {
       for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
@@ -1089,7 +904,6 @@ var PresenceList = class {
     }
     this.entries = [...this.users.values()];
   }
-  /** @type {(key: string, removed: PresenceEntry["metas"], added: PresenceEntry["metas"]) => void} */
   replace(key, removed, added) {
     const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
     const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
@@ -1106,11 +920,6 @@ function presenceEntries(users) {
 // src/channel/topic.js
 var showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
 var SharedTopic = class {
-  /**
-   * @param {import("../connection/wire.js").Wire} wire
-   * @param {string} name
-   * @param {() => void} onClosed
-   */
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
     this.screens = /** @type {Set<Screen>} */
@@ -1125,23 +934,16 @@ var SharedTopic = class {
     this.channel.onChange = () => this.changed();
     this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
   }
-  /**
-   * reporterOf chooses who receives the errors of a message, which can outlast its screen and its page.
-   * @type {(sender?: Screen) => (error: unknown) => void}
-   */
   reporterOf(sender) {
     const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
     return screen?.report ?? this.channel.connection.report;
   }
-  /** @type {(event: string) => boolean} */
   hears(event) {
     return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
   }
-  /** @returns {import("../../phoenix.js").Params} */
   params() {
     return Object.assign({}, ...this.sources.map((screen) => screen.params()));
   }
-  /** @type {(screen: Screen) => void} */
   add(screen) {
     if (screen.hook) {
       this.sources.push(screen);
@@ -1155,11 +957,6 @@ var SharedTopic = class {
     this.channel.readers.add(screen.reader);
     this.reconcileSoon();
   }
-  /**
-   * takeOver moves a screen here from a topic that the server has closed. The hooks that only show presence come
-   * along, because they cannot ask for that themselves. A new channel joins with the parameters of the closed one.
-   * @type {(screen: Screen) => void}
-   */
   takeOver(screen) {
     const closed = screen.topic;
     const isNew = this.fresh && this.screens.size === 0;
@@ -1172,10 +969,6 @@ var SharedTopic = class {
     if (isNew) this.sources = [...new Set(closed.sources)];
     this.channel.isReturning = !this.channel.isJoined;
   }
-  /**
-   * settleReturns acts on the result of a join for the screens that have come from a closed topic.
-   * @returns {void}
-   */
   settleReturns() {
     const { channel, screens } = this;
     if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
@@ -1191,10 +984,6 @@ var SharedTopic = class {
       if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
     }
   }
-  /**
-   * sendBack undoes takeOver for one screen, and fails the messages that it has sent meanwhile.
-   * @type {(screen: Screen, closed: SharedTopic) => void}
-   */
   sendBack(screen, closed) {
     const { outbox } = this.channel;
     if (screen.left) return;
@@ -1208,13 +997,11 @@ var SharedTopic = class {
     }
     screen.notify();
   }
-  /** @type {(screen: Screen) => void} */
   remove(screen) {
     this.screens.delete(screen);
     this.channel.readers.delete(screen.reader);
     this.reconcileSoon();
   }
-  /** @returns {void} */
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
@@ -1222,10 +1009,6 @@ var SharedTopic = class {
     if (this.screens.size === 0) this.reportRejection();
     for (const screen of [...this.screens]) screen.notify();
   }
-  /**
-   * reportRejection tells the application why the messages of a topic without a screen wait.
-   * @returns {void}
-   */
   reportRejection() {
     const { connection, error, failures, outbox, wire } = this.channel;
     if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
@@ -1233,16 +1016,10 @@ var SharedTopic = class {
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
-  /**
-   * The caller of join adds its listeners first. React also runs the effects of a commit without a
-   * pause, including the second mount of strict mode, so they cause a single join.
-   * @returns {void}
-   */
   reconcileSoon() {
     if (!this.planned) void Promise.resolve().then(() => this.reconcile());
     this.planned = true;
   }
-  /** @returns {void} */
   reconcile() {
     const { channel, cursor, screens } = this;
     this.planned = false;
@@ -1260,7 +1037,6 @@ var SharedTopic = class {
     }
     channel.outbox.announce();
   }
-  /** @returns {void} */
   join() {
     const { channel } = this;
     this.fresh = false;
@@ -1269,10 +1045,6 @@ var SharedTopic = class {
     channel.abandon("another screen");
     channel.join();
   }
-  /**
-   * close leaves the channel, and keeps the unsent messages in the store.
-   * @returns {void}
-   */
   close() {
     const { channel } = this;
     channel.store?.close();
@@ -1288,7 +1060,6 @@ function returnableFromEffect(promise) {
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
   for (
     const name of
-    /** @type {const} */
     ["then", "catch", "finally"]
   ) cleanup[name] = promise[name].bind(promise);
   cleanup.isSkeinReload = true;
@@ -1382,42 +1153,27 @@ var Admission = class {
     this.admitted = "";
     this.reported = null;
   }
-  /** @type {(credentials: string) => void} */
   admit(credentials) {
     this.reset();
     this.admitted = credentials;
     this.hasLostLogin = false;
   }
-  /** @type {(credentials: string) => boolean} */
   hasAdmitted(credentials) {
     return this.admitted === credentials;
   }
-  /**
-   * revoke forgets the admitted credentials.
-   * @type {(effect: { losesLogin: boolean }) => void}
-   */
   revoke({ losesLogin }) {
     this.admitted = "";
     this.hasLostLogin ||= losesLogin;
   }
-  /**
-   * refuse sets the refusal, and reports it unless the application has received that reason last.
-   * @type {(reason: string, report: (error: unknown) => void) => void}
-   */
   refuse(reason, report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
   }
-  /** @returns {void} */
   clearRefusal() {
     this.refusal = null;
   }
-  /**
-   * reset also lets the same reason be reported again.
-   * @returns {void}
-   */
   reset() {
     this.refusal = null;
     this.reported = null;
@@ -1429,10 +1185,6 @@ var longestRefillSpread = 3e4;
 var refillSpread = 1200;
 var versionCheckSpread = 5e3;
 var ListRefetchRules = class {
-  /**
-   * @param {import("./refetcher.js").Refetcher} refetcher
-   * @param {() => number} refresh returns Infinity for a list without one
-   */
   constructor(refetcher, refresh) {
     this.refresh = refresh;
     this.refetcher = refetcher;
@@ -1440,30 +1192,16 @@ var ListRefetchRules = class {
     this.mayBeLimited = false;
     this.versionCheckedAt = -Infinity;
   }
-  /**
-   * loaded takes the number of items in a result. After a load that is not in the background, the limit may be new.
-   * @type {(count: number, options: { background: boolean }) => void}
-   */
   loaded(count, { background }) {
     this.largest = background ? Math.max(this.largest, count) : count;
     this.mayBeLimited = count === this.largest;
   }
-  /**
-   * counted takes the number of items after a message. All pages of the topic lose an item at the same moment, so
-   * a small loss is spread over a longer time. The result says whether a load is needed.
-   * @type {(count: number) => boolean}
-   */
   counted(count) {
     const missing = this.largest - count;
     if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
     this.refetcher.plan(Math.min(refillSpread * this.largest / (10 * missing), longestRefillSpread));
     return true;
   }
-  /**
-   * overruled follows a message with a lower version. It is usually just late, but the version may really have gone
-   * down. A list with refresh finds out, at the cost of at most one more load in each period.
-   * @returns {boolean}
-   */
   overruled() {
     const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
@@ -1599,19 +1337,15 @@ var Reloads = class {
     this.waiting = [];
     this.covered = [];
   }
-  /** @returns {Promise<void>} */
   add() {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
-  /** @returns {void} */
   loadBegan() {
     this.covered = this.covered.concat(this.waiting.splice(0));
   }
-  /** @returns {void} */
   loadEnded() {
     for (const resolve of this.covered.splice(0)) resolve();
   }
-  /** @returns {void} */
   noLoadCanBegin() {
     for (const resolve of this.waiting.splice(0)) resolve();
   }
@@ -1633,10 +1367,6 @@ var Places = class {
     this.sections = [];
     this.drawn = 0;
   }
-  /**
-   * draw returns a place from 0 to 1, in one of the remaining sections.
-   * @returns {number}
-   */
   draw() {
     if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
     const position = Math.random() * this.sections.length;
@@ -1644,7 +1374,6 @@ var Places = class {
     const withinSection = position - this.drawn;
     return (this.sections[this.drawn] + withinSection) / fewestSamples;
   }
-  /** used removes the section of the latest place from this round. */
   used() {
     this.sections.splice(this.drawn, 1);
   }
@@ -1655,10 +1384,6 @@ var Crowd = class {
     this.queue = 0;
     this.samples = [];
   }
-  /**
-   * loaded takes a load, the duration of the fastest one, and the spread that pages have without a queue.
-   * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
-   */
   loaded(sample, fastest, usualSpread) {
     if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
     this.samples = [...this.samples, sample].slice(-mostSamples);
@@ -1672,11 +1397,6 @@ var Crowd = class {
     this.samples = [];
     this.spread = this.widest(usualSpread);
   }
-  /**
-   * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
-   * @private
-   * @type {(wait: number, place: number, usualSpread: number) => void}
-   */
   adjust(wait, place, usualSpread) {
     const drained = place * (this.spread - usualSpread);
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
@@ -1684,10 +1404,6 @@ var Crowd = class {
     else this.spread *= narrowing;
     if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
   }
-  /**
-   * @private
-   * @type {(usualSpread: number) => number}
-   */
   widest(usualSpread) {
     const timeToServeAll = usualSpread + this.queue;
     return Math.min(headroom * timeToServeAll, longestSpread);
@@ -1747,33 +1463,18 @@ var LoadSchedule = class {
     this.placeOfLoad = null;
     this.crowd = new Crowd();
   }
-  /** @returns {boolean} */
   get hasChanges() {
     return this.changedAt < Infinity;
   }
-  /**
-   * How busy the topic was at its latest change, from 0 for a single change to 1.
-   * @returns {number}
-   */
   get busyness() {
     return Math.max(this.recentChanges - 1, 0) / (busyChanges - 1);
   }
-  /** @returns {boolean} */
   get isBusy() {
     return this.busyness >= 0.5;
   }
-  /**
-   * When a busy topic counts as calm again, unless it has another change.
-   * @returns {number}
-   */
   get calmAt() {
     return this.isBusy ? this.latestChangeAt + changeSpread : -Infinity;
   }
-  /**
-   * dueAt returns the time of the next load.
-   * @param {number} refresh
-   * @returns {number}
-   */
   dueAt(refresh) {
     if (this.isRequested) return -Infinity;
     const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
@@ -1783,45 +1484,28 @@ var LoadSchedule = class {
     const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
     return Math.max(due, this.notBefore);
   }
-  /**
-   * outdatedAt returns the time from which the page needs a load that has yet to begin.
-   * @param {number} refresh
-   * @returns {number}
-   */
   outdatedAt(refresh) {
     return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
   }
-  /** @type {(time: number) => void} */
   changed(time) {
     if (this.isRequested) return;
     if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
     this.changedAt = Math.min(this.changedAt, time);
   }
-  /**
-   * plan asks for a load at a random moment within the spread, which is at least that of a change.
-   * It counts as a change, so plans that follow each other get the pauses of a busy topic.
-   * @type {(time: number, spread: number) => void}
-   */
   plan(time, spread) {
     this.count(time);
     this.plannedAt = Math.min(this.plannedAt, time + this.random * Math.max(spread, changeSpread));
   }
-  /** @type {(time: number) => void} */
   request(time) {
     this.isRequested = true;
     this.plannedAt = Math.min(this.plannedAt, time);
   }
-  /**
-   * reconnected shortens the pause after failures, because the network may have caused them.
-   * @type {(time: number) => void}
-   */
   reconnected(time) {
     if (this.failures === 0) return;
     this.failures = 1;
     this.endedAt = time;
   }
-  /** @type {(time: number) => void} */
   began(time) {
     const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
@@ -1832,10 +1516,6 @@ var LoadSchedule = class {
     this.isRequested = false;
     this.random = this.places.draw();
   }
-  /**
-   * The duration is null if the load says nothing about the app's speed.
-   * @type {(time: number, duration: number | null) => void}
-   */
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
@@ -1844,7 +1524,6 @@ var LoadSchedule = class {
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
-  /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
@@ -1853,19 +1532,10 @@ var LoadSchedule = class {
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
     this.ended(time, duration);
   }
-  /**
-   * The average pause between two loads on a fully busy topic.
-   * @private
-   * @returns {number}
-   */
   get rest() {
     const afterFailure = this.failures > 0 ? restPerLoad * this.latestDuration : 0;
     return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, afterFailure), longestRest);
   }
-  /**
-   * @private
-   * @type {(time: number, duration: number | null) => void}
-   */
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
@@ -1876,10 +1546,6 @@ var LoadSchedule = class {
     this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
     this.latestDuration = duration;
   }
-  /**
-   * @private
-   * @type {(time: number) => void}
-   */
   count(time) {
     const gap = time - this.latestChangeAt;
     const weight = gap < simultaneous ? simultaneousWeight : 1;
@@ -1888,46 +1554,22 @@ var LoadSchedule = class {
     this.recentChanges = Math.min(earlier + weight, busyChanges);
     this.latestChangeAt = time;
   }
-  /**
-   * When changes and plans would cause a load if there were no pause.
-   * @private
-   * @returns {number}
-   */
   get wantedAt() {
     return Math.min(this.turnAt, this.plannedAt);
   }
-  /**
-   * This page's moment among all those that have received a change.
-   * @private
-   * @returns {number}
-   */
   get turnAt() {
     const knowsOfQueue = this.crowd.spread > this.usualSpread;
     const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
     return this.changedAt + earliest + this.random * (latest - earliest);
   }
-  /**
-   * The spread grows during a burst, before any page has seen a slow load.
-   * @private
-   * @returns {number}
-   */
   get usualSpread() {
     return changeSpread * (1 + this.busyness);
   }
-  /**
-   * The end of the pause after the latest load.
-   * @private
-   * @returns {number}
-   */
   get restedAt() {
     if (this.endedAt === Infinity) return -Infinity;
     const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
-  /**
-   * @private
-   * @type {(refresh: number) => number}
-   */
   refreshAt(refresh) {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
@@ -1945,25 +1587,15 @@ function rejectionOf(connection, channels) {
   return rejected.error?.reason ? rejected.error : "rejected";
 }
 var StatusReporter = class {
-  /**
-   * @param {object} subject
-   * @param {() => boolean} subject.hasLoaded
-   * @param {() => unknown} subject.cause returns why the data may differ from the backend's, or null
-   * @param {() => unknown} subject.refusal returns the route's refusal, whose status is part of every error, or null
-   * @param {() => unknown} subject.data
-   * @param {(error: unknown) => void} subject.report
-   */
   constructor(subject) {
     this.subject = subject;
     this.latest = null;
     this.listeners = /* @__PURE__ */ new Set();
   }
-  /** @returns {api.ListStatus} */
   get status() {
     if (!this.subject.hasLoaded()) return "loading";
     return this.subject.cause() === null ? "current" : "stale";
   }
-  /** @returns {api.ListError | null} */
   get error() {
     const cause = this.subject.cause();
     if (cause === null) return null;
@@ -1976,23 +1608,14 @@ var StatusReporter = class {
     this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
-  /** @type {(listener: () => unknown) => () => void} */
   onChange(listener) {
     if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
     this.notifySoon();
     return subscribe(this.listeners, { listener, seen: [] });
   }
-  /**
-   * notifySoon reports a new status without a timer, because a page that the user leaves runs none.
-   * @returns {void}
-   */
   notifySoon() {
     void Promise.resolve().then(() => this.notify({ statusOnly: true }));
   }
-  /**
-   * notify calls the listeners that have yet to see something.
-   * @type {(options: { statusOnly: boolean }) => void}
-   */
   notify({ statusOnly }) {
     const { data, report } = this.subject;
     for (const entry of [...this.listeners]) {
@@ -2004,7 +1627,6 @@ var StatusReporter = class {
       callListener(report, entry.listener);
     }
   }
-  /** @returns {void} */
   close() {
     this.listeners.clear();
   }
@@ -2018,7 +1640,6 @@ var connectionWait = 3e3;
 var clockCheck = 5e3;
 var longestRefetch = 32e4;
 var Refetcher = class {
-  /** @param {RefetchTarget} target */
   constructor(target) {
     this.target = target;
     this.schedule = new LoadSchedule();
@@ -2032,61 +1653,31 @@ var Refetcher = class {
     this.timer = void 0;
     this.unwatch = null;
   }
-  /**
-   * The error of the latest load, or null.
-   * @returns {unknown}
-   */
   get error() {
     return this.failure;
   }
-  /**
-   * The reason "catching up" if the page has needed a load for too long, or null.
-   * @returns {string | null}
-   */
   get lag() {
     return this.loadsToCatchUp > 0 && !this.isCalm || now() >= this.staleAt() ? catchingUp : null;
   }
-  /**
-   * changed asks for a load that begins later than now, with the pauses that protect the app.
-   * The result says whether an update is needed. A further change can only postpone the load.
-   * @returns {boolean}
-   */
   changed() {
     const isFirst = !this.schedule.hasChanges;
     if (this.isCalm) this.loadsToCatchUp = 0;
     this.schedule.changed(now());
     return isFirst;
   }
-  /**
-   * plan asks for a load at a random moment within some milliseconds.
-   * @type {(spread: number) => void}
-   */
   plan(spread) {
     this.schedule.plan(now(), spread);
   }
-  /**
-   * request asks for a load without a pause. It follows one that is running.
-   * @returns {void}
-   */
   request() {
     this.schedule.request(now());
   }
-  /**
-   * reload is like request. Its promise resolves when that load has ended, or an update finds that it cannot begin.
-   * @returns {Promise<void>}
-   */
   reload() {
     this.request();
     return this.reloads.add();
   }
-  /** @returns {void} */
   reconnected() {
     this.schedule.reconnected(now());
   }
-  /**
-   * abort gives up a running load, whose result is not wanted any more. Another one takes its place.
-   * @returns {void}
-   */
   abort() {
     const { running } = this;
     if (!running) return;
@@ -2094,10 +1685,6 @@ var Refetcher = class {
     this.schedule.request(running.outdatedAt);
     running.controller?.abort();
   }
-  /**
-   * reset follows a load that the target has run itself, or the end of the data to which the failures belong.
-   * @returns {void}
-   */
   reset() {
     this.abort();
     this.schedule = new LoadSchedule();
@@ -2105,10 +1692,6 @@ var Refetcher = class {
     this.failure = null;
     this.loadsToCatchUp = 0;
   }
-  /**
-   * update begins a load that is due, and sets the timer. The target calls it after each of its own changes.
-   * @returns {void}
-   */
   update() {
     const permission = this.target.mayLoad();
     const time = now();
@@ -2129,19 +1712,10 @@ var Refetcher = class {
     clearTimeout(this.timer);
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
   }
-  /**
-   * Whether the page has shown all changes, and no burst of them is going on.
-   * @private
-   * @returns {boolean}
-   */
   get isCalm() {
     const { running, schedule } = this;
     return !schedule.hasChanges && !running && now() >= schedule.calmAt;
   }
-  /**
-   * @private
-   * @type {(permission: "now" | "soon", time: number) => number}
-   */
   startAt(permission, time) {
     if (pageIsHidden()) return Infinity;
     const due = this.schedule.dueAt(this.target.refresh());
@@ -2149,18 +1723,10 @@ var Refetcher = class {
     this.waitingSince ??= time;
     return this.waitingSince + connectionWait;
   }
-  /**
-   * @private
-   * @returns {number}
-   */
   staleAt() {
     const outdatedAt = this.schedule.outdatedAt(this.target.refresh());
     return Math.min(outdatedAt, this.running?.outdatedAt ?? Infinity) + toleratedLag;
   }
-  /**
-   * @private
-   * @type {(wanted: boolean) => void}
-   */
   watch(wanted) {
     const wake = () => {
       this.waitingSince = null;
@@ -2173,10 +1739,6 @@ var Refetcher = class {
     this.unwatch?.();
     this.unwatch = null;
   }
-  /**
-   * @private
-   * @returns {Promise<void>}
-   */
   async run() {
     const began = now();
     if (this.isCalm) this.loadsToCatchUp = 0;
@@ -2200,10 +1762,6 @@ var Refetcher = class {
     }
     this.target.onChange();
   }
-  /**
-   * @private
-   * @type {(running: RunningLoad) => void}
-   */
   succeeded(running) {
     const time = now();
     const duration = durationOf(running, time);
@@ -2217,10 +1775,6 @@ var Refetcher = class {
     else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
     if (this.isCalm) this.loadsToCatchUp = 0;
   }
-  /**
-   * @private
-   * @type {(running: RunningLoad, error: unknown) => void}
-   */
   failed(running, error) {
     const time = now();
     this.running = null;
@@ -2229,10 +1783,6 @@ var Refetcher = class {
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
   }
-  /**
-   * @private
-   * @type {(running: RunningLoad) => void}
-   */
   timeOut(running) {
     this.timeLimit.timedOut();
     this.failed(running, tooSlow(this.target.name(), running.limit));
@@ -2273,30 +1823,17 @@ var Rows = class {
     this.count = 0;
     this.puts = 0;
   }
-  /**
-   * Whether a load should decide which rows are still needed.
-   * @returns {boolean}
-   */
   get isFull() {
     return this.all.size > this.capacity;
   }
-  /**
-   * isAmbiguous reports whether only the backend knows if the row is older than a deletion.
-   * @type {(row: Row) => boolean}
-   */
   isAmbiguous(row) {
     const known = this.all.get(row.id);
     return Boolean(known?.undated && row.item && row.version !== void 0 && !isOutdated(row, known));
   }
-  /**
-   * isOverruled reports whether put ignores the row, because its item has a higher version.
-   * @type {(row: Row) => boolean}
-   */
   isOverruled(row) {
     const known = this.all.get(row.id);
     return Boolean(known?.item && isOutdated(row, known));
   }
-  /** @type {(row: Row) => void} */
   put(row) {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
@@ -2312,11 +1849,6 @@ var Rows = class {
     this.all.set(row.id, row);
     if (row.item) this.added.add(row);
   }
-  /**
-   * replace takes the rows of a load. It began after all earlier messages, so it also wins against
-   * higher versions, as after the restore of a backup. An item that it lacks counts as deleted.
-   * @type {(rows: Row[]) => void}
-   */
   replace(rows) {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
@@ -2326,11 +1858,6 @@ var Rows = class {
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
   }
-  /**
-   * takeChangesAfter removes and returns the rows that were put after a number of puts, or deleted after a time.
-   * A load may lack these changes, so replace must not see them.
-   * @type {(puts: number, time: number) => Row[]}
-   */
   takeChangesAfter(puts, time) {
     const changes = [...this.all.values()].filter(({ putNumber = 0, deletedAt = -Infinity }) => {
       return putNumber > puts || deletedAt > time;
@@ -2338,17 +1865,9 @@ var Rows = class {
     for (const { id } of changes) this.all.delete(id);
     return changes;
   }
-  /**
-   * restore puts those rows on top of the load. A deletion without a version still wins.
-   * @type {(changes: Row[]) => void}
-   */
   restore(changes) {
     for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: void 0 } : row);
   }
-  /**
-   * sort throws if compare does.
-   * @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void}
-   */
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
     this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
@@ -2377,11 +1896,6 @@ function checkListOptions(topic, options) {
   }
 }
 var LiveList = class {
-  /**
-   * @param {Connection} connection
-   * @param {api.ListOptions} options those of a hook follow its renders
-   * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
-   */
   constructor(connection, options, join) {
     this.connection = connection;
     this.options = options;
@@ -2451,25 +1965,15 @@ var LiveList = class {
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
   }
-  /**
-   * Whether the list may load. Otherwise the page can have missed another user's login, whose cookie a load would
-   * carry.
-   * @returns {boolean}
-   */
   get isLive() {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
-  /**
-   * Whether the list is live, or an attempt to connect or to join is under way. Each attempt has a time limit.
-   * @returns {boolean}
-   */
   get mayLoadSoon() {
     const { connector, heartbeats, identity, isOpen } = this.connection;
     if (this.channel.state === "closed" || identity.hasLostLogin) return false;
     if (!isOpen) return connector.state === "connecting";
     return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
   }
-  /** @type {(signal: AbortSignal) => Promise<void>} */
   async load(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
@@ -2484,10 +1988,6 @@ var LiveList = class {
     this.badMessage = this.refusal = null;
     this.notifyLater();
   }
-  /**
-   * refetch loads in the background.
-   * @type {(signal: AbortSignal) => Promise<() => void>}
-   */
   async refetch(signal) {
     const { puts } = this.rows;
     const began = now();
@@ -2506,15 +2006,10 @@ var LiveList = class {
       this.notifyLater();
     };
   }
-  /**
-   * keepItems puts equal items back, so that an unchanged list does not render.
-   * @type {(items: readonly any[]) => void}
-   */
   keepItems(items) {
     this.rows.sorted.forEach((row, i) => row.item = items[i]);
     this.items = items;
   }
-  /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
   async fetchRows(signal) {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
     try {
@@ -2527,7 +2022,6 @@ var LiveList = class {
       throw error;
     }
   }
-  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>} */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
     if (load !== void 0) checkLoadOptions("list.reload", { load }, "the items");
@@ -2538,12 +2032,10 @@ var LiveList = class {
     this.updateSoon();
     return ended.then(() => this.reporter.notify({ statusOnly: false }));
   }
-  /** @returns {void} */
   settleReloads() {
     if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
     if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
-  /** @type {(payload: unknown) => void} */
   receive(payload) {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
@@ -2557,10 +2049,6 @@ var LiveList = class {
     if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
     if (rows.changed) this.notifyLater();
   }
-  /**
-   * watchHold notices items that wait behind an async listener.
-   * @type {(waiting: import("../channel/reader.js").Incoming[]) => void}
-   */
   watchHold(waiting) {
     if (this.channel.loaded && waiting.some(({ event }) => event === this.options.event)) {
       this.holdTimer ??= setTimeout(() => {
@@ -2573,10 +2061,6 @@ var LiveList = class {
       this.reporter.notifySoon();
     }
   }
-  /**
-   * rowOfMessage throws for an invalid item. The channel then reports the error, and loads again.
-   * @type {(payload: unknown) => import("./rows.js").Row}
-   */
   rowOfMessage(payload) {
     try {
       return rowOf(payload, `"${this.options.event}" in "${this.channel.topic}"`);
@@ -2585,10 +2069,6 @@ var LiveList = class {
       throw error;
     }
   }
-  /**
-   * currentItems sorts only when somebody needs the items.
-   * @returns {readonly any[]}
-   */
   currentItems() {
     const { rows, options: { sort }, badSort, items } = this;
     const { changed } = rows;
@@ -2608,10 +2088,6 @@ var LiveList = class {
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
     return this.items;
   }
-  /**
-   * cause returns why the items may differ from the backend's. It is also null during an undisturbed first load.
-   * @returns {unknown}
-   */
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
@@ -2627,22 +2103,13 @@ var LiveList = class {
     this.currentItems();
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
-  /**
-   * optionsChanged shows the effect of a hook's new options at once.
-   * @returns {void}
-   */
   optionsChanged() {
     this.refetcher.update();
     this.reporter.notify({ statusOnly: false });
   }
-  /** @returns {void} */
   updateSoon() {
     void Promise.resolve().then(() => this.update());
   }
-  /**
-   * update brings the loads and the status in line with the channel and the connection.
-   * @returns {void}
-   */
   update() {
     const { channel, connection, channelState } = this;
     const { state } = channel;
@@ -2662,10 +2129,6 @@ var LiveList = class {
     this.settleReloads();
     this.reporter.notifySoon();
   }
-  /**
-   * followUser drops the items if another user has logged in.
-   * @returns {void}
-   */
   followUser() {
     if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
     this.loginOfData = null;
@@ -2674,7 +2137,6 @@ var LiveList = class {
     this.refetcher.reset();
     this.reporter.notifySoon();
   }
-  /** @returns {void} */
   notifyLater() {
     if (this.timer !== void 0) return;
     this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
@@ -2684,7 +2146,6 @@ var LiveList = class {
       this.notified = now();
     }, this.delay);
   }
-  /** @type {(options?: { discard?: boolean }) => void} */
   leave(options) {
     this.reporter.close();
     clearTimeout(this.holdTimer);
@@ -2732,7 +2193,6 @@ var isTemporary = (reason) => temporaryReasons.includes(String(reason));
 var numberOf = (ref) => String(ref).split(";")[0];
 var abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
 var Outbox = class {
-  /** @param {ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
     this.queue = /** @type {Set<Outgoing>} */
@@ -2747,22 +2207,13 @@ var Outbox = class {
     this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */
     /* @__PURE__ */ new Set();
   }
-  /**
-   * The oldest message, unless the channel has to wait anyway.
-   * @returns {Outgoing | undefined}
-   */
   get next() {
     const ready = this.owner.isJoined && this.pause === void 0 && !this.owner.store?.blocksSending;
     return ready ? this.queue.values().next().value : void 0;
   }
-  /** @type {(ref: string | null) => Outgoing | undefined} */
   find(ref) {
     return this.attempts.get(numberOf(ref));
   }
-  /**
-   * add queues a message, or rejects it.
-   * @type {(message: Outgoing, signal?: AbortSignal) => void}
-   */
   add(message, signal) {
     const { event, reply } = message;
     if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
@@ -2778,10 +2229,6 @@ var Outbox = class {
     this.owner.store?.add(message);
     this.flush();
   }
-  /**
-   * merge adds stored messages.
-   * @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void}
-   */
   merge(messages, timeOf) {
     this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
     for (const { size } of messages) this.size += size;
@@ -2789,13 +2236,6 @@ var Outbox = class {
       watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
     }
   }
-  /**
-   * watch passes the messages of an earlier page to onRestore, and with queued also those that wait now.
-   * @param {(message: RestoredMessage) => unknown} onRestore
-   * @param {(error: unknown) => void} report
-   * @param {{ queued: boolean }} options
-   * @returns {() => void} ends the calls
-   */
   watch(onRestore, report, { queued }) {
     const show = (message) => callListener(report, () => onRestore(message));
     const watcher = { due: new Set(queued ? this.queue : []), show };
@@ -2805,10 +2245,6 @@ var Outbox = class {
       this.watchers.delete(watcher);
     };
   }
-  /**
-   * announce shows the watchers those messages that are known to be the current user's.
-   * @returns {void}
-   */
   announce() {
     const { identity } = this.owner.connection;
     for (const { due, show } of this.watchers) {
@@ -2821,7 +2257,6 @@ var Outbox = class {
       }
     }
   }
-  /** @type {(message: Outgoing, options: { replied: boolean }) => void} */
   remove(message, { replied }) {
     message.unlisten?.();
     for (const { due } of this.watchers) due.delete(message);
@@ -2834,27 +2269,20 @@ var Outbox = class {
     this.owner.connection.sizes.passed(message);
     this.owner.store?.remove(message, replied);
   }
-  /** @type {(message: Outgoing, error: unknown) => void} */
   fail(message, error) {
     this.remove(message, { replied: false });
     message.reply.reject(error);
     this.flushSoon();
     if (this.queue.size === 0) this.owner.onChange();
   }
-  /** @type {(message: Outgoing, reason?: unknown) => void} */
   cancel(message, reason) {
     if (!this.queue.has(message)) return;
     this.owner.store?.tellCancelled(message);
     this.fail(message, reason ?? abortError(message.event));
   }
-  /** @type {(message: Outgoing, reason: string) => void} */
   giveUp(message, reason) {
     this.fail(message, new SendError(message.event, reason));
   }
-  /**
-   * endedElsewhere settles a message that another tab has sent or cancelled.
-   * @type {(message: Outgoing, ending: import("./persistence.js").Ending) => void}
-   */
   endedElsewhere(message, { sent, response }) {
     message.announced = true;
     this.remove(message, { replied: sent });
@@ -2863,10 +2291,6 @@ var Outbox = class {
     this.flushSoon();
     if (this.queue.size === 0) this.owner.onChange();
   }
-  /**
-   * identified fails the messages of another user, and continues with those of the current one.
-   * @returns {void}
-   */
   identified() {
     const { identity } = this.owner.connection;
     for (const message of this.queue) {
@@ -2876,36 +2300,26 @@ var Outbox = class {
     void Promise.resolve().then(() => this.announce());
     this.flushSoon();
   }
-  /** @type {(reason: string) => void} */
   clear(reason) {
     for (const message of [...this.queue]) this.giveUp(message, reason);
   }
-  /** @returns {void} */
   joined() {
     this.backlog = new Set(this.queue);
     this.flush();
   }
-  /**
-   * interrupt ends the round, because its join has ended. A pause continues: the backend is still busy.
-   * @param {string} [reason] is absent if the client has ended the join
-   * @returns {void}
-   */
   interrupt(reason) {
     const [oldest] = this.round;
     if (oldest && reason) this.countFailure(oldest, reason);
     this.round.clear();
     this.owner.connection.sizes.passed();
   }
-  /** @returns {void} */
   endPause() {
     clearTimeout(this.pause);
     [this.pause, this.postponed] = [void 0, null];
   }
-  /** @returns {void} */
   flushSoon() {
     void Promise.resolve().then(() => this.flush());
   }
-  /** @returns {void} */
   flush() {
     if (!this.next) return;
     const { round } = this;
@@ -2919,7 +2333,6 @@ var Outbox = class {
       this.transmit(message);
     }
   }
-  /** @type {(message: Outgoing) => void} */
   transmit(message) {
     const { connection, cursor } = this.owner;
     const { event, key, payload } = message;
@@ -2935,7 +2348,6 @@ var Outbox = class {
       this.fail(message, error);
     }
   }
-  /** @type {(reply: Reply, ref: string | null) => void} */
   replied(reply, ref) {
     const message = this.find(ref);
     if (!message) return;
@@ -2952,10 +2364,6 @@ var Outbox = class {
     else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
     this.flush();
   }
-  /**
-   * postpone ends the round, whose later pushes the edge refuses too.
-   * @type {(message: Outgoing, reply: Reply) => void}
-   */
   postpone(message, reply) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
@@ -2967,10 +2375,6 @@ var Outbox = class {
     const reason = String(reply.response?.reason);
     if (reason !== "earlier push failed") this.countFailure(message, reason);
   }
-  /**
-   * countFailure reports a message that keeps failing. The application may cancel or disconnect, so it is called later.
-   * @type {(message: Outgoing, reason: string) => void}
-   */
   countFailure(message, reason) {
     if (++message.failures !== worthReporting) return;
     const { owner } = this;
@@ -2984,11 +2388,9 @@ var changeEvent = "changed";
 var defaultRefresh = 6e4;
 var anyJSON = {
   expected: "JSON",
-  /** @type {(text: string, status: number) => unknown} */
   read: (text, status) => status === 204 ? null : jsonIn(text)
 };
 var loadPermissions = (
-  /** @type {const} */
   {
     "left": "never",
     "disconnected": "never",
@@ -3013,12 +2415,6 @@ function deniesAccess(rejection) {
   return !isTemporary(reason) && pause === void 0 && reason !== "token invalid" && reason !== "join crashed";
 }
 var LiveQuery = class {
-  /**
-   * @param {Connection} connection
-   * @param {string[]} topics
-   * @param {api.QueryOptions} options those of a hook follow its renders
-   * @param {(topic: string, options: api.JoinOptions) => Screen} join
-   */
   constructor(connection, topics, options, join) {
     this.connection = connection;
     this.options = options;
@@ -3062,18 +2458,12 @@ var LiveQuery = class {
     this.refetcher.request();
     this.updateSoon();
   }
-  /** @returns {unknown} */
   get data() {
     return this.result?.data;
   }
-  /** @returns {Login | null} */
   get loginOfData() {
     return this.result?.login ?? null;
   }
-  /**
-   * The state follows from the connection and the channels, so it cannot get out of step with them.
-   * @returns {keyof typeof loadPermissions}
-   */
   get state() {
     if (this.hasLeft) return "left";
     if (this.connection.connector.state === "closed") return "disconnected";
@@ -3082,17 +2472,12 @@ var LiveQuery = class {
     const isSettled = this.channels.every(({ state, loaded, error }) => state === "joined" ? loaded : error);
     return isSettled ? "settled" : "joining";
   }
-  /** @type {(argument?: api.QueryChanges) => Promise<void>} */
   reload(argument) {
     this.change(argument);
     if (this.hasLeft) return Promise.resolve();
     for (const { screen } of this.joins.values()) screen.rejoin();
     return this.refetcher.reload();
   }
-  /**
-   * change can follow each key that a user types, so it asks for no token, and skips no pause of a rejected join.
-   * @type {(argument?: api.QueryChanges) => void}
-   */
   change(argument) {
     const { load, topics } = changesOf("query.reload", argument);
     const names = topics === void 0 ? null : checkedTopics(topics);
@@ -3107,7 +2492,6 @@ var LiveQuery = class {
     this.refetcher.request();
     this.updateSoon();
   }
-  /** @returns {void} */
   leave() {
     this.hasLeft = true;
     this.reporter.close();
@@ -3116,10 +2500,6 @@ var LiveQuery = class {
     this.refetcher.abort();
     this.refetcher.update();
   }
-  /**
-   * updateSoon lets the events of one task, such as the two mounts of React's Strict Mode, cause a single load.
-   * @returns {void}
-   */
   updateSoon() {
     if (this.updateIsPlanned) return;
     this.updateIsPlanned = true;
@@ -3128,43 +2508,21 @@ var LiveQuery = class {
       this.update();
     });
   }
-  /**
-   * @private
-   * @returns {string}
-   */
   get name() {
     return `load of "${[...this.joins.keys()]}"`;
   }
-  /**
-   * @private
-   * @returns {api.SkeinChannel[]}
-   */
   get channels() {
     return Array.from(this.joins.values(), ({ channel }) => channel);
   }
-  /**
-   * Whether the server has admitted this client's user. A refused connection opens too, but gets no frame.
-   * @private
-   * @returns {boolean}
-   */
   get isConfirmed() {
     const { heartbeats, identity, isOpen } = this.connection;
     const isAdmitted = !identity.hasLostLogin && (identity.hasFirstFrame || this.joins.size === 0);
     return isOpen && !heartbeats.awaitsProof && isAdmitted;
   }
-  /**
-   * Whether the page has lost its user's cookie. The server says so, or else the latest token does.
-   * @private
-   * @returns {boolean}
-   */
   get hasOtherLogin() {
     const { identity } = this.connection;
     return identity.hasLostLogin || !this.isConfirmed && identity.hasTokenOfAnotherUser();
   }
-  /**
-   * @private
-   * @type {(topics: string[]) => void}
-   */
   setTopics(topics) {
     for (const [topic, { channel }] of this.joins) {
       if (topics.includes(topic)) continue;
@@ -3175,10 +2533,6 @@ var LiveQuery = class {
       if (!this.joins.has(topic)) this.addTopic(topic);
     }
   }
-  /**
-   * @private
-   * @type {(topic: string) => void}
-   */
   addTopic(topic) {
     const { params } = this.options;
     const onLoad = () => this.invalidate();
@@ -3192,12 +2546,6 @@ var LiveQuery = class {
     this.watchAccess(channel);
     this.joins.set(topic, { screen, channel });
   }
-  /**
-   * watchAccess loads when the user loses or regains a topic. The close or the disconnect of a removed member can
-   * overtake the message about the removal.
-   * @private
-   * @type {(channel: api.SkeinChannel) => void}
-   */
   watchAccess(channel) {
     let access = channel.state === "joined" ? "granted" : "unknown";
     channel.onChange(() => {
@@ -3210,37 +2558,19 @@ var LiveQuery = class {
       this.updateSoon();
     });
   }
-  /**
-   * @private
-   * @type {(screen: Screen) => boolean}
-   */
   isReplaying(screen) {
     return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   invalidate() {
     this.invalidations++;
     this.refetcher.changed();
     this.updateSoon();
   }
-  /**
-   * restart forgets the failures and the speed of another route or login. A refusal stays with the data that it hides.
-   * @private
-   * @returns {void}
-   */
   restart() {
     this.invalidations++;
     this.refetcher.reset();
     if (this.result === null) this.refusal = null;
   }
-  /**
-   * followUser acts at once, so that no code can read the previous user's data after a login.
-   * @private
-   * @returns {void}
-   */
   followUser() {
     const { identity } = this.connection;
     const { result } = this;
@@ -3252,10 +2582,6 @@ var LiveQuery = class {
     }
     this.updateSoon();
   }
-  /**
-   * @private
-   * @type {(signal: AbortSignal) => Promise<() => void>}
-   */
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
     this.owesLoad = !confirmed;
@@ -3272,21 +2598,12 @@ var LiveQuery = class {
       this.refusal = null;
     };
   }
-  /**
-   * dataToShow keeps the identity of the data if neither the route nor the page has changed it, and only then.
-   * @private
-   * @type {(data: unknown, text: string | null) => unknown}
-   */
   dataToShow(data, text) {
     const { result } = this;
     if (!result || text === null) return data;
     if (text === result.text && text === comparableText(result.data)) return result.data;
     return data === result.data ? JSON.parse(text) : data;
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   update() {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
@@ -3310,11 +2627,6 @@ var LiveQuery = class {
     refetcher.update();
     this.reporter.notify({ statusOnly: false });
   }
-  /**
-   * cause returns why the data may differ from the backend's. It is also null during an undisturbed first load.
-   * @private
-   * @returns {unknown}
-   */
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
@@ -3352,10 +2664,6 @@ function handleOfQuery(query) {
 
 // src/login/token-source.js
 var TokenSource = class {
-  /**
-   * @param {import("../../index.js").GetToken} getToken
-   * @param {SourceOptions} options
-   */
   constructor(getToken, options) {
     this.url = typeof getToken === "function" ? null : urlIn(getToken);
     if (typeof getToken !== "function" && !this.url?.includes("/")) {
@@ -3367,10 +2675,6 @@ var TokenSource = class {
     this.timeLimit = new TimeLimit(longestRequest);
     this.controller = null;
   }
-  /**
-   * request returns an empty string after an error.
-   * @returns {Promise<string>}
-   */
   async request() {
     const { caller, onLoggedOut, onRequest, report } = this.options;
     const controller = this.url ? new AbortController() : null;
@@ -3390,16 +2694,11 @@ var TokenSource = class {
       return "";
     }
   }
-  /**
-   * ask passes no signal to a function, because a login library would take it for options.
-   * @type {(signal?: AbortSignal) => string | Promise<string>}
-   */
   ask(signal) {
     const { getToken, options: { credentials } } = this;
     if (typeof getToken === "function") return getToken();
     return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
   }
-  /** @returns {void} */
   abort() {
     this.controller?.abort();
   }
@@ -3438,10 +2737,6 @@ function claimsOf(token) {
   }
 }
 var Token = class {
-  /**
-   * @param {import("./token-source.js").TokenSource} source
-   * @param {(text: string, about: { mayBeOfAnotherLogin: boolean }) => void} [onNew] can forget the token again
-   */
   constructor(source, onNew) {
     this.source = source;
     this.onNew = onNew;
@@ -3454,66 +2749,35 @@ var Token = class {
     this.isRequestOutdated = false;
     this.movedAt = null;
   }
-  /**
-   * Whether there is no token, or one that has expired.
-   * @returns {boolean}
-   */
   get expired() {
     return this.expires <= now();
   }
-  /**
-   * expire notes that the edge, whose clock counts, has called the token expired.
-   * @returns {void}
-   */
   expire() {
     this.expires = 0;
   }
-  /** @returns {void} */
   renewBeforeNextUse() {
     this.isRenewalDue = true;
   }
-  /** @returns {void} */
   keepForNextUse() {
     this.isRenewalDue = false;
   }
-  /**
-   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
-   * @returns {void}
-   */
   recheckLoginLater() {
     if (!this.source.url) return;
     this.loginNeedsCheck = true;
     this.renewBeforeNextUse();
   }
-  /**
-   * moved notes a planned move, during which the client would miss the disconnect of a logout.
-   * @returns {void}
-   */
   moved() {
     if (this.source.url) this.movedAt ??= now();
   }
-  /**
-   * moveParams asks the next edge whether the user has been disconnected since the move.
-   * @returns {Record<string, string>}
-   */
   moveParams() {
     return this.movedAt === null ? {} : { _skein_away: String(now() - this.movedAt) };
   }
-  /**
-   * arrived ends a move, and takes the advice in the edge's first frame.
-   * @type {(advice: { checkLogin: boolean }) => void}
-   */
   arrived({ checkLogin }) {
     this.movedAt = null;
     if (!checkLogin) return;
     this.isRequestOutdated = true;
     this.recheckLoginLater();
   }
-  /**
-   * prepare renews the token if needed, and reports whether a connection may begin. Without a valid token, the edge
-   * could admit it without a user.
-   * @returns {Promise<boolean>}
-   */
   async prepare() {
     if (!this.isRenewalDue && !this.expired) return true;
     const renewal = this.renew();
@@ -3521,19 +2785,11 @@ var Token = class {
     const renewed = this.expired ? renewal : waitBriefly();
     return await renewed || !this.expired;
   }
-  /**
-   * forget drops the token, and the result of a request that is under way.
-   * @returns {void}
-   */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
     this.movedAt = null;
     this.source.abort();
   }
-  /**
-   * renew reports whether it has got a new token. Concurrent calls share one request.
-   * @returns {Promise<boolean>}
-   */
   renew() {
     if (this.renewal) return this.renewal;
     const began = now();
@@ -3562,12 +2818,6 @@ function expiryOf(token) {
 // src/login/authenticator.js
 var sharedFor = 1e3;
 var Authenticator = class {
-  /**
-   * @param {import("./identity.js").Owner} owner
-   * @param {import("../../index.js").GetToken} getToken
-   * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
-   * @param {LoginLink} login
-   */
   constructor(owner, getToken, { caller, param, report }, login) {
     this.owner = owner;
     this.login = login;
@@ -3585,56 +2835,32 @@ var Authenticator = class {
     };
     owner.wire.useToken(() => this.token.text, param);
   }
-  /**
-   * The latest token, or an empty string.
-   * @returns {string}
-   */
   get currentToken() {
     return this.token.text;
   }
-  /**
-   * forget drops the token, and the result of a request that is under way.
-   * @returns {void}
-   */
   forget() {
     this.token.forget();
     this.endPause();
   }
-  /** @returns {void} */
   renewBeforeNextUse() {
     this.token.renewBeforeNextUse();
   }
-  /** @returns {void} */
   keepForNextUse() {
     this.token.keepForNextUse();
   }
-  /** @returns {void} */
   hurry() {
     this.endPause();
     this.source.timeLimit.shorten();
   }
-  /** @returns {void} */
   recheckLoginLater() {
     this.token.recheckLoginLater();
   }
-  /**
-   * confirmLogin requests the URL until it responds, while the connection continues.
-   * @returns {void}
-   */
   confirmLogin() {
     if (this.source.url) void this.obtain(false);
   }
-  /**
-   * prepare gets a token if one is needed, and reports whether a connection may begin.
-   * @returns {Promise<boolean>}
-   */
   prepare() {
     return this.token.prepare();
   }
-  /**
-   * dialed notes and returns the token with which a connection begins.
-   * @returns {string}
-   */
   dialed() {
     const { token } = this;
     this.inherited = token.text;
@@ -3642,44 +2868,27 @@ var Authenticator = class {
     token.renewBeforeNextUse();
     return token.text;
   }
-  /** @returns {void} */
   opened() {
     this.token.keepForNextUse();
     if (this.token.loginNeedsCheck) this.confirmLogin();
   }
-  /** @returns {void} */
   moved() {
     this.token.moved();
   }
-  /** @returns {Record<string, string>} */
   moveParams() {
     return this.token.moveParams();
   }
-  /**
-   * admitted ends a move, and checks the login if the edge advises that.
-   * @type {(advice: { checkLogin: boolean }) => void}
-   */
   admitted(advice) {
     this.token.arrived(advice);
     if (advice.checkLogin) this.confirmLogin();
   }
-  /** @returns {boolean} */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
   }
-  /**
-   * joinToken returns the token for a join, or an empty string if that of the connection will do. An
-   * edge can ignore an expired token of a connection, but it refuses that of a join.
-   * @returns {string}
-   */
   joinToken() {
     const { text } = this.token;
     return text === this.inherited && this.validAtDial ? "" : text;
   }
-  /**
-   * obtain gets a new token for a channel, and gives up only when the connection ends.
-   * @type {(expired: boolean) => Promise<boolean>}
-   */
   async obtain(expired) {
     const { token } = this;
     if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
@@ -3687,29 +2896,17 @@ var Authenticator = class {
     this.obtaining ??= this.retryUntilRenewed().finally(() => this.obtaining = null);
     return this.obtaining;
   }
-  /**
-   * refresh gets a new token and gives it to all channels, because the application asks for that.
-   * @returns {Promise<boolean>}
-   */
   async refresh() {
     if (!await this.renew()) return false;
     await this.owner.pushToken();
     return true;
   }
-  /**
-   * renew makes one request that begins later than now, and reports whether it has brought a token.
-   * @returns {Promise<boolean>}
-   */
   async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
     await this.token.renewal;
     if (wasLoggedIn && !this.login.isLoggedIn()) return false;
     return this.token.renew();
   }
-  /**
-   * @private
-   * @returns {Promise<boolean>}
-   */
   async retryUntilRenewed() {
     const { token, owner } = this;
     const old = token.text;
@@ -3722,10 +2919,6 @@ var Authenticator = class {
     }
     return false;
   }
-  /**
-   * @private
-   * @type {(milliseconds: number) => Promise<void>}
-   */
   pause(milliseconds) {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, milliseconds);
@@ -3744,7 +2937,6 @@ function hintsOf(credentials) {
 
 // src/login/fallback-check.js
 var FallbackUserCheck = class {
-  /** @param {string} expected */
   constructor(expected) {
     this.expected = expected;
     this.hasWarned = false;
@@ -3753,37 +2945,20 @@ var FallbackUserCheck = class {
     this.reference = null;
     this.wasRefused = false;
   }
-  /**
-   * confirm notes that an edge has found the expected user behind credentials.
-   * @type {(credentials: string) => void}
-   */
   confirm(credentials) {
     this.wasRefused = false;
     this.reference = null;
     this.allows(credentials);
   }
-  /**
-   * refused notes why an edge has refused a connection.
-   * @type {(reason: unknown) => void}
-   */
   refused(reason) {
     this.wasRefused ||= reason === anotherUser || reason === "login required";
   }
-  /**
-   * warn tells the application once that the edge checks nothing.
-   * @type {(report: (error: unknown) => void) => void}
-   */
   warn(report) {
     if (this.hasWarned) return;
     this.hasWarned = true;
     const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
-  /**
-   * allows judges credentials, and learns from them where tokens have the name. A connect handler may translate
-   * names, so a token need not have it at all.
-   * @type {(credentials: string) => boolean}
-   */
   allows(credentials) {
     const claims = claimsOf(credentials);
     if (!claims) return !this.wasRefused;
@@ -3813,47 +2988,33 @@ var Logins = class {
     this.first = this.current;
     this.getUser = null;
   }
-  /** @returns {boolean} */
   get isFirst() {
     return this.current === this.first;
   }
-  /** @type {(user: string) => void} */
   expect(user) {
     this.expected = user;
     this.learn({ appName: user, knownUser: user });
   }
-  /** @type {(getUser: () => unknown) => void} */
   useNames(getUser) {
     this.getUser = getUser;
   }
-  /** @type {(name: string | null) => void} */
   nameNext(name) {
     if (!this.isActive) this.connectName = name;
   }
-  /** @returns {void} */
   begin() {
     if (this.isOver) this.current = {};
     this.isActive = true;
     this.isOver = false;
   }
-  /** @returns {void} */
   end() {
     this.isOver ||= this.isActive && this.expected === null;
     this.isActive = false;
   }
-  /**
-   * newAppName returns the name that the application gives, or null if it is no news.
-   * @returns {Login | null}
-   */
   newAppName() {
     const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
     if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
     return { appName: name, lastAppName: name };
   }
-  /**
-   * learn adds facts to the current login. If they contradict it, another login begins, and the result is true.
-   * @type {(facts: Login) => boolean}
-   */
   learn(facts) {
     const { current } = this;
     const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
@@ -3862,19 +3023,10 @@ var Logins = class {
     Object.assign(this.current, facts);
     return subjectsDiffer || namesDiffer;
   }
-  /**
-   * replace begins the login of another user.
-   * @returns {void}
-   */
   replace() {
     Object.assign(this.current, { isReplaced: true });
     this.current = { lastAppName: this.current.lastAppName };
   }
-  /**
-   * compare says whether a login has the current user. Each return is one row of the second table in README.md,
-   * which gives its reason.
-   * @type {(login: Login) => Verdict}
-   */
   compare(login) {
     const { current } = this;
     if (login === current) return "same";
@@ -3891,11 +3043,6 @@ var Logins = class {
     if (login.knownUser && !current.isGreeted) return "undecided";
     return "other";
   }
-  /**
-   * mayShow reports whether the application may see an unsent message of a login. While no edge is reachable, stored
-   * messages without a label count as the user's, because a page that starts offline could otherwise never show them.
-   * @type {(login: Login) => boolean}
-   */
   mayShow(login) {
     if (this.isOver) return false;
     const { current } = this;
@@ -3919,7 +3066,6 @@ function checkedUser(caller, user) {
   throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
 }
 var Identity = class {
-  /** @param {Owner} owner */
   constructor(owner) {
     this.owner = owner;
     this.logins = new Logins();
@@ -3931,153 +3077,75 @@ var Identity = class {
     this.edgeNamesUsers = false;
   }
   // What other parts ask.
-  /** @returns {Login} */
   get current() {
     return this.logins.current;
   }
-  /** @returns {string | null} */
   get expectedUser() {
     return this.logins.expected;
   }
-  /**
-   * The reason for which the latest attempt to connect was refused, or null.
-   * @returns {string | null}
-   */
   get refusal() {
     return this.admission.refusal;
   }
-  /**
-   * Whether the page's cookie is known to be another user's or nobody's, so that no load may begin.
-   * @returns {boolean}
-   */
   get hasLostLogin() {
     return this.admission.hasLostLogin;
   }
-  /**
-   * Whether the latest connection has had a frame. A refused connection opens too, but gets none.
-   * @returns {boolean}
-   */
   get hasFirstFrame() {
     return this.firstFrameArrived;
   }
-  /**
-   * Whether no other login has preceded the current one in this page.
-   * @returns {boolean}
-   */
   get isFirstLogin() {
     return this.logins.isFirst;
   }
-  /**
-   * The login to which a new channel belongs. After a disconnect it is a blank one, because anybody may come next.
-   * @returns {Login}
-   */
   get loginOfNewChannel() {
     return this.logins.isOver ? {} : this.logins.current;
   }
-  /**
-   * What other parts may do with the tokens, or null without getToken.
-   * @returns {import("./authenticator.js").Tokens | null}
-   */
   get tokens() {
     return this.authenticator;
   }
-  /**
-   * author returns the login to which a new message belongs. If the application now names another user, it first ends
-   * the connection of the previous one.
-   * @returns {Login}
-   */
   author() {
     this.askApp();
     return this.logins.current;
   }
-  /**
-   * compare says whether a login has the current user. A message may be sent only with the verdict "same".
-   * @type {(login: Login) => Verdict}
-   */
   compare(login) {
     return this.logins.compare(login);
   }
-  /**
-   * mayShow reports whether the application may see an unsent message of a login.
-   * @type {(login: Login) => boolean}
-   */
   mayShow(login) {
     return this.logins.mayShow(login);
   }
-  /**
-   * isStillLoggedIn reports whether nothing suggests that the user of a login has left.
-   * @type {(login: Login) => boolean}
-   */
   isStillLoggedIn(login) {
     if (this.logins.isOver || this.hasLostLogin) return false;
     return this.logins.compare(login) === "same";
   }
-  /**
-   * mustForget reports whether what was received under a login belongs to another user. A blank login has nothing.
-   * @type {(login: Login) => boolean}
-   */
   mustForget(login) {
     return !isBlank(login) && this.logins.compare(login) === "other";
   }
-  /**
-   * isCertainlyOther reports whether the verdict "other" is more than a guess. Credentials without a name also differ
-   * between two logins of the same user.
-   * @type {(login: Login) => boolean}
-   */
   isCertainlyOther(login) {
     return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
   }
-  /**
-   * bestLoginFor returns the current login in place of an earlier one of the same user, once an edge has described it.
-   * @type {(login: Login) => Login}
-   */
   bestLoginFor(login) {
     const { current } = this.logins;
     return current.isGreeted && this.logins.compare(login) === "same" ? current : login;
   }
-  /**
-   * mayTake reports whether the client may send or remove stored data. With an expected user, it must be that user's.
-   * @type {(author: Author) => boolean}
-   */
   mayTake({ user, known }) {
     const { expected, connectName } = this.logins;
     if (expected === null) return true;
     if (known !== void 0) return known === expected;
     return user === expected || connectName !== null && user === connectName;
   }
-  /**
-   * mayJoin is false while a join could be that of another user. The first frame then decides.
-   * @returns {boolean}
-   */
   mayJoin() {
     const { owner, fallbackCheck } = this;
     if (this.firstFrameArrived || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
     if (owner.isOpen) owner.probe();
     return false;
   }
-  /**
-   * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
-   * user's. That is the only sign of another login while no edge is reachable.
-   * @returns {boolean}
-   */
   hasTokenOfAnotherUser() {
     return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
-  /**
-   * handshakeParams asks the edge to name and check the user. Browsers hide the response to a handshake, so the
-   * parameters also ask for a refusal in a close frame.
-   * @returns {Record<string, string>}
-   */
   handshakeParams() {
     const { expected } = this.logins;
     const user = expected !== null && { _skein_user: expected };
     return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
   }
   // What the application does.
-  /**
-   * expect ties the socket to one user for good. It throws if anybody else could have used the socket or its store.
-   * @type {(user: string, socket: { hasStore: boolean }) => void}
-   */
   expect(user, { hasStore }) {
     const { logins } = this;
     if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
@@ -4086,12 +3154,6 @@ var Identity = class {
     logins.expect(user);
     this.fallbackCheck = new FallbackUserCheck(user);
   }
-  /**
-   * useTokens lets the socket get its tokens from the application.
-   * @param {GetToken} getToken
-   * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
-   * @returns {import("./authenticator.js").Tokens}
-   */
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
@@ -4103,54 +3165,29 @@ var Identity = class {
     });
     return this.authenticator;
   }
-  /**
-   * useNames takes the function of identify, which is asked before each message and each connection.
-   * @type {(getUser: () => unknown) => void}
-   */
   useNames(getUser) {
     this.logins.useNames(getUser);
     this.askApp();
   }
-  /**
-   * needsDisconnectFor reports whether the argument of connect names another user than the running login has.
-   * A connection keeps its user, even a guest.
-   * @type {(name: string | null) => boolean}
-   */
   needsDisconnectFor(name) {
     const { current, expected, isActive } = this.logins;
     return isActive && expected === null && name !== null && name !== labelOf(current);
   }
-  /**
-   * nameNextLogin takes the argument of connect. It has no effect on a running login.
-   * @type {(name: string | null) => void}
-   */
   nameNextLogin(name) {
     this.logins.nameNext(name);
   }
-  /**
-   * begin begins a login, unless one is running.
-   * @returns {void}
-   */
   begin() {
     if (!this.logins.isActive) this.authenticator?.forget();
     this.logins.begin();
     guarded(this.owner.report, () => this.askApp());
     this.owner.identified();
   }
-  /**
-   * end ends the login and drops its token, because the next connect may be that of another user.
-   * @returns {void}
-   */
   end() {
     this.logins.end();
     this.admission.reset();
     this.authenticator?.forget();
   }
   // What happens to the connection.
-  /**
-   * prepare gets the credentials for an attempt to connect, and reports whether the attempt may begin.
-   * @returns {true | Promise<boolean>}
-   */
   prepare() {
     this.askApp();
     if (this.authenticator) return this.authenticator.prepare();
@@ -4158,30 +3195,16 @@ var Identity = class {
     this.learnFrom(this.credentials);
     return true;
   }
-  /**
-   * dialed notes the token of the handshake, and waits for a first frame again.
-   * @returns {void}
-   */
   dialed() {
     if (this.authenticator) this.credentials = this.authenticator.dialed();
     this.firstFrameArrived = false;
   }
-  /**
-   * tokenExpiredInHandshake reports whether the edge may have admitted the socket without its user.
-   * @returns {boolean}
-   */
   tokenExpiredInHandshake() {
     return this.authenticator?.expiredInHandshake() ?? false;
   }
-  /** @returns {void} */
   opened() {
     this.authenticator?.opened();
   }
-  /**
-   * receive learns the user from the first frame of a connection. It sees each frame before any channel does, and
-   * can end the connection.
-   * @type {(frame: { topic: string, event: string, payload: unknown }) => void}
-   */
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
     const namesUser2 = topic === "phoenix" && event === userEvent;
@@ -4205,106 +3228,51 @@ var Identity = class {
     this.logins.learn({ ...hintsOf(credentials), ...facts, isGreeted: true });
     owner.identified();
   }
-  /**
-   * channelUserNamed handles a join whose user is not that of the socket. On a guest's socket, a change of that user
-   * is the only sign of a new login.
-   * @type {(user: string, earlier: string | null) => void}
-   */
   channelUserNamed(user, earlier) {
     if ((earlier ?? user) === user || this.logins.current.knownUser) return this.reconnectIfTokenDiffers();
     this.logins.replace();
     this.reconnect();
     this.owner.identified();
   }
-  /**
-   * reconnectIfTokenDiffers lets a handshake show whose the latest token is, unless only its times have changed.
-   * @returns {void}
-   */
   reconnectIfTokenDiffers() {
     const token = this.authenticator?.currentToken;
     if (!this.edgeNamesUsers || !token) return;
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
   }
-  /**
-   * hurry shortens the pause and the time limit of a request for a token, because the network may be back.
-   * @returns {void}
-   */
   hurry() {
     this.authenticator?.hurry();
   }
-  /**
-   * pageLeft prepares for a logout on another page, while this one is in the cache of the back button.
-   * @returns {void}
-   */
   pageLeft() {
     if (isNamed(this.logins.current)) this.authenticator?.forget();
     this.authenticator?.recheckLoginLater();
   }
-  /**
-   * sessionEnded drops the token, because a backend may have ended the login.
-   * @returns {void}
-   */
   sessionEnded() {
     this.authenticator?.forget();
   }
-  /**
-   * policyViolated asks for a new token before the next connection, because the old one may be the cause.
-   * @returns {void}
-   */
   policyViolated() {
     this.authenticator?.renewBeforeNextUse();
   }
-  /**
-   * edgeIsBusy keeps the token. A new one would not help, and costs the busy backend a request.
-   * @returns {void}
-   */
   edgeIsBusy() {
     this.authenticator?.keepForNextUse();
   }
-  /**
-   * connectionLost plans a check of the login, because the client now misses the disconnect of a logout.
-   * @returns {void}
-   */
   connectionLost() {
     this.authenticator?.recheckLoginLater();
   }
-  /**
-   * connectionMoved keeps the token. The next edge says whether the client has missed a disconnect.
-   * @returns {void}
-   */
   connectionMoved() {
     this.authenticator?.moved();
   }
-  /**
-   * attemptEnded forgets why an earlier attempt was refused. If this one was refused too, a call of refused follows.
-   * @returns {void}
-   */
   attemptEnded() {
     this.admission.clearRefusal();
   }
-  /**
-   * refused handles the edge's refusal of a connection.
-   * @type {(reason: string) => void}
-   */
   refused(reason) {
     this.fallbackCheck?.refused(reason);
     this.handleRefusal(reason);
   }
-  /**
-   * noteOffline marks the login as offline, unless the latest attempt was refused. It reports whether that is news,
-   * after which mayShow can allow further messages.
-   * @returns {boolean}
-   */
   noteOffline() {
     if (this.admission.refusal !== null || this.logins.current.wasOffline) return false;
     this.logins.learn({ wasOffline: true });
     return true;
   }
-  /**
-   * askApp asks the application for its user, and ends the connection if that is another one.
-   * @private
-   * @returns {void}
-   */
   askApp() {
     const { logins } = this;
     const facts = logins.newAppName();
@@ -4315,11 +3283,6 @@ var Identity = class {
     }
     this.owner.identified();
   }
-  /**
-   * learnFrom checks a new token, or the parameters of an attempt, for a change of the user.
-   * @private
-   * @type {(credentials: string) => void}
-   */
   learnFrom(credentials) {
     const { logins, fallbackCheck, owner } = this;
     const before = logins.current;
@@ -4334,29 +3297,14 @@ var Identity = class {
     if (logins.learn(hintsOf(credentials))) this.reconnect();
     owner.identified();
   }
-  /**
-   * A connection keeps its user, so the next user needs another one.
-   * @private
-   * @returns {void}
-   */
   reconnect() {
     this.owner.drop({ reason: "user changed" });
   }
-  /**
-   * refuseAnotherUser ends a connection that an edge without the check of the expected user has admitted.
-   * @private
-   * @returns {void}
-   */
   refuseAnotherUser() {
     this.reconnect();
     this.admission.revoke({ losesLogin: false });
     this.handleRefusal(anotherUser);
   }
-  /**
-   * handleRefusal asks for a new token, and tells the application unless that token may be all that is needed.
-   * @private
-   * @type {(reason: string) => void}
-   */
   handleRefusal(reason) {
     const { admission, authenticator } = this;
     const mayBeOutdated = authenticator && admission.hasAdmitted(this.credentials);
@@ -4365,11 +3313,6 @@ var Identity = class {
     else authenticator?.renewBeforeNextUse();
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }
-  /**
-   * loggedOutByBackend ends the connection, because the URL in getToken has refused to give a token.
-   * @private
-   * @type {(report: (error: unknown) => void) => void}
-   */
   loggedOutByBackend(report) {
     const { admission, owner } = this;
     if (owner.connector.state === "closed") return;
@@ -4438,11 +3381,6 @@ function parseStored(key, text) {
   }
 }
 var Item = class {
-  /**
-   * @param {Store} store
-   * @param {string} key
-   * @param {(error: unknown) => void} report
-   */
   constructor(store, key, report) {
     this.store = store;
     this.key = key;
@@ -4450,18 +3388,9 @@ var Item = class {
     this.next = /** @type {(() => unknown) | null} */
     null;
   }
-  /**
-   * Whether a task for this key has yet to end.
-   * @returns {boolean}
-   */
   get isBusy() {
     return latestTasks.get(this.store)?.has(this.key) ?? false;
   }
-  /**
-   * read returns null if the item is missing or damaged. An error of the store rejects, so that no write replaces an
-   * unread value.
-   * @returns {Promise<unknown>}
-   */
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
@@ -4475,10 +3404,6 @@ var Item = class {
       return null;
     }
   }
-  /**
-   * A value of null removes the item.
-   * @type {(value: unknown) => Promise<void>}
-   */
   async write(value) {
     const { key, report, store } = this;
     const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
@@ -4487,22 +3412,12 @@ var Item = class {
     watchWrite(report, written);
     await written;
   }
-  /**
-   * load reads the value after the writes that have begun, such as those of a channel that was just left. It returns
-   * undefined after an error.
-   * @returns {Promise<unknown>}
-   */
   load() {
     return this.inTurn(() => this.read());
   }
-  /** @type {(value: unknown) => void} */
   save(value) {
     this.plan(() => this.write(value));
   }
-  /**
-   * plan runs a task in turn, unless a later one replaces it while it waits.
-   * @type {(task: () => unknown) => void}
-   */
   plan(task) {
     if (!this.next) {
       void this.inTurn(async () => {
@@ -4513,17 +3428,9 @@ var Item = class {
     }
     this.next = task;
   }
-  /**
-   * inTurn is like run, but never begins at once, and reports errors.
-   * @type {<T>(task: () => Promise<T>) => Promise<T | void>}
-   */
   inTurn(task) {
     return this.run(() => Promise.resolve().then(task)).catch(this.report);
   }
-  /**
-   * run runs a task after the earlier ones of all channels for this key.
-   * @type {<T>(task: () => Promise<T>) => Promise<T>}
-   */
   run(task) {
     const { store, key } = this;
     const tasks = latestTasks.get(store) ?? /* @__PURE__ */ new Map();
@@ -4556,11 +3463,6 @@ function keyScanOf(connection, store, report) {
   return scan;
 }
 var KeyScan = class {
-  /**
-   * @param {Connection} connection
-   * @param {Store} store
-   * @param {(error: unknown) => void} report
-   */
   constructor(connection, store, report) {
     this.connection = connection;
     this.store = store;
@@ -4578,10 +3480,6 @@ var KeyScan = class {
     this.sample = "";
     this.listsKeys = void 0;
   }
-  /**
-   * follow lets a read end before the next scan begins.
-   * @type {(read: Promise<unknown>) => void}
-   */
   follow(read) {
     const began = now();
     this.joins++;
@@ -4591,20 +3489,11 @@ var KeyScan = class {
       this.readTime += now() - began;
     });
   }
-  /**
-   * expect notes a key that the next scan must find. A wrapper can change the keys, and still list those of the store
-   * below it.
-   * @type {(key: string) => void}
-   */
   expect(key) {
     this.sample = key;
     if (this.listsKeys === void 0) void this.update();
     this.hurry?.();
   }
-  /**
-   * update scans if a scan is due, and resolves when keys is up to date.
-   * @returns {Promise<void>}
-   */
   async update() {
     const { connection, slow } = this;
     const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
@@ -4624,10 +3513,6 @@ var KeyScan = class {
     }
     await this.ended;
   }
-  /**
-   * waitForJoinsToStop waits until joins have stopped arriving, and is false if the client has closed.
-   * @returns {Promise<boolean>}
-   */
   async waitForJoinsToStop() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
@@ -4641,7 +3526,6 @@ var KeyScan = class {
     }
     return true;
   }
-  /** @returns {Promise<void>} */
   async list() {
     while (this.reads.size > 0) await Promise.all(this.reads);
     const { report, sample, store } = this;
@@ -4651,7 +3535,6 @@ var KeyScan = class {
     this.keys = Array.from(all ?? [], String).filter((key) => key.includes(":m:"));
     if (this.keys.includes(sample)) this.listsKeys = true;
   }
-  /** @type {(isWanted: (key: string) => boolean) => string[]} */
   take(isWanted) {
     const taken = this.keys.filter(isWanted);
     this.keys = this.keys.filter((key) => !isWanted(key));
@@ -4668,13 +3551,6 @@ async function oldTopics(item) {
   return new Map(entries.map(([topic, params]) => [String(topic), Object(params)]));
 }
 var OldPages = class {
-  /**
-   * @param {import("../../index.js").Store} store
-   * @param {string} prefix
-   * @param {string} topic
-   * @param {(error: unknown) => void} report
-   * @param {import("../login/identity.js").Identity} identity
-   */
   constructor(store, prefix, topic, report, identity) {
     this.topic = topic;
     this.identity = identity;
@@ -4686,29 +3562,22 @@ var OldPages = class {
     /* @__PURE__ */ new Set();
     this.exists = false;
   }
-  /** @type {(page: string) => Promise<StoredMessage[]>} */
   async readPage(page) {
     const list = await this.item(page).read();
     return Array.isArray(list) ? list.filter(Boolean) : [];
   }
-  /** @returns {Promise<[string, StoredMessage[]][]>} */
   async readPages() {
     const { first, end } = Object(await this.item("pages").read());
     const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
     const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
     return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
   }
-  /**
-   * load returns the messages in their order, which is before that of all newer ones.
-   * @returns {Promise<Slot[]>}
-   */
   async load() {
     const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
     this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
     this.exists = topics.has(this.topic) || pages.length > 1 || pages[0][1].length > 0;
     return pages.flatMap(([page, list]) => this.slotsOf(page, list));
   }
-  /** @type {(page: string, list: StoredMessage[]) => Slot[]} */
   slotsOf(page, list) {
     let left = list.length;
     return list.map((stored) => ({
@@ -4720,14 +3589,9 @@ var OldPages = class {
       }
     }));
   }
-  /** @returns {void} */
   save() {
     if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
   }
-  /**
-   * After an error, the next save repeats the work.
-   * @returns {Promise<void>}
-   */
   async applyEdits() {
     for (const page of new Set([...this.edits].map(({ page: page2 }) => page2))) {
       const list = await this.readPage(page);
@@ -4742,10 +3606,6 @@ var OldPages = class {
       for (const edit of edits) this.edits.delete(edit);
     }
   }
-  /**
-   * tidy removes the remaining keys if no message is left.
-   * @returns {void}
-   */
   tidy() {
     const { head, topics } = this;
     if (!this.exists) return;
@@ -4785,12 +3645,6 @@ var keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
 var topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
 var keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
 var KeyIndex = class {
-  /**
-   * @param {Store} store
-   * @param {string} prefix
-   * @param {(error: unknown) => void} report
-   * @param {import("./key-scan.js").KeyScan} [keyScan]
-   */
   constructor(store, prefix, report, keyScan) {
     this.keyScan = keyScan;
     this.store = store;
@@ -4809,10 +3663,6 @@ var KeyIndex = class {
     this.checksLeft = 0;
     this.timer = void 0;
   }
-  /**
-   * read returns the indexed keys with a given beginning. Some of them have no value.
-   * @type {(start: string, after?: unknown) => Promise<string[]>}
-   */
   async read(start, after) {
     const [latest] = await Promise.all([this.runsIn(this.latest), after]);
     const indexed = await this.runsIn(this.index);
@@ -4822,15 +3672,10 @@ var KeyIndex = class {
     this.indexed ||= runs.length > 0;
     return runs.flatMap(keysOfRun);
   }
-  /** @type {(item: Item) => Promise<Runs>} */
   async runsIn(item) {
     const runs = await item.read();
     return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
   }
-  /**
-   * add writes a key, and ends when other pages find it. Short-lived messages need not reach the index.
-   * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
-   */
   async add(run, number, write) {
     const { keyScan, store, unindexed } = this;
     const [key, length] = [keyOf(run, number), number - number % step + step];
@@ -4856,20 +3701,12 @@ var KeyIndex = class {
       if (isNew && unindexed.get(run) === length) unindexed.delete(run);
     }
   }
-  /**
-   * The time is random, because tabs that write at the same moment erase each other's entries.
-   * @returns {void}
-   */
   planCheck() {
     this.timer ??= setTimeout(() => {
       this.timer = void 0;
       this.check(--this.checksLeft === 0);
     }, checkInterval * (0.5 + Math.random()));
   }
-  /**
-   * check gives the index the recent messages that it lacks.
-   * @type {(isLast: boolean) => void}
-   */
   check(isLast) {
     if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
     if (!isLast) return this.planCheck();
@@ -4877,16 +3714,11 @@ var KeyIndex = class {
     clearTimeout(this.timer);
     this.timer = void 0;
   }
-  /**
-   * writeLatest keeps the runs of other topics that the index lacks.
-   * @type {(run: string, length: number) => Promise<void>}
-   */
   writeLatest(run, length) {
     const runs = [...this.unindexed.set(run, length)];
     this.indexed = true;
     return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
   }
-  /** @type {(runs: Runs) => Promise<void>} */
   record(runs) {
     this.added.push(...runs);
     this.indexed = true;
@@ -4895,10 +3727,6 @@ var KeyIndex = class {
       for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
     });
   }
-  /**
-   * tidy removes the empty runs with this beginning. A later message adds its run again.
-   * @type {(start: string) => void}
-   */
   tidy(start) {
     const { latest, store } = this;
     const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
@@ -4922,7 +3750,6 @@ var KeyIndex = class {
       if (this.indexed) await removeEmpty();
     });
   }
-  /** @type {(edit: (lengths: Map<string, number>) => Promise<void>) => Promise<void>} */
   change(edit) {
     const { index } = this;
     return index.run(() => withLock(index, async () => {
@@ -4940,14 +3767,6 @@ var KeyIndex = class {
 
 // src/store/stored-messages.js
 var StoredMessages = class {
-  /**
-   * @param {import("../../index.js").Store} store
-   * @param {string} prefix
-   * @param {string} topic
-   * @param {(error: unknown) => void} report
-   * @param {string | null} user of all messages, if the prefix names one
-   * @param {import("./key-scan.js").KeyScan} [keyScan]
-   */
   constructor(store, prefix, topic, report, user, keyScan) {
     this.store = store;
     this.user = user;
@@ -4962,25 +3781,13 @@ var StoredMessages = class {
     this.reads = 0;
     this.failed = /* @__PURE__ */ new Map();
   }
-  /**
-   * Whether the next message begins another run.
-   * @returns {boolean}
-   */
   get isFull() {
     return this.length === runLength;
   }
-  /**
-   * isOfOthers reports whether another writer has a message of the topic under this key.
-   * @type {(key: string) => boolean}
-   */
   isOfOthers(key) {
     const { keyIndex, start, topic, writer } = this;
     return key.startsWith(start) && !key.startsWith(writer) && topicOf(keyIndex.start, key) === topic;
   }
-  /**
-   * load returns the messages of other writers, each writer's in order.
-   * @type {(listed?: string[]) => Promise<Slot[]>}
-   */
   async load(listed = []) {
     const { keyIndex, start, store } = this;
     const indexed = await keyIndex.read(start, writesOf(store, start));
@@ -4992,10 +3799,6 @@ var StoredMessages = class {
     this.found = slots.map(({ id }) => id);
     return slots;
   }
-  /**
-   * readTogether returns nothing unless multiGet works.
-   * @type {(keys: string[]) => Promise<Map<string, Text> | undefined>}
-   */
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
     if (typeof multiGet !== "function" || keys.length < 2) return void 0;
@@ -5008,17 +3811,12 @@ var StoredMessages = class {
     }
     return void 0;
   }
-  /** @type {(key: string) => Promise<Text>} */
   async read(key) {
     const text = await this.store.getItem(key);
     this.reads++;
     if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
     return text;
   }
-  /**
-   * Only getItem can show that a message is damaged.
-   * @type {(key: string, text: Text) => Slot | undefined}
-   */
   bulkSlot(key, text) {
     const decode = (text2) => guarded(() => {
     }, () => decodeMessage(key, text2 ?? "", this.user));
@@ -5031,10 +3829,6 @@ var StoredMessages = class {
     };
     return { id: key, stored, change: (next) => this.change(key, next, verify) };
   }
-  /**
-   * readSlot reads one message, and removes it if it is damaged.
-   * @type {(key: string) => Promise<Slot | null>}
-   */
   async readSlot(key) {
     const text = await this.read(key);
     if (text === null || text === void 0) return null;
@@ -5042,18 +3836,11 @@ var StoredMessages = class {
     if (!stored) this.change(key, null);
     return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
   }
-  /**
-   * add begins the write of a message before it returns, because the page may be about to end.
-   * @param {StoredMessage} stored
-   * @param {Promise<unknown>} ready the result also covers the changes of the slot until then
-   * @returns {{ slot: Slot, written: Promise<void> }}
-   */
   add(stored, ready) {
     if (this.isFull) this.tidy();
     const [run, number] = [this.writer + this.run.toString(36), this.length++];
     const item = new Item(this.store, keyOf(run, number), this.report);
     let latest = (
-      /** @type {StoredMessage | null} */
       stored
     );
     const written = this.attempt(item, async () => {
@@ -5073,10 +3860,6 @@ var StoredMessages = class {
     };
     return { slot: { id: item.key, stored, change }, written };
   }
-  /**
-   * change replaces a message, or removes it with null, unless verify rejects.
-   * @type {(key: string, stored: StoredMessage | null, verify?: () => Promise<void>) => void}
-   */
   change(key, stored, verify) {
     const item = new Item(this.store, key, this.report);
     void this.attempt(item, async () => {
@@ -5085,7 +3868,6 @@ var StoredMessages = class {
       if (!isGone) await item.write(stored && encodeMessage(stored));
     });
   }
-  /** @type {(item: Item, write: () => Promise<void>) => Promise<void>} */
   attempt(item, write) {
     const result = item.run(write);
     result.then(() => this.retry(item.key), (error) => {
@@ -5094,10 +3876,6 @@ var StoredMessages = class {
     });
     return result;
   }
-  /**
-   * retry gives each failed write one more attempt, after another write has succeeded.
-   * @type {(written: string) => void}
-   */
   retry(written) {
     this.failed.delete(written);
     const [oldest] = this.failed;
@@ -5106,10 +3884,6 @@ var StoredMessages = class {
     this.failed.delete(key);
     new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
   }
-  /**
-   * tidy ends the current run, and lets the index forget the runs without messages.
-   * @returns {void}
-   */
   tidy() {
     if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
     this.keyIndex.tidy(this.start);
@@ -5129,7 +3903,6 @@ function decodeMessage(name, text, owner) {
 async function storedTopics(store, prefix, report, listed) {
   const keyIndex = new KeyIndex(store, prefix, report);
   const latest = (
-    /** @type {Map<string, { topic: string, time: number, params?: object }>} */
     /* @__PURE__ */ new Map()
   );
   const keys = [...await keyIndex.read(keyIndex.start), ...listed.filter((key) => key.startsWith(keyIndex.start))];
@@ -5146,11 +3919,6 @@ async function storedTopics(store, prefix, report, listed) {
 
 // src/store/tabs.js
 var Tabs = class {
-  /**
-   * @param {string} name
-   * @param {(error: unknown) => void} report
-   * @param {(ending: Ending) => void} onEnding
-   */
   constructor(name, report, onEnding) {
     this.report = report;
     try {
@@ -5161,11 +3929,9 @@ var Tabs = class {
     this.channel.onmessage = ({ data }) => onEnding(Object(data));
     Object(this.channel).unref?.();
   }
-  /** @type {(ending: Ending) => void} */
   tell(ending) {
     guarded(this.report, () => this.channel?.postMessage(ending));
   }
-  /** @returns {void} */
   close() {
     this.channel?.close();
     this.channel = void 0;
@@ -5176,11 +3942,6 @@ var Tabs = class {
 var storesOfLogins = /* @__PURE__ */ new WeakMap();
 var prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
 var ChannelStore = class {
-  /**
-   * @param {import("../channel/channel.js").ChannelState} owner
-   * @param {import("../../index.js").Store} store
-   * @param {StoreOptions} options
-   */
   constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
     this.owner = owner;
     this.identity = owner.connection.identity;
@@ -5220,31 +3981,20 @@ var ChannelStore = class {
     void this.blockSendingDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
   }
-  /** @returns {boolean} */
   get blocksSending() {
     return this.blockingTasks > 0;
   }
-  /**
-   * Whether the channel must stay open for the messages that are being read.
-   * @returns {boolean}
-   */
   get mayAdd() {
     return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
   }
-  /**
-   * Whether further messages would neither be sent nor discarded.
-   * @returns {boolean}
-   */
   get isOver() {
     return this.owner.ended && this.discardTime < 0;
   }
-  /** @returns {Promise<void>} */
   async load() {
     const { cursorItems, identity, sources, userItem } = this;
     const login = identity.current;
     const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
     const reads = (
-      /** @type {const} */
       [userItem?.load(), loadAll(sources), loadAll(cursorItems)]
     );
     const [user, lists, cursors = []] = await this.inTime(Promise.all(reads)) ?? [];
@@ -5261,18 +4011,10 @@ var ChannelStore = class {
     this.ready = true;
     this.adopt(found);
   }
-  /**
-   * reload reads what other tabs have done to the store since the latest read.
-   * @returns {void}
-   */
   reload() {
     if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
     void this.blockSendingDuring(this.search());
   }
-  /**
-   * search looks for messages that the index lacks. With a slow scan, it resolves earlier.
-   * @returns {Promise<void>}
-   */
   async search() {
     await this.reading;
     if (this.isOver) return;
@@ -5281,7 +4023,6 @@ var ChannelStore = class {
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
-  /** @returns {Promise<void>} */
   async readListed() {
     if (this.isOver) return;
     const listed = this.keyScan.take((key) => this.messageSets.some((messages) => messages.isOfOthers(key)));
@@ -5298,7 +4039,6 @@ var ChannelStore = class {
       this.adopt(found, this.discardTime);
     });
   }
-  /** @type {(task: () => Promise<void>) => Promise<void>} */
   read(task) {
     this.discarded = false;
     const reading = task().finally(() => this.reading = null);
@@ -5307,17 +4047,12 @@ var ChannelStore = class {
     void this.blockSendingDuring(reading);
     return reading;
   }
-  /** @type {(task: Promise<void>) => Promise<void>} */
   async blockSendingDuring(task) {
     this.blockingTasks++;
     await task.catch(this.report);
     this.blockingTasks--;
     if (!this.owner.ended) this.owner.restored();
   }
-  /**
-   * inTime waits for as long as reads succeed. After a timeout, the unread messages stay in the store.
-   * @type {<T>(read: Promise<T>) => Promise<T | void>}
-   */
   async inTime(read) {
     const progress = () => this.messageSets.reduce((sum, { reads }) => sum + reads, 0);
     for (; ; ) {
@@ -5329,10 +4064,6 @@ var ChannelStore = class {
       }
     }
   }
-  /**
-   * adopt queues the messages that a read has found, but removes those up to discardTime.
-   * @type {(found?: Slot[], discardTime?: number) => void}
-   */
   adopt(found, discardTime = -Infinity) {
     const { owner, seen, slots } = this;
     const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
@@ -5352,7 +4083,6 @@ var ChannelStore = class {
       this.report(new Error(text));
     }
   }
-  /** @type {(slot: Slot) => Outgoing[]} */
   restore(slot) {
     const { key, event, payload, bytes } = slot.stored;
     const decode = () => checkedMessage(event, key, bytes === void 0 ? payload : fromBase64(bytes));
@@ -5366,10 +4096,6 @@ var ChannelStore = class {
     message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
     return [message];
   }
-  /**
-   * failedUnseen reports the end of a stored message for which nobody waits.
-   * @type {(message: Outgoing, error: SendError) => void}
-   */
   failedUnseen({ login, event, key, reply }, error) {
     const { onOrphan, report } = this;
     const orphan = { event, key, payload: {}, reply: reply.promise, cancel() {
@@ -5378,29 +4104,19 @@ var ChannelStore = class {
     else if (error.reason === "user changed") report(new SendError(null, error.reason));
     else if (!this.closed) report(error);
   }
-  /**
-   * discard tells other tabs that the messages are cancelled, and removes those that have yet to be read.
-   * @returns {void}
-   */
   discard() {
     [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
     this.keyScan.hurry?.();
     for (const message of this.slots.keys()) this.tellCancelled(message);
   }
-  /** @type {(message: Outgoing) => void} */
   tellCancelled(message) {
     const slot = this.slots.get(message);
     if (slot) this.tabs.tell({ id: slot.id, sent: false });
   }
-  /**
-   * tellSent gives the response of a restored message to the tab that wrote it, which may be waiting.
-   * @type {(message: Outgoing, response: unknown) => void}
-   */
   tellSent(message, response) {
     const slot = this.slots.get(message);
     if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
   }
-  /** @type {(ending: import("../channel/persistence.js").Ending) => void} */
   endedElsewhere(ending) {
     if (this.reading) this.seen.add(ending.id);
     for (const [message, { id }] of this.slots) {
@@ -5409,7 +4125,6 @@ var ChannelStore = class {
       return this.owner.outbox.endedElsewhere(message, ending);
     }
   }
-  /** @type {(message: Outgoing) => void} */
   add(message) {
     const { event, key, login, payload, stored } = message;
     const [messages] = this.messageSets;
@@ -5420,19 +4135,11 @@ var ChannelStore = class {
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
   }
-  /**
-   * joinParams returns what a page without a screen of the topic needs to join it.
-   * @returns {object | undefined}
-   */
   joinParams() {
     const params = Object.entries(guarded(this.report, () => this.owner.wire.params()) ?? {});
     const kept = params.filter(([name]) => name !== "token" && name !== "access_token");
     return kept.length > 0 ? Object.fromEntries(kept) : void 0;
   }
-  /**
-   * correct stores a message again if its author has become known, or its time is too early.
-   * @type {(message: Outgoing, slot: Slot, earliest?: number) => void}
-   */
   correct({ login }, slot, earliest = -1) {
     const { stored } = slot;
     const { user, known } = this.userItem ? this.authorOf(login) : stored;
@@ -5440,51 +4147,36 @@ var ChannelStore = class {
     slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
     slot.change(slot.stored);
   }
-  /** @type {(message: Outgoing, replied: boolean) => void} */
   remove(message, replied) {
     if (this.closed) return;
     this.slots.get(message)?.change(null, replied);
     this.slots.delete(message);
     if (this.slots.size === 0) this.tidy();
   }
-  /** @returns {void} */
   tidy() {
     for (const source of this.sources) source.tidy();
   }
-  /**
-   * close leaves the messages in the store.
-   * @returns {void}
-   */
   close() {
     this.closed = true;
     this.tidy();
   }
-  /** @returns {void} */
   channelClosed() {
     this.tabs.close();
   }
-  /** @type {(stored: Author) => boolean} */
   isOfLaterUser({ user }) {
     return this.replaced !== null && user === this.laterUser;
   }
-  /** @type {(stored: Author) => Login} */
   loginOf(stored) {
     return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
   }
-  /**
-   * authorOf lets the store's last user stand in for a blank login, but not after a disconnect, which may be a logout.
-   * @type {(login: Login) => Author}
-   */
   authorOf(login) {
     return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
   }
-  /** @returns {void} */
   identified() {
     if (!this.ready || !this.userItem) return;
     if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
     for (const [message, slot] of this.slots) this.correct(message, slot);
   }
-  /** @type {(login: Login, userItem: Item) => void} */
   saveUser(login, userItem) {
     const { key, store } = userItem;
     const { user } = this.authorOf(login);
@@ -5495,17 +4187,9 @@ var ChannelStore = class {
       if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? /* @__PURE__ */ new Map()).set(key, store));
     });
   }
-  /**
-   * rewind lets the next join begin at the stored cursor again.
-   * @returns {void}
-   */
   rewind() {
     this.cursorUsed = false;
   }
-  /**
-   * restoreCursor gives the stored cursor to the first reader, and reports whether the channel can join.
-   * @returns {boolean}
-   */
   restoreCursor() {
     const { connection, cursor, readers: [reader] } = this.owner;
     const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
@@ -5526,10 +4210,6 @@ var ChannelStore = class {
     }
     return true;
   }
-  /**
-   * saveCursor writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js.
-   * @returns {void}
-   */
   saveCursor() {
     const { cursor, login, readers } = this.owner;
     const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
@@ -5554,7 +4234,6 @@ function isStoredCursor(value) {
 
 // src/connection/connector.js
 var Connector = class {
-  /** @param {Connectable} target */
   constructor(target) {
     this.target = target;
     this.state = /** @type {ConnectionState} */
@@ -5568,11 +4247,9 @@ var Connector = class {
     this.unwatch = () => {
     };
   }
-  /** @returns {boolean} */
   get busy() {
     return this.state === "connecting" || this.state === "open";
   }
-  /** @type {(state: ConnectionState) => void} */
   enter(state) {
     clearTimeout(this.timer);
     this.transitions++;
@@ -5582,37 +4259,23 @@ var Connector = class {
     this.state = state;
     this.announce();
   }
-  /**
-   * announce calls the listeners after the transition, because they may connect or disconnect.
-   * @returns {void}
-   */
   announce() {
     const { state } = this;
     for (const listener of this.listeners) {
       void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
     }
   }
-  /**
-   * after replaces the timer of the current state.
-   * @type {(milliseconds: number, action: () => void) => void}
-   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
     this.timer = setTimeout(action, milliseconds);
   }
-  /** @returns {Promise<void>} */
   async start() {
     if (this.state === "closed") await this.attempt();
   }
-  /** @returns {void} */
   stop() {
     this.failures = 0;
     this.enter("closed");
   }
-  /**
-   * attempt dials before it returns, if the target needs no token.
-   * @returns {Promise<void>}
-   */
   async attempt() {
     this.enter("connecting");
     const { target, transitions } = this;
@@ -5627,14 +4290,9 @@ var Connector = class {
       target.report(withoutSecrets(error));
     }
   }
-  /**
-   * fail plans the next attempt after the end of an attempt or a connection.
-   * @returns {void}
-   */
   fail() {
     if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
-  /** @type {(pause: number) => void} */
   wait(pause) {
     this.enter("waiting");
     this.after(this.retryAfter.extend(pause), () => {
@@ -5642,20 +4300,14 @@ var Connector = class {
       this.target.redial();
     });
   }
-  /** @type {(networkChanged: boolean) => void} */
   wake(networkChanged) {
     if (networkChanged) this.failures = 0;
     if (this.state === "waiting") this.wait(0);
     if (this.busy) this.target.probe(networkChanged);
   }
-  /** @returns {void} */
   offline() {
     this.target.offline?.();
   }
-  /**
-   * A page in the cache of the back button runs no timers, so the pause lasts until wake.
-   * @returns {void}
-   */
   suspend() {
     if (this.state === "closed") return;
     this.wait(longestPause);
@@ -5668,7 +4320,6 @@ var longReplay = 64 * 2 ** 10;
 var replayPause = 250;
 var maxRounds = 8;
 var Heartbeats = class {
-  /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
     this.sentRef = 0;
@@ -5680,31 +4331,20 @@ var Heartbeats = class {
     this.listeners = /** @type {Set<() => void>} */
     /* @__PURE__ */ new Set();
   }
-  /**
-   * Whether the connection may be dead, although it is open.
-   * @returns {boolean}
-   */
   get awaitsProof() {
     return this.repliedRef <= this.proofAfterRef;
   }
-  /** @returns {void} */
   opened() {
     clearTimeout(this.timer);
     [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
   }
-  /** @type {(ref: string) => void} */
   sent(ref) {
     this.sentRef = Number(ref);
   }
-  /**
-   * requireProof treats the connection as possibly dead until a later heartbeat has its reply.
-   * @returns {void}
-   */
   requireProof() {
     this.proofAfterRef = this.sentRef;
     this.announce();
   }
-  /** @type {(frame: import("./wire.js").Frame, size: number) => void} */
   receive({ topic, event, ref }, size) {
     this.size += size;
     const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
@@ -5718,17 +4358,12 @@ var Heartbeats = class {
       this.announce();
     }
   }
-  /**
-   * request asks for a later heartbeat, which channels that resume together share.
-   * @type {(mark: number) => void}
-   */
   request(mark) {
     if (!this.owner.isOpen || this.repliedRef > mark) return;
     if (this.repliedRef < this.sentRef) return;
     this.rounds = maxRounds;
     this.owner.sendHeartbeat();
   }
-  /** @returns {void} */
   announce() {
     for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
   }
@@ -5736,51 +4371,30 @@ var Heartbeats = class {
 
 // src/connection/read-timeout.js
 var ReadTimeout = class {
-  /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
     this.timeLimit = new TimeLimit();
     this.openedAt = 0;
     this.checkRef = null;
   }
-  /** @returns {void} */
   opened() {
     [this.openedAt, this.checkRef] = [now(), null];
   }
-  /**
-   * cancelCheck gives up the heartbeat that was to show that the connection has caught up, because the next one is due.
-   * @returns {void}
-   */
   cancelCheck() {
     this.checkRef = null;
   }
-  /** @returns {void} */
   timedOut() {
     if (this.timeLimit.timedOut()) this.report();
   }
-  /**
-   * broken counts a connection that has broken late. Edges and proxies have time limits too, and their close frame
-   * cannot pass a large message.
-   * @returns {void}
-   */
   broken() {
     if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
   }
-  /**
-   * report calls the application after the end of the connection, because it may disconnect.
-   * @returns {void}
-   */
   report() {
     void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
   }
-  /** @type {(frame: import("./wire.js").Frame) => void} */
   receive({ ref }) {
     if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
   }
-  /**
-   * handled checks whether the connection has caught up, after a frame and the pushes that it has caused.
-   * @type {(ref: string | null) => void}
-   */
   handled(ref) {
     const { owner } = this;
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
@@ -5798,31 +4412,25 @@ var ReadTimeout = class {
 var suspicionLimit = 4;
 var minProxyLimit = 64 * 2 ** 10;
 var SizeGuard = class {
-  /** @param {Set<ChannelState>} channels */
   constructor(channels) {
     this.channels = channels;
     this.suspects = /** @type {Set<Outgoing>} */
     /* @__PURE__ */ new Set();
     this.largest = { ref: "", size: 0 };
   }
-  /** @returns {void} */
   reset() {
     this.largest = { ref: "", size: 0 };
   }
-  /** @type {(ref: string | null, data: string | ArrayBuffer) => void} */
   written(ref, data) {
     const size = typeof data === "string" ? data.length : data.byteLength;
     if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
   }
-  /** @returns {void} */
   refused() {
     this.blame(2);
   }
-  /** @returns {void} */
   perhapsRefused() {
     if (this.largest.size > minProxyLimit) this.blame(1);
   }
-  /** @type {(weight: number) => void} */
   blame(weight) {
     const { ref } = this.largest;
     this.reset();
@@ -5834,20 +4442,12 @@ var SizeGuard = class {
       if (message.suspicion >= suspicionLimit) outbox.giveUp(message, "message too large");
     }
   }
-  /**
-   * admits reports whether a message may be written now.
-   * @type {(message: Outgoing) => boolean}
-   */
   admits(message) {
     if (this.suspects.size === 0) return true;
     const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
     if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
     return !outboxes.some(({ next }) => next && this.suspects.has(next));
   }
-  /**
-   * passed clears a suspect whose attempt has ended, and continues the channels that have waited for it.
-   * @type {(message?: Outgoing) => void}
-   */
   passed(message) {
     if (this.suspects.size === 0) return;
     if (message && this.suspects.delete(message)) message.suspicion = 0;
@@ -5866,7 +4466,6 @@ var closeForbidden = 4403;
 var closeRefused = 4429;
 var brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
 var Connection = class {
-  /** @param {import("./wire.js").Wire} wire */
   constructor(wire) {
     this.wire = wire;
     this.connector = new Connector(this);
@@ -5887,61 +4486,42 @@ var Connection = class {
     this.heartbeatDue = Infinity;
     this.replyDue = Infinity;
   }
-  /** @returns {boolean} */
   get isOpen() {
     return this.connector.state === "open";
   }
-  /**
-   * Whether the timer of the heartbeat is long overdue.
-   * @returns {boolean}
-   */
   get hasSlept() {
     return now() > this.heartbeatDue + usualTimeLimit;
   }
-  /** @returns {Promise<void>} */
   connect() {
     this.identity.begin();
     return this.connector.start();
   }
-  /** @type {(closing?: Closing) => void} */
   disconnect(closing) {
     this.connector.stop();
     this.identity.end();
     this.wire.hangUp(closing);
   }
-  /** @returns {true | Promise<boolean>} */
   prepare() {
     this.replyDue = Infinity;
     return this.identity.prepare();
   }
-  /** @returns {void} */
   dial() {
     this.expectOpen();
     this.wire.dial();
   }
-  /** @returns {void} */
   redial() {
     guarded(this.report, () => this.wire.redial());
   }
-  /** @type {(failures: number) => number} */
   pauseAfter(failures) {
     const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
     return pause ?? backoff.reconnectAfterMs(failures);
   }
-  /**
-   * expectOpen starts the time limit of a handshake.
-   * @returns {void}
-   */
   expectOpen() {
     this.identity.dialed();
     this.connector.enter("connecting");
     this.replyDue = Infinity;
     this.expectReply(Math.max(this.handshakeLimit.limit(), this.wire.timing.timeout));
   }
-  /**
-   * expectReply drops the connection unless the edge responds within the limit. An earlier limit stays.
-   * @type {(limit: number) => void}
-   */
   expectReply(limit) {
     this.replyDue = Math.min(this.replyDue, now() + limit);
     const left = Math.max(this.replyDue - now(), 0);
@@ -5954,11 +4534,6 @@ var Connection = class {
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
-  /**
-   * opened starts the heartbeats, calls announce, and lets the channels join. It drops a connection whose token has
-   * just expired.
-   * @type {(announce?: () => void) => void}
-   */
   opened(announce) {
     if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
@@ -5973,10 +4548,6 @@ var Connection = class {
     announce?.();
     for (const channel of this.channels) channel.opened();
   }
-  /**
-   * receive notes a frame, and reports whether the wire may pass it on to a channel.
-   * @type {(frame: import("./wire.js").Frame, data: string | ArrayBuffer) => boolean}
-   */
   receive(frame, data) {
     if (!this.isOpen) return true;
     this.identity.receive(frame);
@@ -5988,7 +4559,6 @@ var Connection = class {
     this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
     return true;
   }
-  /** @returns {void} */
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
@@ -5997,58 +4567,37 @@ var Connection = class {
       if (!this.wire.polls) this.checkConnection(this.readTimeout.timeLimit.limit(heartbeatIntervalMs));
     });
   }
-  /** @type {(limit: number) => void} */
   checkConnection(limit) {
     this.expectReply(limit);
     this.readTimeout.cancelCheck();
     this.sendHeartbeat();
   }
-  /**
-   * sendHeartbeat returns the ref of the heartbeat.
-   * @returns {string}
-   */
   sendHeartbeat() {
     const ref = this.wire.makeRef();
     this.heartbeats.sent(ref);
     this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
     return ref;
   }
-  /**
-   * A connection to localhost outlasts the network, so only the next heartbeat decides.
-   * @returns {void}
-   */
   offline() {
     this.heartbeats.requireProof();
   }
-  /** @returns {void} */
   probe() {
     if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
     this.identity.hurry();
     if (this.isOpen) this.checkConnection(usualTimeLimit);
     else this.expectReply(usualTimeLimit);
   }
-  /**
-   * probeIfSlept notices a sleep that no event has reported. The connection may have died in it, and the user may have
-   * changed.
-   * @returns {void}
-   */
   probeIfSlept() {
     if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
   }
-  /** @returns {void} */
   suspend() {
     this.identity.pageLeft();
     this.wire.hangUp();
   }
-  /**
-   * drop gives up the current connection or attempt, after which the next one is due.
-   * @type {(closing: Closing) => void}
-   */
   drop(closing) {
     this.closed(closing);
     this.wire.hangUp(closing);
   }
-  /** @type {(closing: Closing) => void} */
   closed({ code, reason = "" }) {
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
@@ -6062,30 +4611,17 @@ var Connection = class {
     this.connector.fail();
     if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
-  /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */
   refused(refusal) {
     this.connector.retryAfter.refused(refusal);
     this.identity.edgeIsBusy();
   }
-  /**
-   * noteOffline shows the stored messages that have only waited for an edge to name the user.
-   * @returns {void}
-   */
   noteOffline() {
     if (!this.identity.noteOffline()) return;
     for (const { outbox } of this.channels) outbox.announce();
   }
-  /**
-   * pushToken gives the latest token to all channels, and waits for their replies.
-   * @returns {Promise<unknown>}
-   */
   pushToken() {
     return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.refresh()));
   }
-  /**
-   * identified lets the channels and queries react to news about the user.
-   * @returns {void}
-   */
   identified() {
     for (const channel of this.channels) channel.identified();
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
@@ -6113,7 +4649,6 @@ var tokenReasons = [
   anotherUser
 ];
 var TokenRenewal = class {
-  /** @param {import("./channel.js").ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
     this.inherits = false;
@@ -6125,17 +4660,12 @@ var TokenRenewal = class {
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */
     void 0;
   }
-  /**
-   * It is null without getToken, and if the application renews the token of this channel itself.
-   * @returns {Tokens | null}
-   */
   get tokens() {
     const { connection, wire } = this.owner;
     const { tokens } = connection.identity;
     const params = tokens && guarded(connection.report, () => wire.params());
     return params?.token || params?.access_token ? null : tokens;
   }
-  /** @returns {object} */
   params() {
     const { tokens } = this;
     this.buffered = !this.owner.connection.isOpen;
@@ -6143,14 +4673,9 @@ var TokenRenewal = class {
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
   }
-  /** @returns {void} */
   requireFreshToken() {
     if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
   }
-  /**
-   * requestFreshToken continues a join that needs one. A failed request counts as a failed join, with its pause.
-   * @returns {Promise<void>}
-   */
   async requestFreshToken() {
     const { owner } = this;
     if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
@@ -6162,33 +4687,24 @@ var TokenRenewal = class {
     else owner.pause();
     owner.onChange();
   }
-  /** @returns {boolean} */
   joinLacksToken() {
     return this.buffered && "token" in this.params();
   }
-  /** @returns {void} */
   joined() {
     if (!this.inherits) this.pace = new TokenPace();
   }
-  /** @returns {void} */
   expired() {
     void this.renew(true);
   }
-  /** @type {(reason: unknown) => void} */
   joinRejected(reason) {
     if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
     this.inherits = reason === "token invalid";
     this.renewIfDue(reason);
   }
-  /** @type {(reason: unknown) => void} */
   channelFailed(reason) {
     this.cancel();
     if (reason === tokenExpired) this.renewIfDue(reason);
   }
-  /**
-   * replied checks the reply to any push for a reason to renew the token.
-   * @type {(reply: import("../../phoenix.js").Reply, ref: string | null) => void}
-   */
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
     const own = this.pushes.get(ref);
@@ -6196,14 +4712,9 @@ var TokenRenewal = class {
     if (own && status === "ok") clearTimeout(this.timer);
     if (reason === tokenExpired || reason === unauthorized || own && isTemporary(reason)) this.renewWhenDue(reason);
   }
-  /** @type {(reason: unknown) => void} */
   renewIfDue(reason) {
     if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
   }
-  /**
-   * renewWhenDue waits for the end of the pause, because the edge may not report the need of a joined channel again.
-   * @type {(reason: unknown) => void}
-   */
   renewWhenDue(reason) {
     if (!this.tokens || this.waiting || !this.owner.isJoined) return;
     const wait = this.pace.notBefore - now();
@@ -6211,15 +4722,10 @@ var TokenRenewal = class {
     if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
     else this.renewIfDue(reason);
   }
-  /**
-   * cancel ends the timer and the waits of a join that is over.
-   * @returns {void}
-   */
   cancel() {
     clearTimeout(this.timer);
     for (const end of this.pushes.values()) end();
   }
-  /** @type {(expired: boolean) => Promise<void>} */
   async renew(expired) {
     const { tokens } = this;
     if (!tokens || this.waiting) return;
@@ -6227,15 +4733,10 @@ var TokenRenewal = class {
     const obtained = await tokens.obtain(expired).finally(() => this.waiting = false);
     if (obtained) await this.push();
   }
-  /** @returns {Promise<void>} */
   async refresh() {
     if (this.tokens) this.owner.joinNow();
     await this.push();
   }
-  /**
-   * push sends the token, and waits for the reply or for the end of the channel.
-   * @returns {Promise<void>}
-   */
   async push() {
     const { owner, pushes } = this;
     const { wire } = owner.connection;
@@ -6255,10 +4756,6 @@ var TokenRenewal = class {
 var isMessage = (frame) => positionOf(frame) !== void 0 || !/^(phx|chan_reply)_/.test(frame.event);
 var namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
 var ChannelState = class {
-  /**
-   * @param {import("../connection/connection.js").Connection} connection
-   * @param {ChannelWire} wire
-   */
   constructor(connection, wire) {
     this.connection = connection;
     this.wire = wire;
@@ -6290,63 +4787,32 @@ var ChannelState = class {
     this.error = null;
     if (!this.ended) connection.channels.add(this);
   }
-  /**
-   * Whether the channel never joins again.
-   * @returns {boolean}
-   */
   get ended() {
     return this.wire.status === "closed";
   }
-  /** @returns {boolean} */
   get isJoined() {
     return this.wire.status === "joined" && this.connection.isOpen;
   }
-  /**
-   * Whether the join has no reply yet, or a message that has waited for the join has none.
-   * @returns {boolean}
-   */
   get isBehind() {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
-  /**
-   * Whether a join has failed, and the next one has yet to begin.
-   * @returns {boolean}
-   */
   get isPausing() {
     return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
   }
-  /** @type {(event: string, payload: unknown, ref?: string) => void} */
   write(event, payload, ref = this.connection.wire.makeRef()) {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
-  /**
-   * after replaces the timer.
-   * @type {(milliseconds: number, action: () => void) => void}
-   */
   after(milliseconds, action) {
     clearTimeout(this.timer);
     this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : void 0;
   }
-  /**
-   * If the function for the parameters throws, the join times out and is repeated.
-   * @returns {void}
-   */
   join() {
     guarded(this.connection.report, () => this.wire.join());
     this.onChange();
   }
-  /**
-   * joinNow skips the rest of the pause after a failed join.
-   * @returns {void}
-   */
   joinNow() {
     if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
   }
-  /**
-   * askToReturn lets a returning channel join with a new token, and without a pause. The old token can still have
-   * the rights that the user has lost, or lack those that the user has regained.
-   * @returns {void}
-   */
   askToReturn() {
     const edgeIsBusy = this.error?.retry_after_ms !== void 0;
     if (!this.isReturning || edgeIsBusy) return;
@@ -6355,10 +4821,6 @@ var ChannelState = class {
     this.renewal.requireFreshToken();
     this.joinNow();
   }
-  /**
-   * beginJoin reports whether the wire may write the join now.
-   * @returns {boolean}
-   */
   beginJoin() {
     clearTimeout(this.timer);
     this.wanted = true;
@@ -6368,11 +4830,9 @@ var ChannelState = class {
     void this.renewal.requestFreshToken();
     return this.renewal.freshToken === "not needed";
   }
-  /** @returns {object} */
   joinParams() {
     return { ...this.renewal.params(), ...this.cursor?.params() };
   }
-  /** @type {(reply: JoinReply | null) => void} */
   joined(reply) {
     const { cursor } = this;
     clearTimeout(this.timer);
@@ -6388,35 +4848,19 @@ var ChannelState = class {
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
     this.outbox.joined();
   }
-  /**
-   * joinTimedOut extends the time limit. It sets no error, because applications take that for a rejection.
-   * @returns {void}
-   */
   joinTimedOut() {
     const { connection, timeLimit, wire } = this;
     if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
-  /**
-   * pause plans the next join.
-   * @returns {void}
-   */
   pause() {
     const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
     this.after(this.retryAfter.extend(pause), () => this.joinNow());
   }
-  /**
-   * abandon gives up the current join if there is one, after which the next one is due.
-   * @type {(reason: string) => void}
-   */
   abandon(reason) {
     const { status } = this.wire;
     if (this.connection.isOpen) this.outbox.interrupt();
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
-  /**
-   * receive reports whether the application may get the frame.
-   * @type {(frame: Frame) => boolean}
-   */
   receive(frame) {
     const { event, payload, ref } = frame;
     if (namesUser(frame)) this.userNamed(String(Object(payload).user));
@@ -6429,16 +4873,11 @@ var ChannelState = class {
     for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
     return true;
   }
-  /**
-   * userNamed notes the user of a join, which is not that of the socket.
-   * @type {(user: string) => void}
-   */
   userNamed(user) {
     const earlier = this.user;
     this.user = user;
     this.connection.identity.channelUserNamed(user, earlier);
   }
-  /** @type {(reply: Reply, ref: string | null) => void} */
   replied(reply, ref) {
     if (ref !== this.wire.joinRef) {
       this.renewal.replied(reply, ref);
@@ -6451,7 +4890,6 @@ var ChannelState = class {
       this.connection.identity.reconnectIfTokenDiffers();
     }
   }
-  /** @type {(response: Params) => void} */
   joinRejected(response) {
     const { inherits } = this.renewal;
     this.error = response;
@@ -6460,7 +4898,6 @@ var ChannelState = class {
     const triesWithoutToken = this.renewal.inherits && !inherits;
     this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === void 0;
   }
-  /** @type {(reason: unknown) => void} */
   failed(reason) {
     const { connector, isOpen } = this.connection;
     this.error = null;
@@ -6468,27 +4905,15 @@ var ChannelState = class {
     else this.outbox.interrupt(connector.state === "closed" ? void 0 : "connection lost");
     this.renewal.channelFailed(reason);
   }
-  /**
-   * opened joins on a new connection, without waiting for the pause.
-   * @returns {void}
-   */
   opened() {
     this.failures = 0;
     if (this.renewal.joinLacksToken()) this.abandon("token missing");
     this.joinNow();
   }
-  /**
-   * restored continues with the messages and the cursor that the store has read.
-   * @returns {void}
-   */
   restored() {
     this.identified();
     this.onChange();
   }
-  /**
-   * identified drops what belongs to another user, and continues what has waited for the user to be known.
-   * @returns {void}
-   */
   identified() {
     if (this.connection.identity.mustForget(this.login)) this.forgetUser();
     this.outbox.identified();
@@ -6496,7 +4921,6 @@ var ChannelState = class {
     for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
     if (this.deferred) this.joinNow();
   }
-  /** @returns {void} */
   forgetUser() {
     const { identity } = this.connection;
     const certain = identity.isCertainlyOther(this.login);
@@ -6510,7 +4934,6 @@ var ChannelState = class {
     if (this.cursor) this.abandon("user changed");
     this.onChange();
   }
-  /** @type {(payload: unknown) => void} */
   closed(payload) {
     if (!this.connection.channels.delete(this)) return;
     clearTimeout(this.timer);
@@ -6525,10 +4948,6 @@ var ChannelState = class {
 
 // src/transport/phoenix-channel.js
 var PhoenixChannel = class {
-  /**
-   * @param {import("../connection/connection.js").Connection} connection
-   * @param {Channel} channel
-   */
   constructor(connection, channel) {
     this.channel = channel;
     this.wasClosed = false;
@@ -6539,21 +4958,17 @@ var PhoenixChannel = class {
     this.hookJoins();
     this.hookFrames();
   }
-  /** @returns {string} */
   get topic() {
     return this.channel.topic;
   }
-  /** @returns {string | null} */
   get joinRef() {
     return this.channel.joinRef();
   }
-  /** @returns {import("../../index.js").ChannelStatus} */
   get status() {
     const { state, joinedOnce } = this.channel;
     if (this.wasClosed || joinedOnce && (state === "closed" || state === "leaving")) return "closed";
     return state === "joined" || state === "joining" ? state : "waiting";
   }
-  /** @returns {void} */
   hookJoins() {
     const { channel, state } = this;
     const { joinPush, rejoin } = channel;
@@ -6573,7 +4988,6 @@ var PhoenixChannel = class {
       state.closed(payload2);
     });
   }
-  /** @returns {void} */
   hookFrames() {
     const { channel, state } = this;
     const { on, push } = channel;
@@ -6595,10 +5009,6 @@ var PhoenixChannel = class {
       state.onChange();
     };
   }
-  /**
-   * After a listener that throws, phoenix.js would skip the others, and its own work.
-   * @type {(listener: Listener) => Listener}
-   */
   guard(listener) {
     const report = (error) => {
       this.exceptions++;
@@ -6606,20 +5016,16 @@ var PhoenixChannel = class {
     };
     return (...args) => guarded(report, () => listener(...args));
   }
-  /** @returns {Params} */
   params() {
     return this.channel.params();
   }
-  /** @returns {void} */
   join() {
     if (this.channel.joinedOnce) this.channel.rejoin();
     else this.channel.join();
   }
-  /** @type {(reason: string) => void} */
   abandon(reason) {
     this.channel.trigger("phx_error", { reason });
   }
-  /** @returns {void} */
   leave() {
     this.channel.leave();
   }
@@ -6665,10 +5071,6 @@ function closeQuietly(conn, code, reason) {
   conn.close(code, reason);
 }
 var WebSocketWire = class {
-  /**
-   * @param {string} url
-   * @param {import("../../index.js").ClientOptions} options
-   */
   constructor(url, { params, transport, heartbeatIntervalMs = 3e4 }) {
     if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) {
       const rule = "the URL must be that of a mount, such as wss://example.com/socket or /socket";
@@ -6689,17 +5091,14 @@ var WebSocketWire = class {
     /* @__PURE__ */ new Map();
     this.connection = new Connection(this);
   }
-  /** @returns {string} */
   credentials() {
     return credentialsIn(this.params());
   }
-  /** @type {(current: () => string, param?: string) => void} */
   useToken(current, param) {
     const { params } = this;
     if (param) this.params = () => ({ ...params(), [param]: current() });
     else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
   }
-  /** @returns {void} */
   dial() {
     const { connection, url, transport = globalThis.WebSocket } = this;
     if (!transport) {
@@ -6710,7 +5109,6 @@ var WebSocketWire = class {
     const mount = absolute.replace(/^http/, "ws").replace(/\/$/, "");
     const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.identity.handshakeParams() }).join("&");
     const conn = (
-      /** @type {Transport} */
       new transport(`${mount}/websocket?${query}`, this.protocols())
     );
     this.conn = conn;
@@ -6723,28 +5121,23 @@ var WebSocketWire = class {
       if (frame && connection.receive(frame, data)) this.channels.get(frame.topic)?.receive(frame);
     };
   }
-  /** @returns {void} */
   redial() {
     void this.connection.connector.attempt();
   }
-  /** @returns {void} */
   hangUp() {
     if (this.conn) closeQuietly(this.conn, closeNormal, "");
     this.conn = null;
     for (const { state } of this.channels.values()) state.abandon("connection lost");
   }
-  /** @returns {string} */
   makeRef() {
     return String(++this.refs);
   }
-  /** @type {(frame: Frame) => void} */
   write(frame) {
     if (!this.connection.isOpen) return;
     const data = encodeFrame(frame);
     this.connection.sizes.written(frame.ref, data);
     this.conn?.send(data);
   }
-  /** @type {(topic: string, params: () => Params) => ChannelState} */
   channel(topic, params) {
     const channel = new WebSocketChannel(this, topic, params);
     this.channels.set(topic, channel);
@@ -6760,11 +5153,6 @@ function queryOf(params, parent) {
   });
 }
 var WebSocketChannel = class {
-  /**
-   * @param {WebSocketWire} socket
-   * @param {string} topic
-   * @param {() => Params} params
-   */
   constructor(socket, topic, params) {
     this.socket = socket;
     this.topic = topic;
@@ -6775,7 +5163,6 @@ var WebSocketChannel = class {
     null;
     this.state = new ChannelState(socket.connection, this);
   }
-  /** @returns {void} */
   join() {
     const { socket, state } = this;
     if (!state.beginJoin() || !socket.connection.isOpen) return;
@@ -6788,7 +5175,6 @@ var WebSocketChannel = class {
     });
     state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
   }
-  /** @type {(frame: Frame) => void} */
   receive(frame) {
     const { state } = this;
     const { event, payload, ref, join_ref } = frame;
@@ -6806,17 +5192,14 @@ var WebSocketChannel = class {
     }
     state.onChange();
   }
-  /** @type {(reason: string) => void} */
   abandon(reason) {
     if (this.status === "joining") this.joinRef = null;
     this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
   }
-  /** @returns {void} */
   leave() {
     if (this.joinRef) this.state.write("phx_leave", {});
     this.close(null);
   }
-  /** @type {(payload: unknown) => void} */
   close(payload) {
     this.status = "closed";
     this.socket.channels.delete(this.topic);
@@ -6838,7 +5221,6 @@ function wireOf(object, create) {
 var adoptSocket = (socket) => wireOf(socket, (original) => new PhoenixSocket(original));
 var adoptChannel = (channel) => adoptSocket(channel.socket).adopt(channel);
 var PhoenixSocket = class {
-  /** @param {Socket} socket */
   constructor(socket) {
     const { connect, onConnClose, replaceTransport } = socket;
     this.socket = socket;
@@ -6853,14 +5235,9 @@ var PhoenixSocket = class {
     this.guardListeners();
     this.takeOver();
   }
-  /** @returns {boolean} */
   get polls() {
     return Boolean(this.socket.conn?.skipHeartbeat);
   }
-  /**
-   * takeOver continues what the socket has begun on its own.
-   * @returns {void}
-   */
   takeOver() {
     const { socket, connection } = this;
     const { identity } = connection;
@@ -6879,7 +5256,6 @@ var PhoenixSocket = class {
     }
     for (const channel of socket.channels) this.adopt(channel);
   }
-  /** @returns {void} */
   hookCommands() {
     const { socket, connection, stock } = this;
     const { connector } = connection;
@@ -6916,7 +5292,6 @@ var PhoenixSocket = class {
     socket.resetHeartbeat = () => {
     };
   }
-  /** @returns {void} */
   hookEvents() {
     const { socket, connection } = this;
     const { decode, encode, onConnOpen, transportConnect } = socket;
@@ -6945,37 +5320,28 @@ var PhoenixSocket = class {
       return callback(data);
     });
   }
-  /**
-   * After a listener that throws, phoenix.js would skip the others, and its own work.
-   * @returns {void}
-   */
   guardListeners() {
     const { socket, connection } = this;
     const guard = (listener) => (...args) => guarded(connection.report, () => listener(...args));
     for (const entry of Object.values(socket.stateChangeCallbacks).flat()) entry[1] = guard(entry[1]);
     for (
       const name of
-      /** @type {const} */
       ["onOpen", "onClose", "onError", "onMessage"]
     ) {
       const add = socket[name];
       socket[name] = (listener) => add.call(socket, guard(listener));
     }
   }
-  /** @type {(channel: Channel) => PhoenixChannel} */
   adopt(channel) {
     return wireOf(channel, (original) => new PhoenixChannel(this.connection, original));
   }
-  /** @type {(topic: string, params: () => Params) => import("../channel/channel.js").ChannelState} */
   channel(topic, params) {
     return this.adopt(this.socket.channel(topic, params)).state;
   }
-  /** @returns {string} */
   credentials() {
     const { authToken } = this.socket;
     return String((typeof authToken === "function" ? authToken() : authToken) || credentialsIn(this.socket.params()));
   }
-  /** @type {(current: () => string, param?: string) => void} */
   useToken(current, param) {
     const { socket } = this;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
@@ -6985,14 +5351,12 @@ var PhoenixSocket = class {
       this.addParams(() => ({ [param ?? "token"]: current() }));
     }
   }
-  /** @type {(further: () => Params) => void} */
   addParams(further) {
     const { socket } = this;
     const { params } = socket;
     if (socket.conn) throw new Error("SkeinClient: the Socket is connected already, so params would have no effect");
     socket.params = () => ({ ...params(), ...further() });
   }
-  /** @returns {void} */
   dial() {
     const { socket } = this;
     this.hangUp();
@@ -7000,16 +5364,11 @@ var PhoenixSocket = class {
     this.stock.connect.call(socket);
     this.watchPolls(socket.conn);
   }
-  /**
-   * redial calls connect as phoenix.js does, because applications wrap that method.
-   * @returns {void}
-   */
   redial() {
     const { socket } = this;
     this.hangUp();
     if (!socket.pageHidden || this.connection.whileHidden || socket.reconnectWhenHidden) socket.connect();
   }
-  /** @type {(closing?: Closing) => void} */
   hangUp({ code = closeNormal, reason = "" } = {}) {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
@@ -7018,11 +5377,9 @@ var PhoenixSocket = class {
     socket.sendBuffer = sendBuffer;
     if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
   }
-  /** @returns {string} */
   makeRef() {
     return this.socket.makeRef();
   }
-  /** @type {(frame: Frame) => void} */
   write(frame) {
     const { socket } = this;
     if (!socket.isConnected()) return;
@@ -7032,10 +5389,6 @@ var PhoenixSocket = class {
       socket.push(frame);
     }
   }
-  /**
-   * watchPolls reads the parts of long-poll responses that phoenix.js drops.
-   * @type {(conn: Transport | null) => void}
-   */
   watchPolls(conn) {
     const ajax = conn?.ajax;
     if (!conn || !ajax || conn === this.watched) return;
@@ -7072,7 +5425,6 @@ var PhoenixSocket = class {
       }
     };
   }
-  /** @type {(method: string, response: PollResponse | null) => void} */
   polled(method, response) {
     const { connection } = this;
     const postponed = method === "GET" && response?.retry_after_ms !== void 0;
@@ -7104,10 +5456,6 @@ function whenClosed(conn, callback) {
 
 // src/client.js
 var SkeinClient = class {
-  /**
-   * @param {string | Socket} url
-   * @param {api.ClientOptions} options
-   */
   constructor(url, options = {}) {
     const client = new Client(url, options);
     const { connection } = client;
@@ -7128,10 +5476,6 @@ var SkeinClient = class {
   }
 };
 var Client = class {
-  /**
-   * @param {string | Socket} url
-   * @param {api.ClientOptions} options
-   */
   constructor(url, options) {
     const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
     warnOfUnknown("SkeinClient", options);
@@ -7149,7 +5493,6 @@ var Client = class {
     }
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
   }
-  /** @type {(user: string) => void} */
   expect(user) {
     const { connection, prefix, store } = this;
     connection.identity.expect(user, { hasStore: [...connection.channels].some((channel) => channel.store) });
@@ -7167,10 +5510,6 @@ var Client = class {
       if (keyScan.keys.length > 0) await this.sendStored(store, own, keyScan.keys).catch(connection.report);
     };
   }
-  /**
-   * sendStored opens each topic that has messages under a prefix. It stays open until they have replies.
-   * @type {(store: api.Store, prefix: string, listed: string[]) => Promise<void>}
-   */
   async sendStored(store, prefix, listed) {
     const { report } = this.connection;
     const oldList = new Item(store, `${prefix}:topics`, report);
@@ -7180,7 +5519,6 @@ var Client = class {
       if (!this.closed && !this.topics.has(name)) this.join(name, { params }).leave();
     }
   }
-  /** @type {(user?: string | number | null) => void} */
   connect(user = null) {
     const { identity } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
@@ -7193,11 +5531,9 @@ var Client = class {
     this.connection.whileHidden = true;
     void this.connection.connect();
   }
-  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
   join(name, options, hook) {
     return handleOf(this.addScreen(name, options, hook));
   }
-  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => Screen} */
   addScreen(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
     warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
@@ -7216,11 +5552,9 @@ var Client = class {
     if (this.closed) topic.close();
     return screen;
   }
-  /** @type {(topic: SharedTopic, store: api.Store | undefined, report: (error: unknown) => void) => void} */
   addStore({ channel }, store, report) {
     if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report });
   }
-  /** @type {(name: string, screen: Screen) => void} */
   reopen(name, screen) {
     if (this.closed || !screen.channel.ended) return;
     const existing = this.topics.get(name);
@@ -7228,11 +5562,6 @@ var Client = class {
     this.addStore(topic, this.store, this.connection.report);
     topic.takeOver(screen);
   }
-  /**
-   * watchUser guards the data of a hidden hook. Unlike a visible one, it can reappear in front of the next user, so
-   * a doubt is enough to drop it.
-   * @type {(login: import("./login/logins.js").Login | null, forget: () => void) => (() => void) | null}
-   */
   watchUser(login, forget) {
     const { connector, identity, userListeners } = this.connection;
     const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
@@ -7243,7 +5572,6 @@ var Client = class {
     const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
     return () => subscriptions.forEach((end) => end());
   }
-  /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
@@ -7261,7 +5589,6 @@ var Client = class {
     });
     return handleOfList(list);
   }
-  /** @type {(topics: api.Topics, options: api.QueryOptions, hook?: Hook) => api.SkeinQuery} */
   query(topics, options, hook) {
     const names = checkedTopics(topics);
     warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
@@ -7281,14 +5608,12 @@ var Client = class {
     });
     return handleOfQuery(query);
   }
-  /** @type {(name: string) => SharedTopic} */
   open(name) {
     const { topics } = this;
     const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
     topics.set(name, topic);
     return topic;
   }
-  /** @returns {Promise<void>} */
   async close() {
     const { connection, store } = this;
     this.closed = true;
@@ -7309,14 +5634,6 @@ function wireFor(url, options) {
 
 // src/sse/stream-topic.js
 var StreamTopic = class {
-  /**
-   * @param {string} name
-   * @param {object} callbacks
-   * @param {(topic: string) => unknown} [callbacks.onLoad]
-   * @param {(event: StreamEvent) => unknown} [callbacks.onGap]
-   * @param {(error: unknown) => void} callbacks.onError
-   * @param {() => boolean} hasLostLogin a load would carry the credentials of another user
-   */
   constructor(name, { onLoad, onGap, onError }, hasLostLogin) {
     this.name = name;
     this.key = topicKey(name);
@@ -7328,16 +5645,11 @@ var StreamTopic = class {
     };
     this.reader = new Reader(name, app, { report: onError, hasLostLogin });
   }
-  /** @type {(entries: Map<string, string>) => void} */
   continueAt(entries) {
     this.position = entries.get(this.key) ?? "";
     this.reader.continueAt(this.position);
     this.reader.placed = true;
   }
-  /**
-   * advance takes the position from a block of the stream. The event is set if it belongs to this topic.
-   * @type {(entries: Map<string, string> | null, event?: string) => void}
-   */
   advance(entries, event) {
     const { reader } = this;
     if (entries) this.position = entries.get(this.key) ?? "";
@@ -7345,10 +5657,6 @@ var StreamTopic = class {
     if (event === "skein:gap" || event === "skein:joined" && !reader.placed) reader.place(null, this.position);
     else reader.receive({ position: this.position });
   }
-  /**
-   * forget drops the position of the previous user.
-   * @returns {void}
-   */
   forget() {
     this.position = "";
     this.reader.forget();
@@ -7386,7 +5694,6 @@ async function readStream(url, options, signal, receive, onData) {
     if (signal.aborted) return lostConnection();
     watch();
     const cache = (
-      /** @type {const} */
       "no-store"
     );
     const init = { headers: { accept: streamType }, cache, credentials: options.credentials, signal: request.signal };
@@ -7463,12 +5770,6 @@ function follow(url, getToken, listeners, options = {}) {
   };
 }
 var Follower = class {
-  /**
-   * @param {FollowArguments[0]} url
-   * @param {FollowArguments[1]} getToken
-   * @param {FollowArguments[2]} listeners
-   * @param {api.FollowOptions} options
-   */
   constructor(url, getToken, listeners, options) {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
@@ -7501,14 +5802,12 @@ var Follower = class {
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
   }
-  /** @type {(since: string | null) => void} */
   continueAt(since) {
     if (!since) return;
     const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
     const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
     for (const topic of this.topics) topic.continueAt(entries);
   }
-  /** @type {(getToken: api.GetToken) => Token} */
   tokenOf(getToken) {
     const { report, options: { credentials } } = this;
     const onRequest = () => this.tokenHasWorked = false;
@@ -7520,7 +5819,6 @@ var Follower = class {
     const options = { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => usualTimeLimit };
     return new Token(new TokenSource(getToken, options));
   }
-  /** @returns {true | Promise<boolean>} */
   prepare() {
     return this.token?.prepare().then((ready) => {
       const mustTell = this.seemsOpen && !ready && !this.hasLostLogin;
@@ -7529,7 +5827,6 @@ var Follower = class {
       return ready;
     }) ?? true;
   }
-  /** @returns {Promise<void>} */
   async dial() {
     const user = this.fallbackCheck ? void 0 : hintsOf(this.token?.text ?? "").subject;
     if (this.user !== void 0 && user !== this.user) for (const topic of this.topics) topic.forget();
@@ -7539,31 +5836,20 @@ var Follower = class {
     const pause = await this.read(connection);
     if (connection === this.connection && this.connector.busy) this.connector.wait(pause);
   }
-  /** @returns {void} */
   redial() {
     void this.connector.attempt();
   }
-  /** @type {(failures: number) => number} */
   pauseAfter(failures) {
     return backoff.rejoinAfterMs(failures);
   }
-  /**
-   * A stream cannot send a heartbeat, so probe replaces it if it may be dead.
-   * @type {(networkChanged: boolean) => void}
-   */
   probe(networkChanged) {
     this.token?.source.timeLimit.shorten();
     if (networkChanged || now() - this.lastDataAt > streamHeartbeat + usualTimeLimit) this.connection.abort();
   }
-  /** @returns {void} */
   suspend() {
     this.token?.forget();
     this.connection.abort();
   }
-  /**
-   * read runs one request, and returns the pause after its end.
-   * @type {(connection: AbortController) => Promise<number>}
-   */
   async read(connection) {
     if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
     const topics = this.topics.filter(({ rejection }) => !rejection);
@@ -7605,23 +5891,14 @@ var Follower = class {
     }
     return backoff.reconnectAfterMs(connector.failures);
   }
-  /**
-   * allows judges the token of a stream whose edge has not named its user.
-   * @type {(token: string) => boolean}
-   */
   allows(token) {
     this.fallbackCheck?.warn(this.report);
     return this.fallbackCheck?.allows(token) ?? true;
   }
-  /**
-   * renewAfter asks for a new token before the next request.
-   * @type {(reason: unknown) => void}
-   */
   renewAfter(reason) {
     this.token?.renewBeforeNextUse();
     if (reason === "token expired") this.token?.expire();
   }
-  /** @type {(topics: StreamTopic[], id: string) => string} */
   urlOf(topics, id) {
     const url = new URL(this.url);
     for (const { name } of topics) url.searchParams.append("topic", name);
@@ -7630,7 +5907,6 @@ var Follower = class {
     for (const [name, value] of Object.entries(this.token?.moveParams() ?? {})) url.searchParams.set(name, value);
     return url.href;
   }
-  /** @type {(connection: AbortController, advice: { checkLogin: boolean }) => void} */
   opened(connection, advice) {
     this.hasLostLogin = false;
     this.connector.enter("open");
@@ -7640,7 +5916,6 @@ var Follower = class {
     if (this.token?.loginNeedsCheck) void this.confirmLogin(connection, this.token);
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
-  /** @type {(topics: StreamTopic[], event: api.StreamEvent | null, fields: Record<string, string>) => void} */
   receive(topics, event, fields) {
     const entries = fields.id ? entriesOf(fields.id) : null;
     const topic = topics.find(({ name }) => name === event?.topic);
@@ -7654,10 +5929,6 @@ var Follower = class {
     if (this.topics.length === 0) this.close();
     if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
   }
-  /**
-   * rejected handles the rejection of a stream or a topic, and returns the pause before the next request.
-   * @type {(topics: StreamTopic[], ending: Ending) => number}
-   */
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
     this.hasLostLogin ||= reason === anotherUser;
@@ -7675,24 +5946,15 @@ var Follower = class {
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
   }
-  /** @type {(topic: string | null, payload: Ending["payload"]) => void} */
   tellRejection(topic, payload) {
     if (this.emit({ topic, event: "skein:rejected", payload })) return;
     const subject = topic === null ? "the stream" : `topic "${topic}"`;
     this.report(new Error(`follow: ${subject} was rejected: ${payload.reason}`, { cause: payload }));
   }
-  /**
-   * takeTurns lets the next rejected topic try, after all were rejected.
-   * @type {(last: StreamTopic, status: number) => void}
-   */
   takeTurns(last, status) {
     last.rejection = status;
     this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
   }
-  /**
-   * tryRejected tries one rejected topic at a time, and reconnects if it is allowed.
-   * @type {(connection: AbortController) => Promise<void>}
-   */
   async tryRejected(connection) {
     const { signal } = connection;
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
@@ -7707,10 +5969,6 @@ var Follower = class {
       wait = retryTime(payload);
     }
   }
-  /**
-   * renew reconnects with a new token. The stream continues until there is one.
-   * @type {(connection: AbortController, used?: string) => Promise<void>}
-   */
   async renew(connection, used) {
     const { token } = this;
     if (!token) return;
@@ -7721,10 +5979,6 @@ var Follower = class {
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
   }
-  /**
-   * confirmLogin requests a token until the backend responds. It reconnects if the user or the rights have changed.
-   * @type {(connection: AbortController, token: Token) => Promise<void>}
-   */
   async confirmLogin(connection, token) {
     const used = token.text;
     for (let tries = 1; !await token.renew(); tries++) {
@@ -7732,7 +5986,6 @@ var Follower = class {
     }
     if (hintsOf(token.text).fingerprint !== hintsOf(used).fingerprint) connection.abort();
   }
-  /** @returns {Promise<boolean>} */
   async refresh() {
     const { token } = this;
     await token?.renewal;
@@ -7741,14 +5994,9 @@ var Follower = class {
     this.connection.abort();
     return true;
   }
-  /** @returns {void} */
   includeAll() {
     for (const topic of this.topics) topic.rejection = 0;
   }
-  /**
-   * emit calls the listener of an event, and reports whether there is one.
-   * @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean}
-   */
   emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
     const found = names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name));
@@ -7761,7 +6009,6 @@ var Follower = class {
     if (!this.closed) callListener(fail, () => listener(event));
     return true;
   }
-  /** @returns {void} */
   close() {
     this.closed = true;
     this.connector.stop();

@@ -20,23 +20,18 @@ var urlOf = (load) => typeof load === "string" ? load : Object(load).href;
 
 // src/react/state.js
 var idle = (
-  /** @type {State} */
   { status: "idle", error: null, loaded: false, loadError: null }
 );
 var joining = (
-  /** @type {State} */
   { ...idle, status: "joining" }
 );
 var loading = (
-  /** @type {ListState} */
   { items: [], status: "loading", error: null }
 );
 var noData = (
-  /** @type {QueryState} */
   { data: void 0, status: "loading", error: null }
 );
 var catchingUp = (
-  /** @type {const} */
   { status: "stale", error: { reason: "catching up" } }
 );
 function keptIfEqual(before, next) {
@@ -45,12 +40,6 @@ function keptIfEqual(before, next) {
 
 // src/react/member.js
 var Member = class {
-  /**
-   * @param {Pick<Hook, "caller" | "options">} call
-   * @param {Source | null | undefined} source
-   * @param {string | null | undefined} topic
-   * @param {Options} options
-   */
   constructor(call, source, topic, options) {
     this.call = call;
     this.options = options;
@@ -88,12 +77,10 @@ var Member = class {
     };
     this.push = (event, payload) => this.channel?.push(event, payload) ?? false;
   }
-  /** @type {(channel: Channel) => void} */
   update(channel) {
     const [status, { error, loaded, loadError }] = [statusOf(channel), channel];
     this.state = keptIfEqual(this.state ?? joining, { status, error, loaded, loadError });
   }
-  /** @type {(source: Source, topic: string) => Channel} */
   join(source, topic) {
     const client = clientOf(source);
     return client.join(topic, optionsOf(this), {
@@ -109,7 +96,6 @@ var Member = class {
       }
     });
   }
-  /** @type {(message: import("../../index.js").RestoredMessage) => void} */
   restore(message) {
     if (this.known.has(message.reply)) return;
     this.known.add(message.reply);
@@ -144,7 +130,6 @@ function returnableFromEffect(promise) {
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
   for (
     const name of
-    /** @type {const} */
     ["then", "catch", "finally"]
   ) cleanup[name] = promise[name].bind(promise);
   cleanup.isSkeinReload = true;
@@ -160,10 +145,6 @@ function reloadSoon(current) {
 var immediateChanges = 3;
 var changesUntilWarning = 8;
 var ChangeThrottle = class {
-  /**
-   * @param {string} caller
-   * @param {() => void} apply
-   */
   constructor(caller, apply) {
     this.caller = caller;
     this.apply = apply;
@@ -171,10 +152,6 @@ var ChangeThrottle = class {
     this.changes = 0;
     this.timer = void 0;
   }
-  /**
-   * The key stands for the arguments of a render, and differs says whether they have yet to be applied.
-   * @type {(key: unknown, differs: boolean) => void}
-   */
   rendered(key, differs) {
     if (key === this.key) this.changes = 0;
     this.key = key;
@@ -182,15 +159,10 @@ var ChangeThrottle = class {
     if (this.changes < immediateChanges) return this.applyNow();
     this.timer ??= setTimeout(() => this.applyNow(), Math.min(250 * 2 ** (this.changes - immediateChanges), 3e4));
   }
-  /** @returns {void} */
   cancel() {
     clearTimeout(this.timer);
     this.timer = void 0;
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   applyNow() {
     this.cancel();
     if (++this.changes === changesUntilWarning) {
@@ -204,7 +176,6 @@ var ChangeThrottle = class {
 // src/react/view.js
 var deniesData = (error) => [403, 404, 410].includes(error?.status);
 var View = class {
-  /** @param {S} blank */
   constructor(blank) {
     this.blank = blank;
     this.state = blank;
@@ -214,7 +185,6 @@ var View = class {
     this.isMounted = false;
     this.unwatchUser = null;
   }
-  /** @returns {() => void} */
   mount() {
     this.isMounted = true;
     return () => {
@@ -222,17 +192,12 @@ var View = class {
       this.release();
     };
   }
-  /** @type {(actual: S) => void} */
   show(actual) {
     this.actual = actual;
     if (actual.status !== "loading") this.release();
     this.state = keptIfEqual(this.state, this.unwatchUser ? this.keptState() : actual);
     this.render();
   }
-  /**
-   * keep precedes the end of the list or query.
-   * @type {(controls: HookControls | null) => void}
-   */
   keep(controls) {
     if (!this.isMounted) this.render = () => {
     };
@@ -241,24 +206,14 @@ var View = class {
     }
     this.show(this.blank);
   }
-  /** @returns {void} */
   forget() {
     this.release();
     this.show(this.actual);
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   release() {
     this.unwatchUser?.();
     this.unwatchUser = null;
   }
-  /**
-   * The status of a refusal stays, because the component would otherwise show the data again.
-   * @private
-   * @returns {S}
-   */
   keptState() {
     const { actual, state } = this;
     const error = actual.error ?? catchingUp.error;
@@ -269,11 +224,6 @@ var View = class {
 
 // src/react/list-member.js
 var ListMember = class extends Member {
-  /**
-   * @param {Source | null | undefined} source
-   * @param {string | null | undefined} topic
-   * @param {ListOptions} options
-   */
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
@@ -302,7 +252,6 @@ var ListMember = class extends Member {
       };
     };
   }
-  /** @type {(source: Source, topic: string) => SkeinList} */
   open(source, topic) {
     const client = clientOf(source);
     this.follow();
@@ -311,23 +260,14 @@ var ListMember = class extends Member {
     const onOpen = (controls) => this.controls = controls;
     return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
   }
-  /**
-   * follow gives the list the options of the latest render, except for another URL.
-   * @returns {void}
-   */
   follow() {
     const { load, sort, refresh, headers, credentials, onError } = (
-      /** @type {ListOptions} */
       this.options
     );
     const { params, onRestore } = optionsOf(this);
     Object.assign(this.listOptions, { sort, refresh, headers, credentials, onError, params, onRestore });
     if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
   }
-  /**
-   * A function is new in each render, so only another URL causes a load.
-   * @type {(options: ListOptions) => void}
-   */
   rendered(options) {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
@@ -335,10 +275,6 @@ var ListMember = class extends Member {
     this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
     if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
   }
-  /**
-   * applyURL does not call the list's own reload, because a render must not join a closed channel again.
-   * @returns {void}
-   */
   applyURL() {
     this.listOptions.load = /** @type {ListOptions} */
     this.options.load ?? this.listOptions.load;
@@ -349,11 +285,6 @@ var ListMember = class extends Member {
 
 // src/react/query-member.js
 var QueryMember = class {
-  /**
-   * @param {Source | null | undefined} source
-   * @param {Topics} topics
-   * @param {QueryOptions} options
-   */
   constructor(source, topics, options) {
     this.source = source;
     this.latest = { topics, options };
@@ -374,18 +305,12 @@ var QueryMember = class {
       };
     };
   }
-  /**
-   * changeTo compares the arguments of a render with those of the query. Other topics mean another screen, whose
-   * data must not be shown, unless the URL is still the same.
-   * @type {(topics: Topics, options: QueryOptions) => "none" | "topics" | "URL" | "other data"}
-   */
   changeTo(topics, options) {
     const url = urlOf(options?.load);
     const isSameURL = url === urlOf(this.options.load);
     if (keyOf(topics) === this.topicsKey) return isSameURL ? "none" : "URL";
     return isSameURL && url !== void 0 ? "topics" : "other data";
   }
-  /** @type {(topics: Topics, options: QueryOptions) => void} */
   rendered(topics, options) {
     this.latest = { topics, options };
     if (!this.query) return;
@@ -393,10 +318,6 @@ var QueryMember = class {
     if (!differs) this.followOptions();
     this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   followOptions() {
     const { load, refresh, headers, credentials, onError } = this.latest.options ?? {};
     const params = () => currentParams(this.latest.options);
@@ -404,10 +325,6 @@ var QueryMember = class {
     Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
     if (isNewRefresh) this.controls?.showOptions();
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   applyChange() {
     const { topics, options } = this.latest;
     const change = this.changeTo(topics, options);
@@ -422,10 +339,6 @@ var QueryMember = class {
     }
     this.copyState();
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   open() {
     if (!this.source) return;
     const client = clientOf(this.source);
@@ -438,18 +351,10 @@ var QueryMember = class {
     this.query = client.query(topics, this.options, hook);
     this.query.onChange(() => this.copyState());
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   close() {
     this.query?.leave();
     this.query = null;
   }
-  /**
-   * @private
-   * @returns {void}
-   */
   copyState() {
     const { data, status, error } = this.query ?? noData;
     this.view.show({ data, status, error });
@@ -458,7 +363,6 @@ var QueryMember = class {
 
 // src/react/index.js
 var nobody = (
-  /** @type {List} */
   []
 );
 var canHideComponents = "Activity" in React || "unstable_Activity" in React;
