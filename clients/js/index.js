@@ -1517,24 +1517,26 @@ var LoadSchedule = class {
     this.random = this.places.draw();
   }
   succeeded(time, duration) {
-    this.failures = 0;
-    this.penalty *= 0.95;
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
     this.ended(time, duration);
+    this.failures = 0;
+    this.penalty *= 0.95;
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
+    this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
-    this.ended(time, duration);
   }
   get rest() {
-    const afterFailure = this.failures > 0 ? restPerLoad * this.latestDuration : 0;
-    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, afterFailure), longestRest);
+    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, this.restBeforeRetry), longestRest);
+  }
+  get restBeforeRetry() {
+    return this.failures > 0 ? restPerLoad * this.latestDuration : 0;
   }
   ended(time, duration) {
     this.endedAt = time;
@@ -1542,7 +1544,7 @@ var LoadSchedule = class {
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = restPerLoad * duration + queued ** 2 / 25;
     const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
-    const step2 = Math.min(restPerLoad * duration, confirmed);
+    const step2 = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
     this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
     this.latestDuration = duration;
   }

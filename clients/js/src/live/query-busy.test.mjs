@@ -127,11 +127,10 @@ test("a few pages follow a busy topic within 3 s", slow, async (t) => {
   assert.deepEqual([areRight(), mostFlips()], [true, 0]);
 });
 
-// The pages slow down after two rounds of loads, and a round of the larger crowd takes the app over 20 s.
-for (const [count, seconds] of [[600, 40], [2000, 80]]) {
+for (const count of [600, 2000]) {
   test(`${count} queries slow down until the app keeps up, and do not flicker`, slow, async (t) => {
     const { site, run, areRight, mostFlips } = await crowd(t, count);
-    const first = await run(seconds, 20);
+    const first = await run(40, 20);
     const waits = await run(60, 20);
     t.diagnostic(`at first up to ${first.at(-1)} ms; then median ${median(waits)} ms, longest ${waits.at(-1)} ms`);
     assert.ok(median(waits) < 1000, `${median(waits)} ms`);

@@ -18,10 +18,10 @@ const periods = { "busy": 500, "half busy": 4000, "calm": 30_000 };
 // An uneven network can look like a queue by chance, so each has the share of loads that may be late.
 const everyFifth = (further) => () => 50 + (Math.random() < 0.2 ? further : 0);
 const networks = {
-  "steady": { network: () => 50, isSteady: true, mayBeLate: 0 },
-  "slow": { network: () => 500, isSteady: true, mayBeLate: 0 },
-  "uneven by 0.4 s": { network: everyFifth(400), mayBeLate: 0.05 },
-  "uneven by 1 s": { network: everyFifth(1000), mayBeLate: 0.05 },
+  "steady": { network: () => 50, column: 0, mayBeLate: 0 },
+  "slow": { network: () => 500, column: 0, mayBeLate: 0 },
+  "uneven by 0.4 s": { network: everyFifth(400), column: 1, mayBeLate: 0.05 },
+  "uneven by 1 s": { network: everyFifth(1000), column: 2, mayBeLate: 0.05 },
 };
 
 const slowLoad = (duration) => (topic) => {
@@ -43,17 +43,17 @@ const crowd = (app) => async (topic) => {
   Object.assign(topic.app, { service, patience });
 };
 
-// Each has the number of loads that may still be late, including a slow one, on a steady and an uneven network.
+// Each has the number of loads that may still be late, including a slow one, in the column of each network.
 const troubles = {
-  "a load of 2 s": [slowLoad(2000), 3, 3],
-  "a load of 8 s": [slowLoad(8000), 3, 3],
-  "a load that times out": [slowLoad(60_000), 3, 3],
-  "a stall that delays a load and its retry": [(topic) => topic.app.stall(25_000), 20, 20],
-  "an outage of a minute": [errors(1, 60_000), 3, 3],
-  "five minutes in which every other load fails": [errors(0.5, 300_000), 60, 60],
-  "a crowd that needs 8 s": [crowd({ service: 320 }), 60, 100],
-  "a crowd that needs 20 s": [crowd({ service: 800 }), 60, 100],
-  "a crowd that the app rejects": [crowd({ service: 320, patience: 200 }), 60, 100],
+  "a load of 2 s": [slowLoad(2000), 3, 3, 3],
+  "a load of 8 s": [slowLoad(8000), 3, 3, 3],
+  "a load that times out": [slowLoad(60_000), 3, 3, 20], // the last network can delay the retry too
+  "a stall that delays a load and its retry": [(topic) => topic.app.stall(25_000), 20, 20, 20],
+  "an outage of a minute": [errors(1, 60_000), 3, 3, 3],
+  "five minutes in which every other load fails": [errors(0.5, 300_000), 60, 60, 60],
+  "a crowd that needs 8 s": [crowd({ service: 320 }), 60, 100, 100],
+  "a crowd that needs 20 s": [crowd({ service: 800 }), 60, 100, 100],
+  "a crowd that the app rejects": [crowd({ service: 320, patience: 200 }), 60, 100, 100],
 };
 
 /** pausesAfter returns the pauses of the watched loads, which follow the trouble and some further loads. */
@@ -69,7 +69,7 @@ function pausesAfter(options, trouble, skipped, watched) {
 
 for (const seed of seeds) {
   for (const [kind, period] of Object.entries(periods)) {
-    for (const [name, { network, isSteady, mayBeLate }] of Object.entries(networks)) {
+    for (const [name, { network, column, mayBeLate }] of Object.entries(networks)) {
       const runs = process.env.SKEIN_CROWDS || shortRun.includes(`${kind} ${name}`);
       const skip = !runs && "all combinations take a while; set SKEIN_CROWDS=1 to run them";
 
@@ -79,8 +79,8 @@ for (const seed of seeds) {
         const usual = control.sort((a, b) => a - b)[Math.floor(0.98 * control.length)];
 
         const violations = [];
-        for (const [after, [trouble, steady, uneven]] of Object.entries(troubles)) {
-          const pauses = await pausesAfter(options, trouble, isSteady ? steady : uneven, watchedLoads);
+        for (const [after, [trouble, ...allowed]] of Object.entries(troubles)) {
+          const pauses = await pausesAfter(options, trouble, allowed[column], watchedLoads);
           const late = pauses.filter((pause) => pause > 1.2 * usual);
           const isPrompt = late.length <= mayBeLate * pauses.length;
           if (!isPrompt) violations.push(`after ${after}, ${late.length} pauses are up to ${Math.max(...late)} ms`);

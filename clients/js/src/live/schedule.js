@@ -217,10 +217,10 @@ export class LoadSchedule {
    * @type {(time: number, duration: number | null) => void}
    */
   succeeded(time, duration) {
-    this.failures = 0;
-    this.penalty *= 0.95;
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
     this.ended(time, duration);
+    this.failures = 0;
+    this.penalty *= 0.95;
 
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
@@ -229,12 +229,12 @@ export class LoadSchedule {
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
+    this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
     // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
-    this.ended(time, duration);
   }
 
   /**
@@ -243,12 +243,20 @@ export class LoadSchedule {
    * @returns {number}
    */
   get rest() {
-    // The app may still work on a load that has timed out, so its retry cannot wait for a second slow load.
-    const afterFailure = this.failures > 0 ? restPerLoad * this.latestDuration : 0;
-    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, afterFailure), longestRest);
+    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, this.restBeforeRetry), longestRest);
   }
 
   /**
+   * The app may still work on a load that has timed out, so its retry cannot wait for a second slow load.
+   * @private
+   * @returns {number}
+   */
+  get restBeforeRetry() {
+    return this.failures > 0 ? restPerLoad * this.latestDuration : 0;
+  }
+
+  /**
+   * ended takes a load before it is counted in failures.
    * @private
    * @type {(time: number, duration: number | null) => void}
    */
@@ -261,9 +269,10 @@ export class LoadSchedule {
     const wanted = restPerLoad * duration + queued ** 2 / 25;
 
     // The pause moves there in steps, so that the pages do not swing together. A slow load that follows a fast one can
-    // at most double it, because that may be a single stall, or a first load with empty caches.
+    // at most double it, because that may be a single stall, or a first load with empty caches. A slow retry
+    // can keep the pause before it, or a crowd whose loads have timed out would come back at full speed.
     const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
-    const step = Math.min(restPerLoad * duration, confirmed);
+    const step = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
     this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step, longestRest);
     this.latestDuration = duration;
   }
