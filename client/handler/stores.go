@@ -19,25 +19,34 @@ func mysqlNumber(err error) int {
 	return integerOf(reflect.ValueOf(err).Elem().FieldByName("Number"))
 }
 
+// mysqlOptionForbids names an option of the server in its text. Some last only as long as a failover, but others, such
+// as secure-file-priv, forbid a statement for good.
+const mysqlOptionForbids = 1290
+
 func isTemporaryInMySQL(err error) bool {
 	numbers := []int{
 		1040, 1135, 1203, 1226, 1637, // too many connections, threads or transactions
 		1021, 1037, 1041, 1114, // the server lacks memory or disk space
 		1053, 1317, 1927, 4031, // shutdown, or the server has ended the query or the connection
-		1290, 1792, 1836, // the server is read-only, as after a failover
+		1792, 1836, // the server is read-only, as after a failover
 		1020, 1213, 1614, 3101, // deadlock or serialization failure
 		1205, 1969, 3024, 3572, // lock timeout or statement timeout
 		1047, 2002, 2003, 9001, // a node of Galera is not ready, or a proxy cannot reach the server
 	}
-	return slices.Contains(numbers, mysqlNumber(err))
+
+	number := mysqlNumber(err)
+	if number == mysqlOptionForbids {
+		return strings.Contains(err.Error(), "read-only") || strings.Contains(err.Error(), "read_only")
+	}
+	return slices.Contains(numbers, number)
 }
 
 // isAmbiguousInMySQL recognizes a lost connection, whose cause the driver or a proxy has hidden. A server also closes
-// the connection after an oversized packet.
+// the connection after an oversized packet. Hosted servers lock writes with options of their own.
 func isAmbiguousInMySQL(err error) bool {
 	const serverHasGone, connectionLost = 2006, 2013
-	number := mysqlNumber(err)
-	return number == serverHasGone || number == connectionLost || err.Error() == "invalid connection"
+	numbers := []int{serverHasGone, connectionLost, mysqlOptionForbids}
+	return slices.Contains(numbers, mysqlNumber(err)) || err.Error() == "invalid connection"
 }
 
 // The primary result codes of SQLite.
@@ -74,7 +83,10 @@ func isTemporaryInSQLite(err error) bool {
 		sqliteBusy, sqliteNoMemory, sqliteReadOnly, sqliteInterrupted, sqliteIOError, sqliteFull, sqliteCannotOpen,
 		sqliteLockingRace,
 	}
-	return slices.Contains(codes, sqliteCode(err))
+
+	// SQLite is also "busy" if the handler commits before it has read the result of its own INSERT ... RETURNING.
+	leftOpen := strings.Contains(err.Error(), "SQL statements in progress")
+	return slices.Contains(codes, sqliteCode(err)) && !leftOpen
 }
 
 // isAmbiguousInSQLite recognizes a locked table. The lock belongs to another connection with the same cache, or to a

@@ -33,8 +33,8 @@ import (
 //
 // [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
 // Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
-// applies to MySQL's "invalid connection", to a locked table of SQLite, to EXECABORT of Redis, and to a protocol
-// violation that PostgreSQL reports without closing the connection.
+// applies to MySQL's "invalid connection", to a statement that an option of MySQL forbids, to a locked table of SQLite,
+// to EXECABORT of Redis, and to a protocol violation that PostgreSQL reports without closing the connection.
 func Temporary(err error) error {
 	if err == nil {
 		return nil

@@ -70,7 +70,12 @@ func TestMySQL(t *testing.T) {
 
 	other.must(t, "SET SESSION TRANSACTION READ ONLY")
 	expect(t, retries, "a read-only session", other.try(insert, ""))
-	expect(t, retries, "an option that forbids the statement", db.try("CREATE USER ada"))
+	expect(t, retriesAtFirst, "an option that forbids the statement", db.try("CREATE USER ada"))
+
+	// Without grant tables, every user may write to a read-only server.
+	const readOnly = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1290, MESSAGE_TEXT = " +
+		"'The MySQL server is running with the --super-read-only option so it cannot execute this statement'"
+	expect(t, retries, "a read-only server", db.try(readOnly))
 
 	db.must(t, "SET max_heap_table_size = 16384", "CREATE TABLE small (text char(255)) ENGINE = MEMORY")
 	expect(t, retries, "a full table", db.try("INSERT INTO small SELECT seq FROM seq_1_to_10000"))

@@ -83,4 +83,13 @@ func testLockedTable(t *testing.T, db *sql.DB) {
 
 	_, err = tx.Exec("DROP TABLE m")
 	expect(t, retriesAtFirst, "a query that was left open", err)
+
+	inserted, err := tx.Query("INSERT INTO m VALUES (3), (4) RETURNING id")
+	if err != nil || !inserted.Next() {
+		t.Fatalf("got no row: %v", err)
+	}
+	defer inserted.Close()
+
+	_, err = tx.Exec("COMMIT")
+	expect(t, fails, "a write that was left open", err)
 }
