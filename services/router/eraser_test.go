@@ -146,8 +146,8 @@ func TestClearHistoryTakesOnlyItsMessagesFromASubscription(t *testing.T) {
 					}
 
 					stream, first := f.nodes[at].follow(t, last.GetResumeToken())
-					if !first.GetSubscribed().GetContinued() {
-						t.Errorf("got %v, want the subscription to continue", first)
+					if first.GetSubscribed().GetContinued() == c.erased {
+						t.Errorf("got %v, want continued: %v", first, !c.erased)
 					}
 					if c.erased {
 						notice, err := stream.Recv()

@@ -31,7 +31,6 @@ func TestErasureUnderRollingRestarts(t *testing.T) {
 			defer b.publishing.Wait()
 			defer stop()
 
-			b.loop("stub", b.stub(b.seedName()), func() {})
 			b.followErased("prompt", &w.checker, 0)
 			b.followErased("late", &w.checker, time.Duration(random.IntN(3000))*time.Millisecond)
 			b.publish(60 * time.Millisecond)
@@ -72,7 +71,8 @@ func (b *backends) eraseConstantly(c *checker.Checker, seed uint64) (stop func()
 	return stop
 }
 
-// followErased is like [backends.loop], but pauses between its streams, and shows erasedTopics to the checker.
+// followErased is like [backends.loop], but pauses between its streams, and shows erasedTopics to the checker. It
+// ignores the response Erased, and its notices do not excuse the loss of a message in another topic.
 func (b *backends) followErased(name string, c *checker.Checker, pause time.Duration) {
 	b.t.Helper()
 	stub, subscribers := b.stub(b.seedName()), map[string]*checker.Subscriber{}
@@ -85,9 +85,12 @@ func (b *backends) followErased(name string, c *checker.Checker, pause time.Dura
 		handle := func(r *routerv1.SubscribeResponse, found func(int)) {
 			switch m := r.GetMessage(); {
 			case r.GetSubscribed() != nil:
-				f.confirm(r.GetSubscribed())
-			case r.GetErased() != nil:
-				subscribers[r.GetErased().GetTopic()].Load("")
+				f.with(func() { f.routers = append(f.routers, r.GetSubscribed().GetRouter()) })
+				if !r.GetSubscribed().GetContinued() {
+					for _, topic := range erasedTopics {
+						subscribers[topic].Load("")
+					}
+				}
 			case subscribers[m.GetTopic()] != nil:
 				var n int
 				fmt.Sscan(m.GetEvent(), &n)

@@ -188,8 +188,6 @@ func (b *stream) handle(r *routerv1.SubscribeResponse) {
 		if !resumed.GetRecovered() {
 			b.load(resumed.GetTopic())
 		}
-	case r.GetErased() != nil:
-		b.load(r.GetErased().GetTopic())
 	case m != nil:
 		payload := cmp.Or(m.GetPayload().GetJson(), string(m.GetPayload().GetBinary()))
 		b.receive(backend.Message{Topic: m.GetTopic(), Cursor: m.GetCursor(), Payload: payload})

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/bubble"
@@ -15,6 +16,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
 // scripted is a history and the stream of its subscriber.
@@ -88,6 +90,16 @@ func TestUnreadableHistoryIsNamedAndOthersResume(t *testing.T) {
 			t.Errorf("got %q and the error %q, want b and the topic", got, problem)
 		}
 	})
+}
+
+func TestErasureEndsAStreamWithoutATokenOrACursor(t *testing.T) {
+	for resumes, want := range map[bool]codes.Code{false: codes.Aborted, true: codes.OK} {
+		stream := &scripted{}
+		err := tokenlessStream{stream}.Send(handover.ErasureNotice("t", "", resumes))
+		if status.Code(err) != want || len(stream.got) != 1 {
+			t.Errorf("with a cursor: %t: got %q and %v, want a notice and %v", resumes, stream.got, err, want)
+		}
+	}
 }
 
 func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {

@@ -59,7 +59,20 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 	if err != nil {
 		return err
 	}
-	return source.Run(stream, nil)
+	return source.Run(tokenlessStream{stream}, nil)
+}
+
+// tokenlessStream ends after the response Erased. Its backend may not know that response, and has no other way to
+// learn of a loss.
+type tokenlessStream struct{ handover.Stream }
+
+// Send implements [handover.Stream].
+func (s tokenlessStream) Send(resp *routerv1.SubscribeResponse) error {
+	err := s.Stream.Send(resp)
+	if err == nil && resp.GetErased() != nil {
+		return errInterrupted
+	}
+	return err
 }
 
 // parse returns the filters of a request, and the feeds of its named topics.

@@ -72,12 +72,14 @@ type backlog struct {
 
 	readerSince uint64 // number of erasures before the reader attached
 	reported    uint64 // the latest erasure of which add has queued a notice
+	announced   uint64 // number of responses whose losses the reader's confirmation has reported
 }
 
 // item is a response. Its encoding needs half of the memory, and has no pointers for the garbage collector to follow.
 type item struct {
 	encoded []byte
 	erased  bool      // it is a message that only the current reader may still receive
+	loss    bool      // it is the response Erased, which a backend may not know
 	sentAt  time.Time // when the reader took it, or it moved to this router
 }
 
@@ -149,7 +151,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	if b.hurried && b.memory.exceeded(b.counted) {
 		return errTooLarge
 	}
-	it := b.screen(r.GetMessage(), item{encoded: encoded})
+	it := b.screen(r.GetMessage(), item{encoded: encoded, loss: r.GetErased() != nil})
 	b.items = append(b.items, it)
 	b.unsent += it.bytes()
 	b.count()
@@ -176,6 +178,7 @@ func (b *backlog) attach(seen uint64) (reader int, ok bool) {
 		if ok {
 			b.replaceErased()
 			b.readerSince = b.erasures.total()
+			b.announced = 0
 			b.reader++
 			reader = b.reader
 		}
@@ -220,6 +223,9 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 	if b.sent == len(b.items) || errors.Is(b.err, errMoved) { // the next router has the rest
 		b.forget(keep)
 		return nil, b.err
+	}
+	if b.unannouncedLoss() {
+		return nil, errErased
 	}
 	b.items[b.sent].sentAt = time.Now()
 	it := b.items[b.sent]

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -17,6 +19,9 @@ import (
 // erasureTime is how long a router expects erased messages. They can wait in the queue of a source while its session
 // has no stream, and they can arrive with a session that is moving.
 const erasureTime = 2 * HoldTime
+
+// errErased ends a stream, but not its session.
+var errErased = status.Error(codes.Aborted, "a history was cleared before its messages were sent: subscribe again")
 
 // ErasureNotice returns the response that takes the place of a topic's erased messages up to a cursor. resumes says
 // whether the request has a cursor for the topic. Otherwise Resumed is not safe: released clients add its topic to
@@ -146,7 +151,7 @@ func (b *backlog) screen(m *routerv1.Message, it item) item {
 
 	standIn := b.standIn(m, number == b.reported)
 	b.reported = number
-	return item{encoded: standIn}
+	return standIn
 }
 
 // replaceErased removes the marked messages for good. The notice takes the place of each topic's last one, so that
@@ -158,7 +163,8 @@ func (b *backlog) replaceErased() {
 			continue
 		}
 		m := it.message()
-		b.items[i] = item{encoded: b.standIn(m, reported[m.GetTopic()]), sentAt: it.sentAt}
+		b.items[i] = b.standIn(m, reported[m.GetTopic()])
+		b.items[i].sentAt = it.sentAt
 		reported[m.GetTopic()] = true
 
 		growth := b.items[i].bytes() - it.bytes()
@@ -171,14 +177,31 @@ func (b *backlog) replaceErased() {
 	b.count()
 }
 
-// standIn encodes the response that takes the number of an erased message. Each notice makes a backend refetch, so
+// standIn returns the response that takes the number of an erased message. Each notice makes a backend refetch, so
 // it is only a heartbeat if another response reports the erasure.
-func (b *backlog) standIn(m *routerv1.Message, reported bool) []byte {
+func (b *backlog) standIn(m *routerv1.Message, reported bool) item {
 	r := heartbeat()
 	if !reported {
 		resumes := patterns(b.request)[m.GetTopic()]
 		r = ErasureNotice(m.GetTopic(), m.GetCursor(), resumes)
 	}
 	encoded, _ := proto.Marshal(r) // its texts were encoded before
-	return encoded
+	return item{encoded: encoded, loss: r.GetErased() != nil}
+}
+
+// announceLosses reports whether the reader will come to a response Erased, and lets it take those that are queued.
+// Its confirmation must then say that messages are lost, because many backends check nothing else.
+func (b *backlog) announceLosses(reader int) (found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if b.reader == reader {
+		b.announced = b.forgotten + uint64(len(b.items))
+	}
+	return slices.ContainsFunc(b.items[b.sent:], func(it item) bool { return it.loss })
+}
+
+// unannouncedLoss reports whether the next response needs another confirmation first. The caller holds mu.
+func (b *backlog) unannouncedLoss() bool {
+	return b.items[b.sent].loss && b.forgotten+uint64(b.sent) >= b.announced //nolint:gosec // an index
 }

@@ -44,6 +44,39 @@ func TestErasedMessagesReachOnlyAnEarlierStream(t *testing.T) {
 	}
 }
 
+// A backend that ignores Erased learns of the loss from a confirmation, which the harness shows as "new".
+func TestConfirmationPrecedesEachErased(t *testing.T) {
+	for name, c := range map[string]struct {
+		leaves        bool
+		holder, first string
+	}{
+		"at its router":   {false, "a", "new@a 1 Aborted"},
+		"through a relay": {true, "b", "new@a moving 1 Aborted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(f *fleet) {
+				first := f.a.subscribe("")
+				if c.leaves {
+					f.a.leave()
+				}
+				f.publish(1, 0)
+
+				at, _ := parseToken(first.token)
+				if err := f.router(c.holder).byID[at.id].Send(ErasureNotice("t", "", false)); err != nil {
+					t.Fatal(err)
+				}
+				f.publish(1, 0)
+				first.received(c.first)
+
+				second := f.c.subscribe(first.token)
+				second.received("new@c erased 2")
+				f.c.subscribe(first.token).received("new@c erased 2")
+				f.c.subscribe(second.token).received("continued@c")
+			})
+		})
+	}
+}
+
 func play(t *testing.T, b *backlog, step string) {
 	t.Helper()
 	var err error

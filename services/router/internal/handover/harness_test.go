@@ -382,6 +382,8 @@ func (b *backend) Send(r *routerv1.SubscribeResponse) error {
 		text = "moving"
 	case r.GetHeartbeat() != nil:
 		text = "heartbeat"
+	case r.GetErased() != nil:
+		text = "erased"
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

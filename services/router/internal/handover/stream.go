@@ -33,6 +33,7 @@ type call struct {
 	out       Stream
 	relayed   bool     // the caller is a stopping router
 	confirmed bool     // the backend has received Subscribed on its stream
+	recalled  bool     // the stream has ended only so that the backend gets another confirmation
 	at        position // after the last response
 }
 
@@ -113,13 +114,13 @@ func (s *Sessions) attach(se *session, seen uint64) (reader int, ok bool) {
 	return reader, ok
 }
 
-// detach ends a session with its stream, unless the stop of a router may have ended that stream.
+// detach ends a session with its stream, unless an erasure or the stop of a router may have ended that stream.
 func (s *Sessions) detach(c *call, se *session, reader int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case !se.backlog.current(reader) || se.ctx.Err() != nil:
-	case c.relayed || s.stopping || se.giving:
+	case c.recalled || c.relayed || s.stopping || se.giving:
 		se.expiry.Reset(HoldTime)
 	default:
 		se.end(errLost)
@@ -146,6 +147,11 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 		alarm.Reset(HeartbeatTime)
 		return se.backlog.await(ctx, reader, deadline)
 	}
+
+	if !c.confirmed { // otherwise the relay drops this confirmation
+		lost := se.backlog.announceLosses(reader)
+		continued = continued && !lost
+	}
 	subscribed := &routerv1.Subscribed{Router: s.config.ID, Continued: &continued}
 	err := c.send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}})
 	for err == nil && ctx.Err() == nil {
@@ -158,6 +164,8 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 			err = c.send(heartbeat())
 		}
 	}
+
+	c.recalled = errors.Is(err, errErased)
 	return cmp.Or(err, status.FromContextError(ctx.Err()).Err())
 }
 

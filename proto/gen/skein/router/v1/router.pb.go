@@ -888,7 +888,8 @@ func (x *Resumed) GetCursor() string {
 }
 
 // Erased reports that ClearHistory has erased messages before the subscription received them.
-// The subscription continues, and loses no other message.
+// A backend may ignore it, because it follows a Subscribed whose continued is false. For that,
+// the router may first end a stream with ABORTED. With a resume token, no other message is lost.
 type Erased struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topic of the messages.
@@ -940,8 +941,8 @@ type Subscribed struct {
 	// Router that serves the subscription.
 	Router string `protobuf:"bytes,1,opt,name=router,proto3" json:"router,omitempty"`
 	// Continued is true if the stream continues exactly after the resume_token of the request.
-	// No message is repeated then, only erased ones are lost, and the cursors in since are ignored.
-	// Otherwise this is a new subscription, and earlier messages may be lost, as after a crash.
+	// No message is lost or repeated then, and the cursors in since are ignored. Otherwise earlier
+	// messages may be lost, as after a crash or an erasure.
 	Continued *bool `protobuf:"varint,2,opt,name=continued,proto3,oneof" json:"continued,omitempty"`
 	// Warning says why a pattern probably matches no topic, as with a star before its end.
 	Warning       *string `protobuf:"bytes,3,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
