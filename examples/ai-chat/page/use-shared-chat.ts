@@ -2,7 +2,7 @@
 
 import { useChat } from "@ai-sdk/react";
 import { useQuery } from "@skein-mesh/client/react";
-import { useEffect } from "react";
+import { useEffect, useRef } from "react";
 import { type Chat, isRunning, type Message } from "../types";
 import { request } from "./request";
 import { client, user } from "./session";
@@ -14,14 +14,18 @@ export function useSharedChat(id: string) {
   const query = useQuery<Chat>(client, `chat:${user}:${id}`, { load: `/chats/${id}` });
   const stored = query.data?.id === id ? query.data.messages : undefined;
   const running = chat.messages.find(isRunning);
+  const previous = useRef(stored);
 
   useEffect(() => {
     if (!stored || chat.status === "submitted" || chat.status === "streaming") return;
+    const hasChanged = stored !== previous.current;
+    previous.current = stored;
+
     const shown = new Set(chat.messages.map((message) => message.id));
     const isBehind = (running && !chat.error) || stored.some((message) => !shown.has(message.id));
     if (!isBehind) return;
 
-    chat.clearError();
+    if (hasChanged) chat.clearError(); // a failed retry gets its old answer back, and keeps its error
     chat.setMessages(stored);
     const answer = stored.find(isRunning);
     if (answer) void chat.resumeStream({ body: { id: answer.id } });

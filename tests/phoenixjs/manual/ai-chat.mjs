@@ -181,6 +181,24 @@ describe("the example, started by its command", () => {
     await allShowTheSame(app, chat, devices, "done");
   });
 
+  test("a retry that fails shows the old answer and the error, until the chat continues", async () => {
+    const chat = newChat();
+    const device = await app.open("ada", chat);
+    await device.ask("Count to 3");
+    await device.ends("done");
+    await device.page.reload(); // so that no load of the chat is pending
+    await device.ends("done");
+
+    await device.page.route("**/chats/*", (route) => route.fulfill({ status: 503 }), { times: 1 });
+    await device.press("Retry");
+    await device.page.locator("[role=alert]").waitFor();
+    await device.ends("done");
+    assert.match((await device.page.locator("[role=alert]").allTextContents()).join(), /status 503/);
+
+    await app.call("ada", `/chats/chat-${chats}`, message("next", "Count to 4"));
+    await allShowTheSame(app, chat, [device], "done");
+  });
+
   test("a question from another device stops the running answer", async () => {
     const chat = newChat();
     const device = await app.open("ada", chat);
