@@ -301,7 +301,17 @@ func TestErasureFailsInBothSitesUntilTheBridgeIsBack(t *testing.T) {
 			}
 		}
 
-		// The call in the east has dropped the message, although it has failed.
+		// The call in the east has dropped the message, although it has failed. Each router that returns causes a gap,
+		// which empties the histories in the west, so the owner of the other topic returns last.
+		sender := east.owner(rooms[1])
+		for _, r := range east.routers {
+			w.network.cut(r.host, firstRedis, r == sender)
+		}
+		time.Sleep(5 * time.Second) // virtual time
+		if n := west.stored(rooms[0]); n != 0 {
+			w.t.Errorf("%d erased messages have crossed", n)
+		}
+
 		east.cutRedis(firstRedis, false)
 		eventually(w.t, repairTime, "another topic's message crosses", func() bool { return west.stored(rooms[1]) > 0 })
 		for _, s := range w.sites {
