@@ -107,13 +107,15 @@ func apply(c *fleetv1.Choice, event Event, named pair, now time.Time) (*fleetv1.
 }
 
 // Request returns the choice after an operator has requested a rollout. It returns false for an abort that has nothing
-// to reverse.
-func Request(c *fleetv1.Choice, r *fleetv1.Rollout, now time.Time) (next *fleetv1.Choice, allowed bool) {
+// to reverse. waitingRuns reports that the waiting group has an edge, and so must stay one of the two groups.
+func Request(c *fleetv1.Choice, r *fleetv1.Rollout, waitingRuns bool, now time.Time) (*fleetv1.Choice, bool) {
 	wanted := pair{chosen: r.GetTo(), waiting: r.GetFrom()}
 
 	switch {
 	case wanted == pairOf(c): // a pause, a new rate, or a rollout that only collects the clients of the waiting group
 		return c, true
+	case !r.GetAbort() && waitingRuns && wanted.chosen == c.GetChosen(): // it collects those of a third group
+		return &fleetv1.Choice{Chosen: c.GetChosen(), Waiting: c.GetWaiting(), Since: c.GetSince()}, true
 	case !r.GetAbort():
 		return apply(c, RolloutBegins, wanted, now)
 	case wanted == pairOf(c).swapped():

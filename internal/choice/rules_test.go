@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -67,11 +69,11 @@ func watching(o *fleetv1.Overrides) *watched { return &watched{overrides: o, now
 var causes = map[Event]func(o *fleetv1.Overrides) *fleetv1.Choice{
 	RanAlone: func(o *fleetv1.Overrides) *fleetv1.Choice { return Of(watching(o).see(edges(Green), 3).overrides) },
 	RolloutBegins: func(o *fleetv1.Overrides) *fleetv1.Choice {
-		c, _ := Request(Of(o), &fleetv1.Rollout{From: Blue, To: Green}, start)
+		c, _ := Request(Of(o), &fleetv1.Rollout{From: Blue, To: Green}, true, start)
 		return c
 	},
 	Aborted: func(o *fleetv1.Overrides) *fleetv1.Choice {
-		c, _ := Request(Of(o), &fleetv1.Rollout{From: Blue, To: Green, Abort: true}, start)
+		c, _ := Request(Of(o), &fleetv1.Rollout{From: Blue, To: Green, Abort: true}, true, start)
 		return c
 	},
 	SourceGone: func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), Green, false, start) },
@@ -239,5 +241,25 @@ func TestInstancesAgreeOnDifferentChoicesWithOneVersion(t *testing.T) {
 	a, b := stored(Settled, Blue), stored(Settled, Green)
 	if Later(a, b) != Later(b, a) {
 		t.Error("each side keeps its own choice")
+	}
+
+	a.Choice.Since, b.Choice.Since = timestamppb.New(start), timestamppb.New(start.Add(time.Hour))
+	if Later(a, b) != a || Later(b, a) != a {
+		t.Error("an instance that has not known the choice replaces it")
+	}
+}
+
+func TestRolloutFromAThirdGroupKeepsAWaitingGroupThatRuns(t *testing.T) {
+	o := stored(Settled, Blue)
+	o.Rollout = &fleetv1.Rollout{From: "canary", To: Blue}
+
+	c, _ := Request(Of(o), o.GetRollout(), true, start)
+	Store(o, c)
+	if _, err := Abort(o); err == nil || !Waits(o, Green) || !Waits(o, "canary") {
+		t.Errorf("got %v and the error %v, want that green and canary wait, and no abort", c, err)
+	}
+
+	if c, _ = Request(Of(o), o.GetRollout(), false, start); c.GetWaiting() != "canary" || !c.GetAbortable() {
+		t.Errorf("without green edges, got %v, want an ordinary rollout", c)
 	}
 }

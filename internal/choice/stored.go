@@ -60,7 +60,7 @@ func Restored(before, o *fleetv1.Overrides) *fleetv1.Choice {
 	}
 
 	if r := o.GetRollout(); r != nil {
-		if next, allowed := Request(known, r, o.GetChanged().AsTime()); allowed {
+		if next, allowed := Request(known, r, true, o.GetChanged().AsTime()); allowed {
 			return next
 		}
 		return Of(o)
@@ -76,13 +76,15 @@ func Restored(before, o *fleetv1.Overrides) *fleetv1.Choice {
 	}
 }
 
-// Waits reports whether a group should get no new clients while the chosen one is ready. While a rollout is paused and
-// can still be aborted, the operator has left the clients with both groups, and neither waits.
+// Waits reports whether a group should get no new clients while the chosen one is ready. That also applies to a third
+// group that a rollout empties. While a rollout is paused and can still be aborted, the operator has left the clients
+// with both groups, and neither waits.
 func Waits(o *fleetv1.Overrides, group string) bool {
-	c := Of(o)
-	undecided := o.GetRollout().GetPaused() && c.GetAbortable()
+	c, r := Of(o), o.GetRollout()
+	undecided := r.GetPaused() && c.GetAbortable()
+	named := group == c.GetWaiting() || group == r.GetFrom()
 
-	return group != "" && group == c.GetWaiting() && !undecided
+	return group != "" && named && !undecided
 }
 
 // Includes reports whether an edge with the given group keeps the chosen group in service. An edge without a group does

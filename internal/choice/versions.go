@@ -8,12 +8,19 @@ import (
 )
 
 // Compare orders two versions of overrides, of which nil is the oldest. Changes that no operator has made all have the
-// same instance, so two instances can give different choices the same seq. The name of the group then decides.
+// same instance, so two instances can give different choices the same seq. The earlier choice then wins, because
+// the other instance has not known of it.
 func Compare(a, b *fleetv1.Overrides) int {
 	if order := cmp.Or(cmp.Compare(a.GetSeq(), b.GetSeq()), cmp.Compare(a.GetInstance(), b.GetInstance())); order != 0 {
 		return order
 	}
-	return cmp.Compare(Stored(a).GetChosen(), Stored(b).GetChosen())
+
+	first, second := Stored(a), Stored(b)
+	byName := cmp.Compare(first.GetChosen(), second.GetChosen())
+	if byName == 0 || first == nil || second == nil {
+		return byName
+	}
+	return cmp.Or(second.GetSince().AsTime().Compare(first.GetSince().AsTime()), byName)
 }
 
 // Later returns the later one of two versions, and known if they are the same.

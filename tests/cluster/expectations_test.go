@@ -39,6 +39,7 @@ type groupFacts struct {
 	absentSince time.Time // zero while an edge runs
 	hadGap      bool      // it has had no edge at some time since the last rollout command
 	grew        bool      // an edge has started since then
+	shrank      bool      // an edge has ended since then
 	replacedAt  time.Time // when it returned from a gap that presence must have noticed; zero for never
 	longGapEnd  time.Time // when it returned from an absence of about a minute
 }
@@ -113,7 +114,9 @@ func (x *expectations) edgeEnded(group string, left int) {
 		return
 	}
 	x.lastChange = time.Now()
-	if g := x.groups[group]; left == 0 {
+	g := x.groups[group]
+	g.shrank = true
+	if left == 0 {
 		g.absentSince = time.Now()
 		g.readySince = time.Time{}
 		g.hadGap = true
@@ -157,7 +160,8 @@ func (x *expectations) commanded(line string, succeeded bool) string {
 		for _, g := range x.groups {
 			g.replacedAt = time.Time{}
 			if succeeded && calm {
-				g.hadGap, g.grew, x.disturbed = !g.absentSince.IsZero(), false, false
+				g.hadGap = !g.absentSince.IsZero()
+				g.grew, g.shrank, x.disturbed = false, false, false
 			}
 		}
 	}
@@ -212,7 +216,7 @@ func (x *expectations) pass() {
 // tell a rolling restart from a gap.
 func (x *expectations) mayHaveGone(group string) bool {
 	g := x.groups[group]
-	return g.hadGap || g.grew && x.disturbed
+	return g.hadGap || g.grew && g.shrank && x.disturbed
 }
 
 func (x *expectations) wasReplaced(group string) bool {

@@ -231,15 +231,16 @@ func (o *operator) status() (s plannerStatus, known bool) {
 	return s, succeeded && json.Unmarshal([]byte(out), &s) == nil
 }
 
-// repeat gives a command twice. The second one must change nothing, but a rollout may end by itself meanwhile.
+// repeat gives a command twice. The second one must change nothing, but a rollout may end by itself after either.
 func (o *operator) repeat(line string) {
 	succeeded := o.command(line)
 	before, knownBefore := o.status()
 	o.command(line)
 	after, knownAfter := o.status()
 
-	ended := after.Overrides.Rollout.To == "" || before.Overrides.Rollout.To == ""
-	if succeeded && knownBefore && knownAfter && !ended && before.Overrides != after.Overrides {
+	ended := after.Overrides.Rollout.To == "" && before.Overrides.Rollout.To != ""
+	restarted := before.Overrides.Rollout.To == "" && strings.Contains(line, "--to")
+	if succeeded && knownBefore && knownAfter && !ended && !restarted && before.Overrides != after.Overrides {
 		o.fail("the repeated command changed %+v into %+v", before.Overrides, after.Overrides)
 	}
 }

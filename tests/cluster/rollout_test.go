@@ -112,6 +112,8 @@ var mishaps = map[string]func(o *operator, blue *edgeNode){
 		o.command(toGreen)
 		o.wait(12)
 		o.separate(o.presence[0], []*edgeNode{green}, false)
+		o.wait(5)
+		o.command("rebalance pause")
 		o.wait(80)
 		o.heal()
 	},

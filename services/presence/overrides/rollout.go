@@ -14,17 +14,19 @@ func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Tim
 		return nil, &Error{Invalid, err.Error()}
 	}
 
-	next, allowed := choice.Request(current, r, now)
-	if !allowed {
-		return nil, wrong(Refused, "no rollout from %[2]s to %[1]s can be aborted; "+
-			"to move all clients to %[2]s anyway, run: skein rollout --from %[1]s --to %[2]s", r.GetFrom(), r.GetTo())
-	}
-
 	before := f.overrides.GetRollout()
 	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
 		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
 	}
 	repeated := before.GetFrom() == r.GetFrom() && before.GetTo() == r.GetTo()
+
+	// A pause or a new rate must not change the groups, even if the waiting one has stopped meanwhile.
+	next, allowed := choice.Request(current, r, repeated || f.known(current.GetWaiting()), now)
+	if !allowed {
+		return nil, wrong(Refused, "no rollout from %[2]s to %[1]s can be aborted; "+
+			"to move all clients to %[2]s anyway, run: skein rollout --from %[1]s --to %[2]s", r.GetFrom(), r.GetTo())
+	}
+
 	f.overrides.Rollout = r
 	f.overrides.EndedRollout = nil
 
@@ -33,22 +35,23 @@ func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Tim
 
 // checkGroups returns an error if a rollout lacks the edges that it needs.
 func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
-	known := func(group string) bool {
-		return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
-	}
 	targetServes := slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool {
 		return e.GetGroup() == r.GetTo() && f.serves(e)
 	})
 
 	switch {
-	case repeated && (r.GetPaused() || known(r.GetTo())): // the emptied edges may have stopped already
-	case !known(r.GetFrom()) && !r.GetAbort(): // an operator also aborts because the new edges have crashed
+	case repeated && (r.GetPaused() || f.known(r.GetTo())): // the emptied edges may have stopped already
+	case !f.known(r.GetFrom()) && !r.GetAbort(): // an operator also aborts because the new edges have crashed
 		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
-	case !known(r.GetTo()):
+	case !f.known(r.GetTo()):
 		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetTo())
 	case !targetServes:
 		return wrong(Refused, "no edge in group %q is ready to accept the connections", r.GetTo())
 	}
 
 	return nil
+}
+
+func (f fleet) known(group string) bool {
+	return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
 }

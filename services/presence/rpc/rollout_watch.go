@@ -157,9 +157,11 @@ func (w *rolloutWatch) bridgeGaps(edges []*fleetv1.Edge, now time.Time) {
 
 // mayRunUnheard reports whether a member of the group may only have lost its connection to this instance.
 func (g *watchedGroup) mayRunUnheard(f choice.Fleet) bool {
-	silentMember := len(g.members) > 0 && slices.Contains(f.Silent, g.name)
+	if !g.seen { // no edge of the group has reported since the overrides changed
+		return f.Incomplete || slices.Contains(f.Silent, g.name)
+	}
 
-	return silentMember || f.Incomplete && !g.seen
+	return len(g.members) > 0 && slices.Contains(f.Silent, g.name)
 }
 
 // servedBy reports whether an edge has the name of the group, and does not drain. An edge that has
