@@ -67,7 +67,8 @@ func sqliteCode(err error) int {
 	const primaryBits = 0xff
 
 	var code reflect.Value
-	switch value := reflect.ValueOf(err); fmt.Sprintf("%T", err) {
+	value := reflect.ValueOf(err)
+	switch fmt.Sprintf("%T", err) {
 	case "sqlite3.Error": // mattn
 		code = value.FieldByName("Code")
 	case "sqlite3.ErrorCode", "sqlite3.ExtendedErrorCode": // ncruces, for an error without a message
