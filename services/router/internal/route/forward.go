@@ -45,7 +45,8 @@ func (t *Table) LinkUp(id string) {
 // an owner recognizes a repetition. A publish that this router orders itself is never repeated, so it needs
 // no key, and saves the store three commands.
 func (t *Table) forward(q *queue, w waiting, owner string) {
-	if w.Backend && len(w.GetKey()) == 0 && !w.GetBroadcast().GetSkipHistory() && t.c.HasHistory(q.topic) {
+	needsKey := w.Backend && len(w.GetKey()) == 0 && !w.GetBroadcast().GetSkipHistory() && t.c.HasHistory(q.topic)
+	if needsKey {
 		w.Key = make([]byte, 16)
 		_, _ = rand.Read(w.Key) // never returns an error
 	}
@@ -53,7 +54,8 @@ func (t *Table) forward(q *queue, w waiting, owner string) {
 	f := &Forward{w, q, traced}
 	q.target = owner
 	q.outstanding++
-	if t.links[owner].send(f, b) {
+	sent := t.links[owner].send(f, b)
+	if sent {
 		t.Counts.Forwards.Add(1)
 		return
 	}
@@ -65,7 +67,11 @@ func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seq++
-	if !l.Forward(&meshv1.Publish{Seq: l.seq, Broadcast: b, Key: f.GetKey(), Content: f.GetContent(), Site: f.GetSite(), SiteOrder: f.GetSiteOrder(), Chain: f.GetChain()}) {
+	queued := l.Forward(&meshv1.Publish{
+		Seq: l.seq, Broadcast: b, Key: f.GetKey(), Content: f.GetContent(),
+		Site: f.GetSite(), SiteOrder: f.GetSiteOrder(), Chain: f.GetChain(),
+	})
+	if !queued {
 		return false
 	}
 	l.pending[l.seq] = f
@@ -95,7 +101,10 @@ func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 		Position: channel.Position{Epoch: ack.GetEpoch(), Offset: ack.GetOffset()},
 	}
 	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)
-	safe := f.repeatable() || !o.Uncertain && t.c.Owners.Ring.Owner(f.queue.topic) != f.queue.target
+	safe := f.repeatable()
+	if !safe && !o.Uncertain {
+		safe = t.c.Owners.Ring.Owner(f.queue.topic) != f.queue.target
+	}
 	inTime := f.since.IsZero() || t.c.Now().Sub(f.since) < t.extend(BufferTimeout, f.Sent || o.Uncertain)
 	t.end(f, o, temporary && safe && inTime)
 	t.drain(f.queue)
@@ -114,7 +123,8 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 		t.c.Done(f.Request, o)
 		return
 	}
-	f.Sent, f.reason = f.Sent || o.Uncertain, o.Reason
+	f.Sent = f.Sent || o.Uncertain
+	f.reason = o.Reason
 	if f.since.IsZero() {
 		f.since = t.c.Now()
 	}
@@ -131,8 +141,9 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 
 // LinkDown buffers the unacknowledged forwards of a link that have a key, and fails the others.
 func (t *Table) LinkDown(id string) {
-	lost, failed := t.links[id].pending, publish.Outcome{Error: publish.Unavailable, Uncertain: true}
+	lost := t.links[id].pending
 	delete(t.links, id)
+	failed := publish.Outcome{Error: publish.Unavailable, Uncertain: true}
 	for _, seq := range slices.Sorted(maps.Keys(lost)) {
 		t.end(lost[seq], failed, lost[seq].repeatable())
 		t.store(lost[seq].queue)

@@ -97,7 +97,8 @@ func New(c Config) *Table { return &Table{c: c, links: map[string]*link{}} }
 func (t *Table) Route(r publish.Request, fromPeer bool) {
 	topic := r.Topic()
 	q := t.queues[r.Group][topic]
-	if (q == nil || fromPeer && len(q.parked) == 0) && t.mayOrder(topic) { // the common case needs no allocation
+	overtakesNone := q == nil || fromPeer && len(q.parked) == 0
+	if overtakesNone && t.mayOrder(topic) { // the common case needs no allocation
 		t.c.Order(r)
 		return
 	}
@@ -105,13 +106,19 @@ func (t *Table) Route(r publish.Request, fromPeer bool) {
 		q = &queue{topic: topic, group: r.Group}
 	}
 	q.arrivals++
-	switch w := (waiting{Request: r, number: q.arrivals}); {
+	w := waiting{Request: r, number: q.arrivals}
+	switch {
 	case fromPeer:
 		t.Counts.Parked.Add(1)
 		w.view = t.c.Owners.ViewOf(r.Peer)
 		t.buffer(&q.parked, w)
-	case len(q.buffered) > 0 || !t.send(q, w):
+	case len(q.buffered) > 0: // w must not overtake them
 		t.buffer(&q.buffered, w)
+	default:
+		sent := t.send(q, w)
+		if !sent {
+			t.buffer(&q.buffered, w)
+		}
 	}
 	t.store(q)
 }
@@ -122,12 +129,17 @@ func (t *Table) mayOrder(topic string) bool {
 
 // send orders or forwards w. It returns false if w has to wait.
 func (t *Table) send(q *queue, w waiting) bool {
-	switch owner := t.c.Owners.Ring.Owner(q.topic); {
-	case q.outstanding > 0 && q.target != owner, owner != t.c.Owners.Self && t.c.LogAppends(q.topic): // w would overtake earlier publishes
+	owner := t.c.Owners.Ring.Owner(q.topic)
+	earlierAtOtherOwner := q.outstanding > 0 && q.target != owner
+	continuesChain := q.outstanding > 0 && w.GetChain() != 0
+	switch {
+	case earlierAtOtherOwner: // w would overtake them
+		return false
+	case owner != t.c.Owners.Self && t.c.LogAppends(q.topic): // w would overtake those that were ordered here
 		return false
 	case t.c.Chains.Stops(w.Request):
 		t.c.Done(w.Request, publish.Stopped())
-	case q.outstanding > 0 && w.GetChain() != 0 && !t.c.Peers[owner].Hello.GetChains(): // the owner would not stop the chain
+	case continuesChain && !t.c.Peers[owner].Hello.GetChains(): // the owner would not stop the chain
 		return false
 	case t.links[owner] != nil:
 		t.forward(q, w, owner)
@@ -140,7 +152,8 @@ func (t *Table) send(q *queue, w waiting) bool {
 }
 
 func (t *Table) buffer(list *[]waiting, w waiting) {
-	if !t.c.Budget.Take(w.Request) {
+	fits := t.c.Budget.Take(w.Request)
+	if !fits {
 		t.c.Done(w.Request, publish.Outcome{Error: publish.Overloaded})
 		return
 	}
@@ -194,13 +207,19 @@ func (t *Table) eachWaiting(do func(*queue)) {
 
 func (t *Table) drain(q *queue) {
 	for len(q.parked) > 0 && t.mayOrder(q.topic) {
-		t.c.Order(t.pop(&q.parked).Request)
+		w := t.pop(&q.parked)
+		t.c.Order(w.Request)
 	}
 	for len(q.parked) > 0 && t.misdirected(q.parked[0]) {
-		t.c.Done(t.pop(&q.parked).Request, publish.Outcome{Error: publish.Unavailable})
+		w := t.pop(&q.parked)
+		t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable})
 	}
 	paused := !q.resumes.IsZero() && t.c.Now().Before(q.resumes)
-	for !paused && len(q.buffered) > 0 && t.send(q, q.buffered[0]) {
+	for !paused && len(q.buffered) > 0 {
+		sent := t.send(q, q.buffered[0])
+		if !sent {
+			break
+		}
 		t.pop(&q.buffered)
 	}
 	t.store(q)
@@ -237,15 +256,18 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 		case owner == "" && t.c.Self() == ownership.StateJoining:
 			reason = "this router has not joined its fleet; check the option join, and use another router meanwhile"
 		}
-		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated {
-			if r := t.pop(&q.parked).Request; t.c.Chains.Stops(r) {
+		mayFlood := func() bool { return owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated }
+		for older(q.parked, now, ParkTime) && mayFlood() {
+			r := t.pop(&q.parked).Request
+			if t.c.Chains.Stops(r) {
 				t.c.Done(r, publish.Stopped())
 			} else {
 				flood = append(flood, r)
 			}
 		}
 		for t.overdue(q.parked, now, parkTime) {
-			t.c.Done(t.pop(&q.parked).Request, publish.Outcome{Error: publish.Unavailable})
+			w := t.pop(&q.parked)
+			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable})
 		}
 		for t.overdue(q.buffered, now, bufferTime) {
 			t.Counts.NoOwner.Add(1)
@@ -259,14 +281,19 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 
 // overdue reports whether the first publish of a list has waited too long. limit is for the default failure_timeout.
 func (t *Table) overdue(list []waiting, now time.Time, limit time.Duration) bool {
-	return len(list) > 0 && older(list, now, t.extend(limit, list[0].reason != "" || list[0].Sent))
+	if len(list) == 0 {
+		return false
+	}
+	failed := list[0].reason != "" || list[0].Sent
+	return older(list, now, t.extend(limit, failed))
 }
 
 // extend lengthens a wait for routers that may only be paused. That is no use without a fleet, or after a failure of
 // the store or a link. Such a publish must also be repeated while the history still has its key.
 func (t *Table) extend(limit time.Duration, failed bool) time.Duration {
 	o := t.c.Owners
-	if failed || o.Ring.Hash() == 0 || o.Isolated && !o.Tolerated {
+	cutOff := o.Isolated && !o.Tolerated
+	if failed || o.Ring.Hash() == 0 || cutOff {
 		return limit
 	}
 	return t.c.Timeout.Extend(limit)
