@@ -50,10 +50,12 @@ func (t *Table) forward(q *queue, w waiting, owner string) {
 		w.Key = make([]byte, 16)
 		_, _ = rand.Read(w.Key) // never returns an error
 	}
+
 	b, traced := t.c.Trace(w.GetBroadcast(), owner)
 	f := &Forward{w, q, traced}
 	q.target = owner
 	q.outstanding++
+
 	sent := t.links[owner].send(f, b)
 	if sent {
 		t.Counts.Forwards.Add(1)
@@ -66,6 +68,7 @@ func (t *Table) forward(q *queue, w waiting, owner string) {
 func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.seq++
 	queued := l.Forward(&meshv1.Publish{
 		Seq: l.seq, Broadcast: b, Key: f.GetKey(), Content: f.GetContent(),
@@ -75,6 +78,7 @@ func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
 		return false
 	}
 	l.pending[l.seq] = f
+
 	return true
 }
 
@@ -85,6 +89,7 @@ func (t *Table) Take(id string, from publish.Link, seq uint64) *Forward {
 	if l == nil || l.Link != from {
 		return nil
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.pending[seq]
@@ -97,15 +102,18 @@ func (t *Table) Take(id string, from publish.Link, seq uint64) *Forward {
 // again only to another owner, and only if the previous one certainly has not ordered it.
 func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 	o := publish.Outcome{
-		Owner: f.queue.target, Error: ack.GetError(), Uncertain: ack.GetUncertain(), Reason: ack.GetReason(), Repeated: ack.GetRepeated(),
+		Owner: f.queue.target, Error: ack.GetError(), Uncertain: ack.GetUncertain(), Reason: ack.GetReason(),
+		Repeated: ack.GetRepeated(),
 		Position: channel.Position{Epoch: ack.GetEpoch(), Offset: ack.GetOffset()},
 	}
+
 	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)
 	safe := f.repeatable()
 	if !safe && !o.Uncertain {
 		safe = t.c.Owners.Ring.Owner(f.queue.topic) != f.queue.target
 	}
 	inTime := f.since.IsZero() || t.c.Now().Sub(f.since) < t.extend(BufferTimeout, f.Sent || o.Uncertain)
+
 	t.end(f, o, temporary && safe && inTime)
 	t.drain(f.queue)
 }
@@ -118,23 +126,28 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 	if f.traced != nil {
 		f.traced(o)
 	}
+
 	f.queue.outstanding--
 	if !again {
 		t.c.Done(f.Request, o)
 		return
 	}
+
 	f.Sent = f.Sent || o.Uncertain
 	f.reason = o.Reason
 	if f.since.IsZero() {
 		f.since = t.c.Now()
 	}
+
 	if o.Reason != "" { // a store that is down can fail at once, and the whole topic pauses so that its order stays
 		now := t.c.Now()
 		f.queue.resumes = now.Add(min(max(now.Sub(f.since), firstPause), longestPause))
 	}
+
 	t.c.Budget.Force(f.Request)
 	t.waiting.Add(1)
-	i, _ := slices.BinarySearchFunc(f.queue.buffered, f.number, func(w waiting, number uint64) int { return cmp.Compare(w.number, number) })
+	i, _ := slices.BinarySearchFunc(f.queue.buffered, f.number,
+		func(w waiting, number uint64) int { return cmp.Compare(w.number, number) })
 	f.queue.buffered = slices.Insert(f.queue.buffered, i, f.waiting)
 	t.c.Wake()
 }
@@ -143,6 +156,7 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 func (t *Table) LinkDown(id string) {
 	lost := t.links[id].pending
 	delete(t.links, id)
+
 	failed := publish.Outcome{Error: publish.Unavailable, Uncertain: true}
 	for _, seq := range slices.Sorted(maps.Keys(lost)) {
 		t.end(lost[seq], failed, lost[seq].repeatable())

@@ -57,7 +57,15 @@ type Counts struct {
 	LinkFull, NoOwner          atomic.Uint64 // refusals
 }
 
-// Table has the publishes that are buffered or forwarded.
+// Table has the publishes that are buffered or forwarded. Each of them is in one of three states:
+//
+//   - It is buffered while it can be neither ordered here nor sent to its owner.
+//   - It is forwarded from when it is sent until the owner responds, or the link breaks. If it is safe to repeat, it
+//     can then be buffered again, at its original place.
+//   - It is parked if it came from a peer, and this router may not order it yet.
+//
+// Buffered and parked publishes count against the budget. A topic has a queue only while it has such publishes or
+// forwards. All forwards of a topic are at one owner, because two owners could order them differently.
 type Table struct {
 	Counts Counts
 
@@ -72,9 +80,9 @@ type Table struct {
 type queue struct {
 	topic       string
 	group       int
-	target      string // owner that received the unacknowledged forwards
-	outstanding int
-	arrivals    uint64
+	target      string    // owner that received the unacknowledged forwards
+	outstanding int       // number of these forwards
+	arrivals    uint64    // number of the latest publish
 	resumes     time.Time // when the buffered publishes continue after a failure of the store; zero without one
 	buffered    []waiting // from edges, backends and sites
 	parked      []waiting // from peers
@@ -102,11 +110,13 @@ func (t *Table) Route(r publish.Request, fromPeer bool) {
 		t.c.Order(r)
 		return
 	}
+
 	if q == nil {
 		q = &queue{topic: topic, group: r.Group}
 	}
 	q.arrivals++
 	w := waiting{Request: r, number: q.arrivals}
+
 	switch {
 	case fromPeer:
 		t.Counts.Parked.Add(1)
@@ -132,6 +142,7 @@ func (t *Table) send(q *queue, w waiting) bool {
 	owner := t.c.Owners.Ring.Owner(q.topic)
 	earlierAtOtherOwner := q.outstanding > 0 && q.target != owner
 	continuesChain := q.outstanding > 0 && w.GetChain() != 0
+
 	switch {
 	case earlierAtOtherOwner: // w would overtake them
 		return false
@@ -157,6 +168,7 @@ func (t *Table) buffer(list *[]waiting, w waiting) {
 		t.c.Done(w.Request, publish.Outcome{Error: publish.Overloaded})
 		return
 	}
+
 	t.Counts.Buffered.Add(1)
 	t.waiting.Add(1)
 	w.since = t.c.Now()
@@ -198,6 +210,7 @@ func (t *Table) eachWaiting(do func(*queue)) {
 	if !t.Waits() {
 		return
 	}
+
 	for _, queues := range &t.queues {
 		for _, q := range queues {
 			do(q)
@@ -214,6 +227,7 @@ func (t *Table) drain(q *queue) {
 		w := t.pop(&q.parked)
 		t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable})
 	}
+
 	paused := !q.resumes.IsZero() && t.c.Now().Before(q.resumes)
 	for !paused && len(q.buffered) > 0 {
 		sent := t.send(q, q.buffered[0])
@@ -222,6 +236,7 @@ func (t *Table) drain(q *queue) {
 		}
 		t.pop(&q.buffered)
 	}
+
 	t.store(q)
 }
 
@@ -256,6 +271,7 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 		case owner == "" && t.c.Self() == ownership.StateJoining:
 			reason = "this router has not joined its fleet; check the option join, and use another router meanwhile"
 		}
+
 		mayFlood := func() bool { return owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated }
 		for older(q.parked, now, ParkTime) && mayFlood() {
 			r := t.pop(&q.parked).Request
@@ -269,11 +285,13 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 			w := t.pop(&q.parked)
 			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable})
 		}
+
 		for t.overdue(q.buffered, now, bufferTime) {
 			t.Counts.NoOwner.Add(1)
 			w := t.pop(&q.buffered)
 			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable, Reason: cmp.Or(w.reason, reason)})
 		}
+
 		t.store(q)
 	})
 	return flood
