@@ -111,7 +111,8 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 func (s *Server) attach(hello *meshv1.Hello, p *edgeStream) (replaced exchange.EdgeStream, err error) {
 	s.attaching.Lock()
 	defer s.attaching.Unlock()
-	if p.edge, replaced, err = s.exchange.Attach(hello, p); err == nil {
+	p.edge, replaced, err = s.exchange.Attach(hello, p)
+	if err == nil {
 		s.enter(p)
 	} else if errors.Is(err, exchange.ErrEarlierIncarnation) {
 		s.rejectedTwin(hello.GetId())
@@ -242,13 +243,15 @@ func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 		if p.last.GetSession() != old.kept.session { // the edge sent its hello before this session began
 			p.last = nil
 		}
-		if rest, complete := old.kept.after(p.last); complete {
+		rest, complete := old.kept.after(p.last)
+		if complete {
 			p.kept = old.kept
 			p.push(item{next: &meshv1.Position{Session: p.kept.session, Number: p.last.GetNumber() + 1}})
 			for _, b := range rest {
 				p.push(item{delivery: b, again: true})
 			}
-			p.push(item{next: &meshv1.Position{Session: p.kept.session, Number: p.last.GetNumber() + 1 + uint64(len(rest))}})
+			next := p.last.GetNumber() + 1 + uint64(len(rest))
+			p.push(item{next: &meshv1.Position{Session: p.kept.session, Number: next}})
 			return
 		}
 	}
@@ -263,7 +266,8 @@ func (p *edgeStream) Deliver(b *meshv1.Broadcast) bool {
 	if p.ended.Load() {
 		return p.kept.add(b)
 	}
-	if p.out.Push(item{delivery: b}) != nil {
+	err := p.out.Push(item{delivery: b})
+	if err != nil {
 		return p.overflow(b)
 	}
 	p.kept.add(b)

@@ -52,7 +52,8 @@ func (s *Server) Call(ctx context.Context, edge string, call *meshv1.EdgeCall) (
 		}
 		return a, nil
 	case <-ctx.Done():
-		if p.calls.forget(call.GetSeq()) {
+		wasWaiting := p.calls.forget(call.GetSeq())
+		if wasWaiting {
 			p.cancel(call.GetSeq())
 		}
 		return nil, context.Cause(ctx)
@@ -118,7 +119,8 @@ func (s *Server) attached() []*edgeStream {
 // enter sends the calls for the edge of p to this stream.
 func (s *Server) enter(p *edgeStream) {
 	s.mu.Lock()
-	s.streams[p.edge.ID()], s.opaque[cluster.OpaqueID(p.edge.ID())] = p, p
+	s.streams[p.edge.ID()] = p
+	s.opaque[cluster.OpaqueID(p.edge.ID())] = p
 	leaving := s.leaving
 	s.mu.Unlock()
 	if leaving {
@@ -167,15 +169,20 @@ type waitingCall struct {
 // begin registers a call and sets its seq.
 func (c *calls) begin(call *meshv1.EdgeCall) (<-chan *meshv1.EdgeResponse, error) {
 	poll := call.GetPoll()
-	w := waitingCall{make(chan *meshv1.EdgeResponse, 1), proto.Size(call), poll != nil && !poll.GetPublish()}
+	w := waitingCall{
+		response: make(chan *meshv1.EdgeResponse, 1),
+		size:     proto.Size(call),
+		waits:    poll != nil && !poll.GetPublish(),
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	tooLarge := len(c.waiting) > 0 && c.bytes+w.size > callBytes
 	switch {
 	case c.over:
 		return nil, ErrNotAttached
 	case c.leaving && poll != nil:
 		return nil, ErrLeaving
-	case len(c.waiting) >= maxCalls, len(c.waiting) > 0 && c.bytes+w.size > callBytes:
+	case len(c.waiting) >= maxCalls, tooLarge:
 		return nil, ErrBusy
 	}
 	if c.waiting == nil {
@@ -192,7 +199,8 @@ func (c *calls) begin(call *meshv1.EdgeCall) (<-chan *meshv1.EdgeResponse, error
 func (c *calls) complete(a *meshv1.EdgeResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if w, ok := c.take(a.GetSeq()); ok {
+	w, ok := c.take(a.GetSeq())
+	if ok {
 		w.response <- a
 	}
 }

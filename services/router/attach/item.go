@@ -71,10 +71,14 @@ func cut(items []item) int {
 	acked, viewed := false, false
 	for i := range items {
 		it := &items[i]
-		if acked && it.delivery != nil || viewed && it.view != nil || i > 0 && it.next != nil {
+		deliveryAfterAck := acked && it.delivery != nil
+		secondView := viewed && it.view != nil
+		laterPosition := i > 0 && it.next != nil
+		if deliveryAfterAck || secondView || laterPosition {
 			return i
 		}
-		acked, viewed = acked || it.interestAck != nil, viewed || it.view != nil
+		acked = acked || it.interestAck != nil
+		viewed = viewed || it.view != nil
 	}
 	return len(items)
 }

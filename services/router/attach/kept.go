@@ -74,7 +74,8 @@ func (k *kept) after(p *meshv1.Position) (rest []*meshv1.Broadcast, complete boo
 	k.confirm(p.GetNumber())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return append(rest, k.deliveries[k.head:]...), p.GetSession() == k.session && p.GetNumber()+1 == k.first
+	complete = p.GetSession() == k.session && p.GetNumber()+1 == k.first
+	return append(rest, k.deliveries[k.head:]...), complete
 }
 
 // forget removes the oldest delivery. The caller holds mu.

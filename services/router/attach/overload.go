@@ -21,7 +21,8 @@ func (p *edgeStream) Admits(b *meshv1.Broadcast) bool {
 	if p.ended.Load() || p.kept.load.Admits(b.GetTopic(), broadcastSize(b)) {
 		return true
 	}
-	return time.Now().UnixMicro() < p.delayed.Load() && p.out.Cost() < 2*pump.MaxBatchBytes
+	confirmationsLate := time.Now().UnixMicro() < p.delayed.Load()
+	return confirmationsLate && p.out.Cost() < 2*pump.MaxBatchBytes
 }
 
 // noteDelay detects a congested stream from the edge. Confirmations then arrive late although the
@@ -40,8 +41,10 @@ func (p *edgeStream) noteDelay(publishes []*meshv1.Publish) {
 // overflow handles a delivery that found the queue full. Quiet topics have a quarter more room.
 // Otherwise a notice takes the place of a delivery that no history has. The caller holds order.
 func (p *edgeStream) overflow(b *meshv1.Broadcast) (queued bool) {
-	switch topic := b.GetTopic(); {
-	case p.out.Cost()+broadcastSize(b) <= p.server.queueBytes/4*5 && p.kept.load.Quiet(topic):
+	topic := b.GetTopic()
+	fitsExtraRoom := p.out.Cost()+broadcastSize(b) <= p.server.queueBytes/4*5
+	switch {
+	case fitsExtraRoom && p.kept.load.Quiet(topic):
 		queued = true
 	case b.GetEpoch() != 0 || p.gaps[topic]:
 		return false

@@ -28,7 +28,8 @@ func (s *Server) Findings() (all []*adminv1.Finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, p := range s.streams {
-		if time.Since(p.twin.latest) < twinTime && p.twin.latest.Sub(p.twin.first) >= checks.RestartOverlap {
+		stillTries := time.Since(p.twin.latest) < twinTime
+		if stillTries && p.twin.latest.Sub(p.twin.first) >= checks.RestartOverlap {
 			all = append(all, checks.SameID(id, "two edges"))
 		}
 	}
