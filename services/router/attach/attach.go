@@ -65,7 +65,10 @@ type Server struct {
 // New returns a server for edges. hello describes this router. queueBytes limits the
 // deliveries that wait for one edge.
 func New(x *exchange.Exchange, hello *meshv1.Hello, queueBytes int, log *slog.Logger) *Server {
-	return &Server{exchange: x, hello: hello, queueBytes: queueBytes, log: log, streams: map[string]*edgeStream{}, opaque: map[string]*edgeStream{}}
+	return &Server{
+		exchange: x, hello: hello, queueBytes: queueBytes, log: log,
+		streams: map[string]*edgeStream{}, opaque: map[string]*edgeStream{},
+	}
 }
 
 // Groups follows which routers the edges serve.
@@ -88,6 +91,7 @@ func (s *Server) SetRestriction(rule string) { s.restriction.Store(&meshv1.Restr
 func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
+
 	p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: cancel}
 	newOverrides := choice.Changes(s.overrides.Get)
 	heartbeat := func() *meshv1.AttachResponse {
@@ -103,6 +107,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 		Heartbeat: heartbeat,
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
 	}.Server(ctx, stream)
+
 	p.close(ctx, err)
 	return pump.Status(err)
 }
@@ -111,6 +116,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 func (s *Server) attach(hello *meshv1.Hello, p *edgeStream) (replaced exchange.EdgeStream, err error) {
 	s.attaching.Lock()
 	defer s.attaching.Unlock()
+
 	p.edge, replaced, err = s.exchange.Attach(hello, p)
 	if err == nil {
 		s.enter(p)
@@ -120,7 +126,11 @@ func (s *Server) attach(hello *meshv1.Hello, p *edgeStream) (replaced exchange.E
 	return replaced, err
 }
 
-// edgeStream is the stream of one edge. It implements [exchange.EdgeStream].
+// edgeStream is the stream of one edge. It implements [exchange.EdgeStream], and passes through three states:
+//
+//   - It is new until the exchange accepts its hello. Until then, edge and kept are nil.
+//   - While it is attached, each delivery goes to out, and also to kept until the edge confirms it.
+//   - After it has ended, deliveries only go to kept, from which the next stream of the edge can continue.
 type edgeStream struct {
 	server  *Server
 	out     *queue.Queue[item]
@@ -136,7 +146,7 @@ type edgeStream struct {
 	twin    twin // guarded by the mutex of the server
 
 	mu   sync.Mutex // held while attaching and detaching
-	over bool
+	over bool       // a hello that arrives now must not attach the stream
 }
 
 // handle processes one batch. The receiver may call it once more after the stream has
@@ -149,9 +159,11 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 			return err
 		}
 	}
+
 	if m.GetReceived() != 0 {
 		p.kept.confirm(m.GetReceived())
 	}
+
 	for n, i := range m.GetInterest() {
 		if fanout.Begins(i) {
 			p.adopted(i.GetRouters())
@@ -161,10 +173,12 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 			p.acknowledge(m.GetInterest(), &meshv1.InterestAck{Seq: i.GetSeq(), View: view})
 		}
 	}
+
 	p.noteDelay(m.GetPublishes())
 	for _, publish := range m.GetPublishes() {
 		x.Publish(exchange.FromEdge, p, publish)
 	}
+
 	if m.GetFenced() != 0 {
 		x.Fenced(p.edge, m.GetFenced())
 	}
@@ -194,11 +208,13 @@ func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {
 	if groups := p.server.groups; groups != nil && hello.GetBootstrap() && groups.Deters(hello.GetId(), time.Now()) {
 		return errOutside
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.over {
 		return errOver
 	}
+
 	p.last = hello.GetReceived()
 	replaced, err := p.server.attach(hello, p)
 	if err != nil {
@@ -207,8 +223,10 @@ func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {
 	if earlier, ok := replaced.(*edgeStream); ok {
 		earlier.kick(errReplaced)
 	}
+
 	p.server.log.InfoContext(ctx, "edge attached",
-		"edge", hello.GetId(), "incarnation", hello.GetIncarnation(), "version", hello.GetVersion(), "replaces", replaced != nil)
+		"edge", hello.GetId(), "incarnation", hello.GetIncarnation(), "version", hello.GetVersion(),
+		"replaces", replaced != nil)
 	return nil
 }
 
@@ -220,6 +238,7 @@ func closedByEdge(reason error) bool {
 func (p *edgeStream) close(ctx context.Context, reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.over = true
 	p.ended.Store(true)
 	if p.edge != nil {
@@ -229,6 +248,7 @@ func (p *edgeStream) close(ctx context.Context, reason error) {
 			p.server.exchange.StreamSilent(p.edge)
 		}
 		p.server.exchange.StreamLost(p.edge)
+
 		level := slog.LevelInfo
 		if errors.Is(context.Cause(ctx), errReplaced) { // The edge is still attached. Every start of an edge does this.
 			level = slog.LevelDebug
@@ -243,6 +263,7 @@ func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 		if p.last.GetSession() != old.kept.session { // the edge sent its hello before this session began
 			p.last = nil
 		}
+
 		rest, complete := old.kept.after(p.last)
 		if complete {
 			p.kept = old.kept
@@ -255,6 +276,8 @@ func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 			return
 		}
 	}
+
+	// The new session shows the edge that deliveries may be missing.
 	p.kept = newKept(p.server.queueBytes)
 	p.push(item{next: &meshv1.Position{Session: p.kept.session, Number: 1}})
 }
@@ -263,9 +286,11 @@ func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 func (p *edgeStream) Deliver(b *meshv1.Broadcast) bool {
 	p.order.Lock()
 	defer p.order.Unlock()
+
 	if p.ended.Load() {
 		return p.kept.add(b)
 	}
+
 	err := p.out.Push(item{delivery: b})
 	if err != nil {
 		return p.overflow(b)

@@ -37,11 +37,13 @@ func (s *Server) Call(ctx context.Context, edge string, call *meshv1.EdgeCall) (
 	if p == nil {
 		return nil, ErrNotAttached
 	}
+
 	response, err := p.calls.begin(call)
 	if err != nil {
 		return nil, err
 	}
 	p.push(item{call: call})
+
 	select {
 	case a := <-response:
 		switch {
@@ -76,6 +78,7 @@ func (s *Server) Leave() {
 	s.mu.Lock()
 	s.leaving = true
 	s.mu.Unlock()
+
 	for _, p := range s.attached() {
 		p.leave()
 	}
@@ -123,6 +126,7 @@ func (s *Server) enter(p *edgeStream) {
 	s.opaque[cluster.OpaqueID(p.edge.ID())] = p
 	leaving := s.leaving
 	s.mu.Unlock()
+
 	if leaving {
 		p.leave()
 	}
@@ -152,12 +156,12 @@ func (p *edgeStream) cancel(seq uint64) {
 
 // calls has the unanswered calls of one stream. All methods may be called concurrently.
 type calls struct {
-	mu      sync.Mutex // guards the fields below
-	last    uint64     // seq of the last call
-	waiting map[uint64]waitingCall
-	bytes   int
-	leaving bool
-	over    bool
+	mu      sync.Mutex             // guards the fields below
+	last    uint64                 // seq of the last call
+	waiting map[uint64]waitingCall // by seq; a call leaves it with its response, so it gets at most one
+	bytes   int                    // total size of the calls in waiting
+	leaving bool                   // polls are rejected
+	over    bool                   // the stream has ended, and all calls are rejected
 }
 
 type waitingCall struct {
@@ -174,8 +178,10 @@ func (c *calls) begin(call *meshv1.EdgeCall) (<-chan *meshv1.EdgeResponse, error
 		size:     proto.Size(call),
 		waits:    poll != nil && !poll.GetPublish(),
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	tooLarge := len(c.waiting) > 0 && c.bytes+w.size > callBytes
 	switch {
 	case c.over:
@@ -185,6 +191,7 @@ func (c *calls) begin(call *meshv1.EdgeCall) (<-chan *meshv1.EdgeResponse, error
 	case len(c.waiting) >= maxCalls, tooLarge:
 		return nil, ErrBusy
 	}
+
 	if c.waiting == nil {
 		c.waiting = map[uint64]waitingCall{}
 	}

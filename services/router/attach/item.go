@@ -22,7 +22,8 @@ type item struct {
 }
 
 func (it item) isAck() bool {
-	return it.next == nil && it.delivery == nil && it.view == nil && it.interestAck == nil && it.call == nil && it.fence == 0
+	return it.next == nil && it.delivery == nil && it.view == nil && it.interestAck == nil &&
+		it.call == nil && it.fence == 0
 }
 
 // Approximate sizes: overhead is added to the content of a broadcast, small is the size
@@ -77,6 +78,7 @@ func cut(items []item) int {
 		if deliveryAfterAck || secondView || laterPosition {
 			return i
 		}
+
 		acked = acked || it.interestAck != nil
 		viewed = viewed || it.view != nil
 	}
@@ -97,6 +99,7 @@ func pack(items []item) *meshv1.AttachResponse {
 			acks++
 		}
 	}
+
 	if deliveries > 0 {
 		m.Deliveries = make([]*meshv1.Broadcast, 0, deliveries)
 	}
@@ -104,6 +107,7 @@ func pack(items []item) *meshv1.AttachResponse {
 		m.Acks = make([]*meshv1.PublishAck, 0, acks)
 	}
 	block := make([]meshv1.PublishAck, acks) // one allocation for all
+
 	for i := range items {
 		switch it := &items[i]; {
 		case it.delivery != nil:

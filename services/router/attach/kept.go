@@ -33,14 +33,17 @@ func newKept(limit int) *kept {
 func (k *kept) add(b *meshv1.Broadcast) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	k.deliveries = append(k.deliveries, b)
 	before := k.bytes
 	k.bytes += broadcastSize(b)
+
 	complete := true
 	for k.bytes > k.limit && len(k.deliveries)-k.head > 1 {
 		complete = false
 		k.forget()
 	}
+
 	k.load.Add(k.bytes - before)
 	k.compact()
 	return complete
@@ -50,6 +53,7 @@ func (k *kept) add(b *meshv1.Broadcast) bool {
 func (k *kept) confirm(number uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	before := k.bytes
 	for k.first <= number && k.head < len(k.deliveries) {
 		k.forget()
@@ -72,6 +76,7 @@ func (k *kept) after(p *meshv1.Position) (rest []*meshv1.Broadcast, complete boo
 		p = &meshv1.Position{Session: k.session}
 	}
 	k.confirm(p.GetNumber())
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	complete = p.GetSession() == k.session && p.GetNumber()+1 == k.first
@@ -92,6 +97,7 @@ func (k *kept) compact() {
 	if k.head == 0 || k.head < len(k.deliveries)/2 {
 		return
 	}
+
 	n := copy(k.deliveries, k.deliveries[k.head:])
 	clear(k.deliveries[n:])
 	k.deliveries, k.head = k.deliveries[:n], 0

@@ -21,6 +21,7 @@ func (p *edgeStream) Admits(b *meshv1.Broadcast) bool {
 	if p.ended.Load() || p.kept.load.Admits(b.GetTopic(), broadcastSize(b)) {
 		return true
 	}
+
 	confirmationsLate := time.Now().UnixMicro() < p.delayed.Load()
 	return confirmationsLate && p.out.Cost() < 2*pump.MaxBatchBytes
 }
@@ -32,6 +33,7 @@ func (p *edgeStream) noteDelay(publishes []*meshv1.Publish) {
 	if len(publishes) == 0 {
 		return
 	}
+
 	sent := time.UnixMicro(int64(publishes[0].GetBroadcast().GetPublishedUs())) //nolint:gosec // a time
 	if now := time.Now(); now.Sub(sent) > late {
 		p.delayed.Store(now.Add(valid).UnixMicro())
@@ -58,6 +60,7 @@ func (p *edgeStream) overflow(b *meshv1.Broadcast) (queued bool) {
 		p.gaps[topic] = true
 		b = fanout.Gap(topic)
 	}
+
 	p.out.Add(item{delivery: b})
 	p.kept.add(b)
 	return queued
@@ -68,6 +71,7 @@ func (p *edgeStream) overflow(b *meshv1.Broadcast) (queued bool) {
 func (p *edgeStream) acknowledge(interests []*meshv1.Interest, ack *meshv1.InterestAck) {
 	p.order.Lock()
 	defer p.order.Unlock()
+
 	for _, i := range interests {
 		for _, topic := range i.GetAdd() {
 			delete(p.gaps, topic)

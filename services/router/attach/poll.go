@@ -16,6 +16,7 @@ func (s *Server) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.Pol
 	if req.GetEdge() == "" || req.GetSession() == "" {
 		return nil, status.Error(codes.InvalidArgument, "edge and session are required")
 	}
+
 	response, err := s.Call(ctx, req.GetEdge(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Poll{Poll: req}})
 	switch {
 	case err == nil && response.GetPoll() != nil:
@@ -38,7 +39,9 @@ func (s *Server) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.Pol
 // connection, after which the request may have been passed on.
 func leaving(router string) error {
 	s := status.New(codes.Unavailable, "this router leaves; the request was not passed on, send it to another router")
-	detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: "LEAVING", Domain: "skein", Metadata: map[string]string{"router": router}})
+	detailed, err := s.WithDetails(&errdetails.ErrorInfo{
+		Reason: "LEAVING", Domain: "skein", Metadata: map[string]string{"router": router},
+	})
 	if err != nil {
 		return s.Err()
 	}

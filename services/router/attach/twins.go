@@ -27,6 +27,7 @@ func (s *Server) rejectedTwin(id string) {
 func (s *Server) Findings() (all []*adminv1.Finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for id, p := range s.streams {
 		stillTries := time.Since(p.twin.latest) < twinTime
 		if stillTries && p.twin.latest.Sub(p.twin.first) >= checks.RestartOverlap {
