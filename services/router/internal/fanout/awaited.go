@@ -78,7 +78,9 @@ func (es *Edges) Acquainted() publish.Edges {
 func (es *Edges) Moved(now time.Time) bool {
 	for _, e := range es.byID {
 		connected := e.Lost.IsZero()
-		if connected && !e.registered(es.owners.Ring) || !connected && now.Sub(e.Lost) < ownership.FenceTime {
+		outdated := connected && !e.registered(es.owners.Ring)
+		mayReturn := !connected && now.Sub(e.Lost) < ownership.FenceTime
+		if outdated || mayReturn {
 			return false
 		}
 	}

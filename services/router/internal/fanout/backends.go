@@ -68,7 +68,8 @@ func (bs *Backends) Deliver(from string, b *meshv1.Broadcast) (receivers, droppe
 			return
 		}
 		receivers++
-		if !s.sink.Deliver(b) {
+		queued := s.sink.Deliver(b)
+		if !queued {
 			dropped++
 		}
 	})
@@ -96,7 +97,8 @@ func (bs *Backends) Subscribe(f Filter, sink Sink) *Subscription {
 		s.gate = gated.Gate()
 		s.gate.cuts, s.gate.sink = bs.Cuts, gated
 	}
-	if bs.add(f, s) {
+	first := bs.add(f, s)
+	if first {
 		topics, prefixes := f.names()
 		bs.change(&meshv1.Subscriptions{Topics: topics, Prefixes: prefixes})
 	}
@@ -110,7 +112,8 @@ func (bs *Backends) Unsubscribe(s *Subscription) {
 	if s.gate != nil {
 		s.gate.forget()
 	}
-	if bs.remove(s.filter, s) {
+	last := bs.remove(s.filter, s)
+	if last {
 		topics, prefixes := s.filter.names()
 		bs.change(&meshv1.Subscriptions{RemovedTopics: topics, RemovedPrefixes: prefixes})
 	}

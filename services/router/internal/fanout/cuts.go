@@ -136,7 +136,12 @@ type Gate struct {
 }
 
 func (g *Gate) admits(from string) bool {
-	return g == nil || !g.Shut && !g.early[from] && (g.until == nil || g.until[from])
+	if g == nil {
+		return true
+	}
+	begun := !g.Shut && !g.early[from]
+	ended := g.until != nil && !g.until[from]
+	return begun && !ended
 }
 
 // Expect opens the gate at a cut, instead of any earlier one. It returns the routers whose marks it
@@ -171,7 +176,8 @@ func (g *Gate) Close(id uint64, routers []string) (closed <-chan struct{}, err e
 					g.until[router] = true
 				}
 			}
-			cs.open[id], closed = c, c.closed
+			cs.open[id] = c
+			closed = c.closed
 			cs.Mark(cs.owners.Self, id)
 		}
 	})

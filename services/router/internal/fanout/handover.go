@@ -44,8 +44,12 @@ func (es *Edges) HandOver() *HandOver {
 	h := &HandOver{edges: es, views: o.Views, parcels: map[destination]*parcel{}}
 	for _, e := range es.byID {
 		for id, p := range es.peers {
-			if o.Gone == o.Self && e.registered(o.Before) && o.Ring.Has(id) && p.Link != nil &&
-				(!e.interests.selfContained() || !p.Hello.GetKeepsInterests()) {
+			possible := o.Gone == o.Self && e.registered(o.Before) && o.Ring.Has(id) && p.Link != nil
+			if !possible {
+				continue
+			}
+			earlierRelease := !e.interests.selfContained() || !p.Hello.GetKeepsInterests()
+			if earlierRelease {
 				h.parcels[destination{e.interests, id}] = &parcel{link: p.Link}
 			}
 		}
@@ -67,13 +71,15 @@ func (h *HandOver) Step() (more bool) {
 		for _, a := range *list {
 			d := destination{a, o.Ring.Owner(topic)}
 			if p := h.parcels[d]; p != nil {
-				if p.topics = append(p.topics, topic); len(p.topics) == maxNames {
+				p.topics = append(p.topics, topic)
+				if len(p.topics) == maxNames {
 					h.send(d, false)
 				}
 			}
 		}
 	}
-	if h.group++; h.group < ring.Groups {
+	h.group++
+	if h.group < ring.Groups {
 		return true
 	}
 	for d := range h.parcels {
@@ -118,7 +124,8 @@ func (es *Edges) TakeOver(from string, m *meshv1.TransferredInterests, now time.
 		h = &handed{interests: e.interests, view: m.GetView()}
 		e.handed[from] = h
 	}
-	if h.parts++; h.interests != e.interests || h.parts != m.GetPart() {
+	h.parts++
+	if h.interests != e.interests || h.parts != m.GetPart() {
 		h.interests = nil // entries are missing: they were sent earlier, or belonged to the previous announcement
 		return
 	}

@@ -78,7 +78,8 @@ func (x *index[T]) count(f Filter, change int) {
 	if !f.Prefix {
 		return
 	}
-	if x.byLength[len(f.Name)] += change; x.byLength[len(f.Name)] == 0 {
+	x.byLength[len(f.Name)] += change
+	if x.byLength[len(f.Name)] == 0 {
 		delete(x.byLength, len(f.Name))
 	}
 	x.lengths = slices.AppendSeq(x.lengths[:0], maps.Keys(x.byLength))

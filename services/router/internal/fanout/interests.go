@@ -35,7 +35,9 @@ func (a *announcement) follow(step *meshv1.Interest, self string) {
 	for _, id := range step.GetRouters() {
 		routers = append(routers, ring.Member{ID: id})
 	}
-	a.view, a.routers, a.complete = step.GetView(), ring.New(routers...), false
+	a.view = step.GetView()
+	a.routers = ring.New(routers...)
+	a.complete = false
 	if a.known.Has(self) && a.routers.Has(self) {
 		a.known = ring.New(append(routers, a.known.Members()...)...)
 	} else {
@@ -59,7 +61,12 @@ func (e *Edge) registered(view ring.Ring) bool {
 // announcement, or the edge has changed its view since the reset, so that topics may be missing.
 func (e *Edge) Advances(step *meshv1.Interest) bool {
 	a := e.interests
-	return a != nil && a.complete != (a.view == step.GetView() && (a.complete || step.GetComplete()))
+	if a == nil {
+		return false
+	}
+	sameView := a.view == step.GetView()
+	completeAfter := sameView && (a.complete || step.GetComplete())
+	return a.complete != completeAfter
 }
 
 // Advance applies such a change.
@@ -68,7 +75,9 @@ func (e *Edge) Advance(step *meshv1.Interest) {
 		return
 	}
 	a := e.interests
-	if a.complete, a.known = !a.complete, (ring.Ring{}); a.complete {
+	a.complete = !a.complete
+	a.known = ring.Ring{}
+	if a.complete {
 		a.known = a.routers
 	}
 }
@@ -91,7 +100,8 @@ func (es entries) edit(topic string, change func([]*announcement) []*announcemen
 	if own == nil || len(*own) == 1 {
 		own = new(slices.Clone(es.of(topic)))
 	}
-	switch *own = change(*own); len(*own) {
+	*own = change(*own)
+	switch len(*own) {
 	case 0:
 		delete(es, topic)
 	case 1:
@@ -156,8 +166,9 @@ func (in *Interests) Has(topic string) bool {
 // Topics returns the topics of a group in which an edge has interest. Edges that are away
 // count only with away.
 func (in *Interests) Topics(group int, away bool) (topics []string) {
+	counts := func(a *announcement) bool { return a.current() && (away || !a.edge.Away) }
 	for topic, list := range in.groups[group] {
-		if slices.ContainsFunc(*list, func(a *announcement) bool { return a.current() && (away || !a.edge.Away) }) {
+		if slices.ContainsFunc(*list, counts) {
 			topics = append(topics, topic)
 		}
 	}

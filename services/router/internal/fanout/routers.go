@@ -105,7 +105,8 @@ func (rs *Routers) Announce(topic string, at channel.Position) {
 }
 
 func (rs *Routers) announce(r *router, topic string, at channel.Position) {
-	if p := rs.peers[r.id]; p.Link != nil && p.Hello.GetHistories() != nil { // an earlier release would take it for a message
+	p := rs.peers[r.id]
+	if p.Link != nil && p.Hello.GetHistories() != nil { // an earlier release would take it for a message
 		r.deliver(p.Link, head(topic, at))
 	} else if at.Epoch == 0 {
 		rs.peers.Send(r.id, &meshv1.PeerRequest{Missed: true})
@@ -113,11 +114,13 @@ func (rs *Routers) announce(r *router, topic string, at channel.Position) {
 }
 
 func (r *router) deliver(link publish.Link, b *meshv1.Broadcast) (dropped int) {
-	if link.Deliver(b) {
+	queued := link.Deliver(b)
+	if queued {
 		r.missed.Store(false)
 		return 0
 	}
-	if !r.missed.Swap(true) { // once per series of drops
+	reported := r.missed.Swap(true)
+	if !reported { // once per series of drops
 		link.Control(&meshv1.PeerRequest{Missed: true})
 	}
 	return 1
