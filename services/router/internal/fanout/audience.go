@@ -46,6 +46,7 @@ func (a Audience) Deliver(group int, b *meshv1.Broadcast, flood bool) (c Count) 
 	} else {
 		c.Interests, c.Floods, c.FullEdges = a.Edges.deliver(group, b)
 	}
+
 	var routers, backends int
 	routers, c.FullRouters = a.Routers.Deliver(b)
 	backends, c.FullBackends = a.Backends.Deliver(a.Edges.owners.Self, b)
@@ -90,6 +91,7 @@ func (a Audience) Needs(group int) bool {
 // their topic has these messages.
 func (a Audience) Interrupt(group int, logged func(topic string) bool) {
 	a.Backends.reportPossibleLoss(group, logged)
+
 	missed := map[string]bool{}
 	a.Routers.inGroup(group, func(f Filter, r *router) {
 		if !f.Prefix && logged(f.Name) {

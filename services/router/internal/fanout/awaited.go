@@ -28,6 +28,7 @@ func (e *Edge) expire(now time.Time) bool {
 	if e.givenUp || e.Lost.IsZero() || now.Sub(e.Lost) < limit {
 		return false
 	}
+
 	e.givenUp = true
 	return true
 }

@@ -33,6 +33,9 @@ type Subscription struct {
 }
 
 // Backends has the subscriptions at this router, and copies their filters to all peers.
+//
+// A subscription waits until the peers have acknowledged its filter, and is established from then on. Only an
+// established one is interrupted, because no message was promised to the others.
 type Backends struct {
 	index[*Subscription]
 
@@ -48,7 +51,8 @@ type Backends struct {
 // NewBackends returns an empty set.
 func NewBackends(m *ownership.Members, o *ownership.Owners, p publish.Peers) *Backends {
 	return &Backends{
-		Cuts: newCuts(m, o, p), members: m, peers: p, seq: 1, acked: map[string]uint64{}, waiting: map[*Subscription]uint64{},
+		Cuts: newCuts(m, o, p), members: m, peers: p,
+		seq: 1, acked: map[string]uint64{}, waiting: map[*Subscription]uint64{},
 	}
 }
 
@@ -97,6 +101,7 @@ func (bs *Backends) Subscribe(f Filter, sink Sink) *Subscription {
 		s.gate = gated.Gate()
 		s.gate.cuts, s.gate.sink = bs.Cuts, gated
 	}
+
 	first := bs.add(f, s)
 	if first {
 		topics, prefixes := f.names()
@@ -112,6 +117,7 @@ func (bs *Backends) Unsubscribe(s *Subscription) {
 	if s.gate != nil {
 		s.gate.forget()
 	}
+
 	last := bs.remove(s.filter, s)
 	if last {
 		topics, prefixes := s.filter.names()
@@ -133,6 +139,7 @@ func (bs *Backends) LinkUp(id string) {
 	for _, table := range &bs.topics {
 		topics = slices.AppendSeq(topics, maps.Keys(table))
 	}
+
 	messages := []*meshv1.Subscriptions{{}}
 	for chunk := range slices.Chunk(topics, maxNames) {
 		messages = append(messages, &meshv1.Subscriptions{Change: true, Topics: chunk})
@@ -141,6 +148,7 @@ func (bs *Backends) LinkUp(id string) {
 		messages = append(messages, &meshv1.Subscriptions{Change: true, Prefixes: chunk})
 	}
 	messages[len(messages)-1].Seq = bs.seq
+
 	for _, m := range messages {
 		bs.peers.Send(id, &meshv1.PeerRequest{Subscriptions: m})
 	}
@@ -181,6 +189,7 @@ func (bs *Backends) Establish() {
 	if len(bs.waiting) == 0 || bs.members.Self() == ownership.StateJoining {
 		return
 	}
+
 	known, suspects := bs.seq, bs.members.Suspects()
 	for id := range bs.members.Others() {
 		if slices.Contains(suspects, id) {
@@ -191,6 +200,7 @@ func (bs *Backends) Establish() {
 		}
 		known = min(known, bs.acked[id])
 	}
+
 	for s, seq := range bs.waiting {
 		if seq <= known {
 			delete(bs.waiting, s)

@@ -43,8 +43,8 @@ type Cuts struct {
 // cut waits for the marks of other routers.
 type cut struct {
 	gate    *Gate
-	waiting map[string]bool
-	closed  chan struct{} // nil if the cut opens the gate
+	waiting map[string]bool // the routers whose marks have not arrived
+	closed  chan struct{}   // nil if the cut opens the gate
 }
 
 func newCuts(m *ownership.Members, o *ownership.Owners, p publish.Peers) *Cuts {
@@ -80,12 +80,14 @@ func (cs *Cuts) pass(id uint64, from string) {
 	if c == nil || !c.waiting[from] {
 		return
 	}
+
 	delete(c.waiting, from)
 	if c.closed == nil {
 		delete(c.gate.early, from)
 	} else {
 		delete(c.gate.until, from)
 	}
+
 	if len(c.waiting) > 0 {
 		return
 	}
@@ -151,6 +153,7 @@ func (g *Gate) Expect(id uint64) (routers []string) {
 	cs.Lock(func() {
 		g.forget()
 		g.sink.Discard() // a router may have connected since an earlier cut, which never began
+
 		routers = cs.routers()
 		g.Shut, g.early = false, setOf(routers)
 		cs.open[id] = &cut{gate: g, waiting: setOf(routers)}
@@ -176,6 +179,7 @@ func (g *Gate) Close(id uint64, routers []string) (closed <-chan struct{}, err e
 					g.until[router] = true
 				}
 			}
+
 			cs.open[id] = c
 			closed = c.closed
 			cs.Mark(cs.owners.Self, id)

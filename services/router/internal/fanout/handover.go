@@ -48,6 +48,7 @@ func (es *Edges) HandOver() *HandOver {
 			if !possible {
 				continue
 			}
+
 			earlierRelease := !e.interests.selfContained() || !p.Hello.GetKeepsInterests()
 			if earlierRelease {
 				h.parcels[destination{e.interests, id}] = &parcel{link: p.Link}
@@ -64,6 +65,7 @@ func (h *HandOver) Step() (more bool) {
 	if o.Views != h.views || len(h.parcels) == 0 {
 		return false
 	}
+
 	for topic, list := range h.edges.Interests.groups[h.group] {
 		if o.Before.Owner(topic) != o.Self {
 			continue
@@ -78,10 +80,12 @@ func (h *HandOver) Step() (more bool) {
 			}
 		}
 	}
+
 	h.group++
 	if h.group < ring.Groups {
 		return true
 	}
+
 	for d := range h.parcels {
 		h.send(d, true)
 	}
@@ -96,6 +100,7 @@ func (h *HandOver) send(d destination, complete bool) {
 		delete(h.parcels, d)
 		return
 	}
+
 	p.parts++
 	p.link.Control(&meshv1.PeerRequest{Interests: []*meshv1.TransferredInterests{{
 		Edge: hello.GetId(), Incarnation: hello.GetIncarnation(), View: h.edges.owners.Ring.Hash(),
@@ -119,16 +124,19 @@ func (es *Edges) TakeOver(from string, m *meshv1.TransferredInterests, now time.
 	if e == nil || e.interests == nil || e.interests.selfContained() || e.Hello.GetIncarnation() != m.GetIncarnation() {
 		return
 	}
+
 	h := e.handed[from]
 	if h == nil || h.view != m.GetView() {
 		h = &handed{interests: e.interests, view: m.GetView()}
 		e.handed[from] = h
 	}
+
 	h.parts++
 	if h.interests != e.interests || h.parts != m.GetPart() {
 		h.interests = nil // entries are missing: they were sent earlier, or belonged to the previous announcement
 		return
 	}
+
 	for _, topic := range m.GetTopics() {
 		es.Interests.Add(topic, e)
 	}

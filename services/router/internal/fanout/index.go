@@ -38,6 +38,7 @@ func (x *index[T]) table(f Filter) map[string][]T {
 		}
 		return x.prefixes
 	}
+
 	g := ring.Group(f.Name)
 	if x.topics[g] == nil {
 		x.topics[g] = map[string][]T{}
@@ -60,6 +61,7 @@ func (x *index[T]) remove(f Filter, v T) (last bool) {
 	if i < 0 {
 		return false
 	}
+
 	put(table, f.Name, slices.Delete(table[f.Name], i, i+1))
 	x.count(f, -1)
 	return table[f.Name] == nil
@@ -78,6 +80,7 @@ func (x *index[T]) count(f Filter, change int) {
 	if !f.Prefix {
 		return
 	}
+
 	x.byLength[len(f.Name)] += change
 	if x.byLength[len(f.Name)] == 0 {
 		delete(x.byLength, len(f.Name))
@@ -90,9 +93,11 @@ func (x *index[T]) match(topic string, do func(T)) {
 	if x.size == 0 {
 		return
 	}
+
 	for _, v := range x.topics[ring.Group(topic)][topic] {
 		do(v)
 	}
+
 	for _, n := range x.lengths {
 		if n <= len(topic) {
 			for _, v := range x.prefixes[topic[:n]] {

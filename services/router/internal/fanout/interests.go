@@ -38,6 +38,7 @@ func (a *announcement) follow(step *meshv1.Interest, self string) {
 	a.view = step.GetView()
 	a.routers = ring.New(routers...)
 	a.complete = false
+
 	if a.known.Has(self) && a.routers.Has(self) {
 		a.known = ring.New(append(routers, a.known.Members()...)...)
 	} else {
@@ -64,6 +65,7 @@ func (e *Edge) Advances(step *meshv1.Interest) bool {
 	if a == nil {
 		return false
 	}
+
 	sameView := a.view == step.GetView()
 	completeAfter := sameView && (a.complete || step.GetComplete())
 	return a.complete != completeAfter
@@ -74,6 +76,7 @@ func (e *Edge) Advance(step *meshv1.Interest) {
 	if !e.Advances(step) {
 		return
 	}
+
 	a := e.interests
 	a.complete = !a.complete
 	a.known = ring.Ring{}
@@ -101,6 +104,7 @@ func (es entries) edit(topic string, change func([]*announcement) []*announcemen
 		own = new(slices.Clone(es.of(topic)))
 	}
 	*own = change(*own)
+
 	switch len(*own) {
 	case 0:
 		delete(es, topic)
@@ -124,11 +128,13 @@ func (in *Interests) Add(topic string, e *Edge) bool {
 	if a == nil {
 		return false
 	}
+
 	if in.groups[g] == nil {
 		in.groups[g] = entries{}
 	}
 	if !slices.Contains(in.groups[g].of(topic), a) {
-		in.groups[g].edit(topic, func(list []*announcement) []*announcement { return append(withoutOutdated(list), a) })
+		in.groups[g].edit(topic,
+			func(list []*announcement) []*announcement { return append(withoutOutdated(list), a) })
 		a.topics.Add(1)
 	}
 	return true

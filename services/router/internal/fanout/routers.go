@@ -37,6 +37,7 @@ func (rs *Routers) Change(id string, m *meshv1.Subscriptions) {
 		rs.byID[id] = &router{id: id, filters: map[Filter]bool{}}
 	}
 	r := rs.byID[id]
+
 	for _, f := range filters(m.GetTopics(), m.GetPrefixes()) {
 		if !r.filters[f] {
 			r.filters[f] = true
@@ -88,6 +89,7 @@ func (rs *Routers) Deliver(b *meshv1.Broadcast) (receivers, dropped int) {
 	if rs.size == 0 {
 		return 0, 0
 	}
+
 	for _, id := range rs.Matching(make([]string, 0, 8), b.GetTopic()) {
 		if link := rs.peers[id].Link; link != nil {
 			receivers++
@@ -119,6 +121,7 @@ func (r *router) deliver(link publish.Link, b *meshv1.Broadcast) (dropped int) {
 		r.missed.Store(false)
 		return 0
 	}
+
 	reported := r.missed.Swap(true)
 	if !reported { // once per series of drops
 		link.Control(&meshv1.PeerRequest{Missed: true})
@@ -135,12 +138,16 @@ func (rs *Routers) Fence() (returned func() bool) {
 			owing[id] = link
 		}
 	}
+
 	if len(owing) > 0 {
 		rs.local.change(&meshv1.Subscriptions{})
 	}
+
 	seq := rs.local.seq
 	return func() bool {
-		maps.DeleteFunc(owing, func(id string, link publish.Link) bool { return rs.peers[id].Link != link || rs.local.acked[id] >= seq })
+		maps.DeleteFunc(owing, func(id string, link publish.Link) bool {
+			return rs.peers[id].Link != link || rs.local.acked[id] >= seq
+		})
 		return len(owing) == 0
 	}
 }
