@@ -116,10 +116,13 @@ func (b *backlog) count() {
 func (b *backlog) release() {
 	b.update(func() {
 		end := b.sent
-		for b.unsent = 0; end < len(b.items) && b.unsent < aheadBytes; end++ {
+		b.unsent = 0
+		for end < len(b.items) && b.unsent < aheadBytes {
 			b.unsent += b.items[end].bytes()
+			end++
 		}
-		b.items, b.released = slices.Clone(b.items[:end]), true
+		b.items = slices.Clone(b.items[:end])
+		b.released = true
 		b.count()
 		b.memory.backlogs.Add(-1)
 	})
@@ -239,7 +242,7 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 
 // forget drops the oldest responses that were sent. The caller holds mu.
 func (b *backlog) forget(keep retention) {
-	for b.kept > keep.bytes || b.memory.exceeded(b.kept) || keep.ages && b.oldestExpired() {
+	for b.keepsTooMuch(keep) {
 		b.kept -= b.items[0].bytes()
 		b.items[0] = item{}
 		b.items = b.items[1:]
@@ -247,6 +250,12 @@ func (b *backlog) forget(keep retention) {
 		b.forgotten++
 		b.count()
 	}
+}
+func (b *backlog) keepsTooMuch(keep retention) bool {
+	if b.kept > keep.bytes || b.memory.exceeded(b.kept) {
+		return true
+	}
+	return keep.ages && b.oldestExpired()
 }
 
 // oldestExpired reports whether the first response is [keptTime] old, and enough others have followed it.

@@ -186,7 +186,8 @@ func (s *Sessions) obtain(ctx context.Context, from origin, request *routerv1.Su
 func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *session, started bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch se = s.byID[from.id]; {
+	se = s.byID[from.id]
+	switch {
 	case se != nil && !sameTopics(se.request, request):
 		return nil, false, errUnknown
 	case se != nil:
@@ -207,7 +208,8 @@ func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *s
 	se.ctx, se.end = context.WithCancelCause(context.Background()) //nolint:forbidigo // it outlives the call
 	s.byID[se.id] = se
 	s.running.Go(func() {
-		se.end(s.run(se, from))
+		reason := s.run(se, from)
+		se.end(reason)
 		se.backlog.release()
 		s.remove(se)
 	})
@@ -216,7 +218,8 @@ func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *s
 
 // run is the life of a session at this router. It returns why that has ended.
 func (s *Sessions) run(se *session, from origin) (err error) {
-	if se.source, err = s.Open(se.request, from.id != ""); err != nil {
+	se.source, err = s.Open(se.request, from.id != "")
+	if err != nil {
 		return err
 	}
 	defer se.source.Close()

@@ -97,7 +97,8 @@ func (s *Sessions) handOver(ctx context.Context, se *session) error {
 	err := errNotReady
 	for _, router := range s.successors() {
 		var successor meshv1.HandoverServiceClient
-		if successor, err = s.client(router); err == nil {
+		successor, err = s.client(router)
+		if err == nil {
 			_, err = successor.Adopt(ctx, &meshv1.AdoptRequest{Router: s.config.ID, Id: se.id, Request: se.request})
 		}
 		if err == nil || isClosed(se.ctx.Done()) {
@@ -137,11 +138,17 @@ func (s *Sessions) fetch(se *session, holder string) (confirm func(), _ error) {
 
 // search ends after two rounds in which no router has the session, because it can move during one.
 func (s *Sessions) search(ctx context.Context, se *session, holder string) error {
-	for misses, pause := 0, retryPause; misses < 2; {
-		switch err := s.takeFromAny(ctx, se, holder); {
+	misses, pause := 0, retryPause
+	for misses < 2 {
+		err := s.takeFromAny(ctx, se, holder)
+		retry := false
+		if errors.Is(err, errBusy) {
+			retry = wait.Sleep(ctx, pause)
+		}
+		switch {
 		case errors.Is(err, errUnknown):
 			misses++
-		case errors.Is(err, errBusy) && wait.Sleep(ctx, pause):
+		case retry:
 			misses, pause = 0, min(2*pause, maxPause)
 		case err != nil:
 			s.config.Log.WarnContext(ctx, "taking a subscription from another router failed, its backend may miss messages",
@@ -166,7 +173,8 @@ func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) 
 		if router == s.config.ID {
 			continue
 		}
-		switch began, err := s.take(ctx, se, router, req); {
+		began, err := s.take(ctx, se, router, req)
+		switch {
 		case began || status.Code(err) == codes.FailedPrecondition:
 			return err
 		case status.Code(err) == codes.Aborted:

@@ -38,7 +38,8 @@ type call struct {
 }
 
 func (c *call) send(r *routerv1.SubscribeResponse) error {
-	r.ResumeToken, c.confirmed = c.at.token(), true
+	r.ResumeToken = c.at.token()
+	c.confirmed = true
 	return c.out.Send(r)
 }
 
@@ -67,7 +68,11 @@ func (r relayed) Send(response *routerv1.SubscribeResponse) error {
 func (s *Sessions) serve(c *call) error {
 	c.at, _ = parseToken(c.request.GetResumeToken()) // package api has checked it
 	err := s.serveHere(c)
-	if errors.Is(err, errStopping) || errors.Is(err, errMoved) && s.isStopping() {
+	mustRelay := errors.Is(err, errStopping)
+	if !mustRelay && errors.Is(err, errMoved) {
+		mustRelay = s.isStopping()
+	}
+	if mustRelay {
 		return s.relay(c)
 	}
 	return err
@@ -80,7 +85,8 @@ func (s *Sessions) serveHere(c *call) error {
 	}
 	se, err := s.obtain(c.out.Context(), origin{id: c.at.id}, c.request)
 	if err == nil {
-		if reader, ok := s.attach(se, c.at.seen); ok {
+		reader, ok := s.attach(se, c.at.seen)
+		if ok {
 			return s.send(c, se, reader, true)
 		}
 		se.end(errLost)
@@ -108,7 +114,8 @@ func (s *Sessions) begin(c *call) error {
 func (s *Sessions) attach(se *session, seen uint64) (reader int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if reader, ok = se.backlog.attach(seen); ok {
+	reader, ok = se.backlog.attach(seen)
+	if ok {
 		se.expiry.Stop()
 	}
 	return reader, ok
@@ -156,12 +163,16 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 	err := c.send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}})
 	for err == nil && ctx.Err() == nil {
 		var r *routerv1.SubscribeResponse
-		switch r, err = se.backlog.take(reader, s.keep(c)); {
+		r, err = se.backlog.take(reader, s.keep(c))
+		switch {
 		case r != nil:
 			c.at.seen++
 			err = c.send(r)
-		case err == nil && staysQuiet():
-			err = c.send(heartbeat())
+		case err == nil:
+			quiet := staysQuiet()
+			if quiet {
+				err = c.send(heartbeat())
+			}
 		}
 	}
 
@@ -173,7 +184,8 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 // the limit end at once, and their sessions wait at the successor.
 func (s *Sessions) relay(c *call) error {
 	defer s.relays.Add(-1)
-	if s.relays.Add(1) > maxRelays {
+	relays := s.relays.Add(1)
+	if relays > maxRelays {
 		if c.confirmed {
 			return cmp.Or(c.send(moving(nil)), errStopping)
 		}
