@@ -52,6 +52,9 @@ func parseToken(token string) (p position, ok bool) {
 // backlog numbers the responses of a subscription. It also keeps the latest ones that were sent,
 // because gRPC libraries and proxies discard what they have buffered when a stream breaks. It has one
 // writer and one current reader.
+//
+// items is one list: first the responses that were sent and are still kept, then the unsent ones. Only sent ones are
+// forgotten, oldest first. A response keeps its number, so a new reader can continue after any that is still there.
 type backlog struct {
 	memory   *memory
 	erasures *erasures // of the router; nil for none
@@ -122,6 +125,7 @@ func (b *backlog) release() {
 			end++
 		}
 		b.items = slices.Clone(b.items[:end])
+
 		b.released = true
 		b.count()
 		b.memory.backlogs.Add(-1)
@@ -143,6 +147,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	if err != nil {
 		return status.Errorf(codes.Internal, "encode a response: %v", err)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for b.unsent >= aheadBytes && !b.hurried && b.err == nil {
@@ -193,6 +198,7 @@ func (b *backlog) seek(seen uint64) bool {
 	if seen < b.forgotten || seen-b.forgotten > uint64(len(b.items)) {
 		return false
 	}
+
 	b.sent = int(seen - b.forgotten) //nolint:gosec // at most the number of items
 	all := b.kept + b.unsent
 	b.kept = 0
@@ -220,6 +226,7 @@ type retention struct {
 func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.reader != reader {
 		return nil, errReplaced
 	}
@@ -235,6 +242,7 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 	b.sent++
 	b.kept += it.bytes()
 	b.unsent -= it.bytes()
+
 	b.forget(retention{bytes: keep.bytes}) // a reader that is behind may have full buffers, for any time
 	b.changed.Broadcast()
 	return it.response(), nil
@@ -251,6 +259,7 @@ func (b *backlog) forget(keep retention) {
 		b.count()
 	}
 }
+
 func (b *backlog) keepsTooMuch(keep retention) bool {
 	if b.kept > keep.bytes || b.memory.exceeded(b.kept) {
 		return true
@@ -271,6 +280,7 @@ func (b *backlog) wake() { b.update(func() {}) }
 func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (passed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for b.reader == reader && b.sent == len(b.items) && b.err == nil && ctx.Err() == nil {
 		if !time.Now().Before(deadline) {
 			return true

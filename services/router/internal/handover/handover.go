@@ -100,7 +100,13 @@ type Sessions struct {
 	stopping bool
 }
 
-// session is a subscription that does not depend on one stream.
+// session is a subscription that does not depend on one stream. Its channels mark its states:
+//
+//   - It is listed from its start, but has no reader before arrived is closed.
+//   - It then runs here. If it has no stream for [HoldTime], it ends.
+//   - While another router takes it, last and then drained are closed, and the backlog is copied.
+//
+// It can end in any state. The cause of ctx says why, and gone is closed last.
 type session struct {
 	// Static after construction.
 	id      string
@@ -162,10 +168,12 @@ func (s *Sessions) obtain(ctx context.Context, from origin, request *routerv1.Su
 		if err != nil {
 			return nil, err
 		}
+
 		arrived := se.arrived
 		if isClosed(se.last) { // another router has it, and this one is about to learn that
 			arrived = nil
 		}
+
 		select {
 		case <-arrived:
 			return se, nil
@@ -186,6 +194,7 @@ func (s *Sessions) obtain(ctx context.Context, from origin, request *routerv1.Su
 func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *session, started bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	se = s.byID[from.id]
 	switch {
 	case se != nil && !sameTopics(se.request, request):
@@ -195,17 +204,21 @@ func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *s
 	case s.stopping:
 		return nil, false, errStopping
 	}
+
 	se = &session{
 		id: from.id, request: request,
-		arrived: make(chan struct{}), last: make(chan struct{}), drained: make(chan struct{}), gone: make(chan struct{}),
+		arrived: make(chan struct{}), last: make(chan struct{}),
+		drained: make(chan struct{}), gone: make(chan struct{}),
 	}
 	if se.id == "" {
 		se.id = rand.Text()[:idLength]
 	}
+
 	se.backlog = newBacklog(s.memory)
 	se.backlog.erasures = &s.erasures
 	se.backlog.request = request
 	se.ctx, se.end = context.WithCancelCause(context.Background()) //nolint:forbidigo // it outlives the call
+
 	s.byID[se.id] = se
 	s.running.Go(func() {
 		reason := s.run(se, from)
@@ -223,6 +236,7 @@ func (s *Sessions) run(se *session, from origin) (err error) {
 		return err
 	}
 	defer se.source.Close()
+
 	confirm := func() {}
 	if from.id == "" {
 		err = se.source.Establish(se.ctx)
@@ -232,13 +246,16 @@ func (s *Sessions) run(se *session, from origin) (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.hold(se)
 	close(se.arrived)
 	confirm()
+
 	context.AfterFunc(se.ctx, func() { se.backlog.end(context.Cause(se.ctx)) })
 	if err := se.source.Run(se, se.last); err != nil {
 		return err
 	}
+
 	close(se.drained)
 	<-se.ctx.Done()
 	return context.Cause(se.ctx)

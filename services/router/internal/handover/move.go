@@ -34,10 +34,12 @@ var errBusy = status.Error(codes.Aborted, "another router is taking the subscrip
 func (s *Sessions) Leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, MoveTime)
 	defer cancel()
+
 	sessions := s.stop()
 	if len(s.successors()) == 0 {
 		return
 	}
+
 	var moves errgroup.Group
 	var failed atomic.Int64
 	moves.SetLimit(parallelMoves)
@@ -50,6 +52,7 @@ func (s *Sessions) Leave(ctx context.Context) {
 			return err
 		})
 	}
+
 	if err := moves.Wait(); err != nil {
 		s.config.Log.WarnContext(ctx, "no router has taken some subscriptions, their backends may miss messages",
 			"subscriptions", failed.Load(), "error", err)
@@ -67,6 +70,7 @@ func (s *Sessions) successors() (ids []string) {
 	slices.SortFunc(members, func(a, b *meshv1.Member) int {
 		return cmp.Compare(b.GetIncarnation(), a.GetIncarnation())
 	})
+
 	for _, state := range []meshv1.State{meshv1.State_STATE_READY, meshv1.State_STATE_JOINING} {
 		for _, m := range members {
 			if m.GetState() == state {
@@ -94,6 +98,7 @@ func (s *Sessions) handOver(ctx context.Context, se *session) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	err := errNotReady
 	for _, router := range s.successors() {
 		var successor meshv1.HandoverServiceClient
@@ -129,6 +134,7 @@ func (s *Sessions) fetch(se *session, holder string) (confirm func(), _ error) {
 	} else if err == nil {
 		err = s.search(ctx, se, holder)
 	}
+
 	if err != nil {
 		cancel()
 		return nil, err
@@ -145,6 +151,7 @@ func (s *Sessions) search(ctx context.Context, se *session, holder string) error
 		if errors.Is(err, errBusy) {
 			retry = wait.Sleep(ctx, pause)
 		}
+
 		switch {
 		case errors.Is(err, errUnknown):
 			misses++
@@ -169,6 +176,7 @@ func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) 
 	if holder != "" {
 		routers = []string{holder}
 	}
+
 	for _, router := range routers {
 		if router == s.config.ID {
 			continue
@@ -196,6 +204,7 @@ func (s *Sessions) take(
 	if err != nil {
 		return false, err
 	}
+
 	var positions []*meshv1.TopicPosition
 	se.backlog.hurry() // it has no reader yet
 	for ; ; began = true {
@@ -208,6 +217,7 @@ func (s *Sessions) take(
 				return true, err
 			}
 		}
+
 		positions = append(positions, part.GetPositions()...)
 		if part.GetLast() {
 			se.backlog.restore(part.GetForgotten(), part.GetSent())
@@ -223,6 +233,7 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 	if err != nil {
 		return err
 	}
+
 	closed, err := se.source.Gate().Close(req.GetCut(), req.GetRouters())
 	if err != nil {
 		s.mu.Lock()
@@ -233,10 +244,13 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 		}
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
+
 	if err := s.give(se, closed, stream); err != nil {
 		se.end(errLost) // the gate does not open again
 		return err
 	}
+
+	// The session stays listed until the other router confirms, see [Sessions.fetch].
 	<-stream.Context().Done()
 	se.end(errMoved)
 	return nil
@@ -246,6 +260,7 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 func (s *Sessions) reserve(req *meshv1.TakeRequest) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	se := s.byID[req.GetId()]
 	switch {
 	case se == nil || !isClosed(se.arrived) || se.ctx.Err() != nil || !sameTopics(se.request, req.GetRequest()):
@@ -262,6 +277,7 @@ func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.Hando
 	if err := stream.Send(&meshv1.TakeResponse{}); err != nil {
 		return err
 	}
+
 	se.backlog.hurry()
 	if err := se.await(stream.Context(), closed); err != nil {
 		return err
@@ -270,6 +286,7 @@ func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.Hando
 	if err := se.await(stream.Context(), se.drained); err != nil {
 		return err
 	}
+
 	copied := se.backlog.contents()
 	at := position{se.id, copied.forgotten}
 	for _, part := range inParts(copied.items, item.bytes) {
@@ -277,6 +294,7 @@ func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.Hando
 			return err
 		}
 	}
+
 	for _, part := range inParts(se.source.Positions(), func(p *meshv1.TopicPosition) int { return proto.Size(p) }) {
 		if err := stream.Send(&meshv1.TakeResponse{Positions: part}); err != nil {
 			return err

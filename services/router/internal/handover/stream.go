@@ -68,6 +68,7 @@ func (r relayed) Send(response *routerv1.SubscribeResponse) error {
 func (s *Sessions) serve(c *call) error {
 	c.at, _ = parseToken(c.request.GetResumeToken()) // package api has checked it
 	err := s.serveHere(c)
+
 	mustRelay := errors.Is(err, errStopping)
 	if !mustRelay && errors.Is(err, errMoved) {
 		mustRelay = s.isStopping()
@@ -83,6 +84,7 @@ func (s *Sessions) serveHere(c *call) error {
 	if c.at.id == "" {
 		return s.begin(c)
 	}
+
 	se, err := s.obtain(c.out.Context(), origin{id: c.at.id}, c.request)
 	if err == nil {
 		reader, ok := s.attach(se, c.at.seen)
@@ -93,6 +95,8 @@ func (s *Sessions) serveHere(c *call) error {
 	} else if !errors.Is(err, errUnknown) {
 		return err
 	}
+
+	// A backend that has received Subscribed would not notice that a new session lacks messages.
 	if c.confirmed {
 		return errLost
 	}
@@ -105,6 +109,7 @@ func (s *Sessions) begin(c *call) error {
 	if err != nil {
 		return err
 	}
+
 	c.at = position{id: se.id}
 	reader, _ := s.attach(se, 0) // nothing was sent, so nothing is forgotten
 	return s.send(c, se, reader, false)
@@ -114,6 +119,7 @@ func (s *Sessions) begin(c *call) error {
 func (s *Sessions) attach(se *session, seen uint64) (reader int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	reader, ok = se.backlog.attach(seen)
 	if ok {
 		se.expiry.Stop()
@@ -125,6 +131,7 @@ func (s *Sessions) attach(se *session, seen uint64) (reader int, ok bool) {
 func (s *Sessions) detach(c *call, se *session, reader int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch {
 	case !se.backlog.current(reader) || se.ctx.Err() != nil:
 	case c.recalled || c.relayed || s.stopping || se.giving:
@@ -145,6 +152,7 @@ func (s *Sessions) keep(c *call) retention {
 // send confirms a stream, and sends the responses of its session until either ends.
 func (s *Sessions) send(c *call, se *session, reader int, continued bool) error {
 	defer s.detach(c, se, reader)
+
 	ctx := c.out.Context()
 	defer context.AfterFunc(ctx, se.backlog.wake)()
 	alarm := time.AfterFunc(HeartbeatTime, se.backlog.wake)
@@ -161,6 +169,7 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 	}
 	subscribed := &routerv1.Subscribed{Router: s.config.ID, Continued: &continued}
 	err := c.send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}})
+
 	for err == nil && ctx.Err() == nil {
 		var r *routerv1.SubscribeResponse
 		r, err = se.backlog.take(reader, s.keep(c))
@@ -191,12 +200,14 @@ func (s *Sessions) relay(c *call) error {
 		}
 		return errStopping
 	}
+
 	ctx, cancel := context.WithCancel(c.out.Context())
 	defer cancel()
 	req := &meshv1.RelayRequest{Request: proto.CloneOf(c.request), Confirmed: c.confirmed}
 	if c.confirmed {
 		req.Request.ResumeToken = c.at.token()
 	}
+
 	for _, router := range s.successors() {
 		stream, first, err := s.openRelay(ctx, router, req)
 		switch status.Code(err) { //nolint:exhaustive // another router may accept it
@@ -240,6 +251,7 @@ func (c *call) forward(subscribed *routerv1.SubscribeResponse, stream meshv1.Han
 			return err
 		}
 	}
+
 	for r := moving(subscribed.ResumeToken); ; {
 		if err := c.out.Send(r); err != nil {
 			return err
