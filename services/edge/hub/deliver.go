@@ -126,7 +126,8 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	sh := h.shard(b.Topic)
 	sh.mu.RLock()
 	t := sh.topics[b.Topic]
-	if t != nil && t.confirmed && t.feed != nil && t.feed.behind() {
+	mustWait := t != nil && t.confirmed && t.feed != nil && t.feed.behind()
+	if mustWait {
 		sh.mu.RUnlock()
 		return h.deliverBehind(sh, b)
 	}
@@ -178,7 +179,8 @@ func (m *Message) Unrecorded() bool {
 }
 
 func (t *topic) deliver(m *Message, edge string) int {
-	if m.broadcast.Except.ID == 0 && m.broadcast.ExceptUser == "" {
+	excludesNobody := m.broadcast.Except.ID == 0 && m.broadcast.ExceptUser == ""
+	if excludesNobody {
 		for _, s := range t.members {
 			s.Deliver(m)
 		}

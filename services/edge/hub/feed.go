@@ -67,7 +67,8 @@ func entryOf(b channel.Broadcast) follow.Entry[channel.Broadcast] {
 
 // readMissing starts a read if the follower needs one.
 func (f *feed) readMissing() {
-	if after, ok := f.BeginRead(); ok {
+	after, ok := f.BeginRead()
+	if ok {
 		f.hub.counts.repairs.Add(1)
 		f.hub.histories.Read(f.topic.name, after, f.handlePage)
 	}
@@ -127,7 +128,8 @@ func (f *feed) end(matches func(*Subscription) bool) {
 		}
 		t.remove(s)
 		f.hub.counts.members.Add(-1)
-		f.hub.failAfter(max(after, f.hub.failTurns.take()), f.shard, s)
+		turn := f.hub.failTurns.take()
+		f.hub.failAfter(max(after, turn), f.shard, s)
 		after += failInterval
 	}
 	if after > 0 && len(t.members) == 0 {

@@ -21,7 +21,10 @@ type held struct {
 
 // behind reports whether a broadcast without a position would overtake an earlier one now.
 func (f *feed) behind() bool {
-	return len(f.held) > 0 || f.Reading() && !reaches(f.Last(), f.arrived)
+	if len(f.held) > 0 {
+		return true
+	}
+	return f.Reading() && !reaches(f.Last(), f.arrived)
 }
 
 func reaches(at, goal channel.Position) bool {

@@ -146,7 +146,8 @@ func (h *Hub) Name(topic string) string {
 // Join adds s to a topic, and calls its Subscribed method: before Join returns, unless a
 // router must confirm the topic first.
 func (h *Hub) Join(name string, s Subscriber) {
-	if h.add(name, s) {
+	confirmed := h.add(name, s)
+	if confirmed {
 		s.Subscribed(nil)
 	}
 }

@@ -56,7 +56,8 @@ func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 	for n < len(sh.vacant) && sh.vacant[n].since <= before {
 		t, since := sh.vacant[n].topic, sh.vacant[n].since
 		n++
-		if len(t.members) == 0 && t.confirmed && t.vacant == since && sh.topics[t.name] == t {
+		stillVacant := len(t.members) == 0 && t.vacant == since
+		if stillVacant && t.confirmed && sh.topics[t.name] == t {
 			h.forget(sh, t)
 		}
 	}
@@ -65,7 +66,8 @@ func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 	}
 	h.counts.vacancies.Add(-int64(n))
 	clear(sh.vacant[:n])
-	if sh.vacant = sh.vacant[n:]; len(sh.vacant) == 0 {
+	sh.vacant = sh.vacant[n:]
+	if len(sh.vacant) == 0 {
 		sh.vacant = nil
 	}
 }
