@@ -58,9 +58,13 @@ func (h *Hub) observe(meter metric.Meter) error {
 	all := metrics.New(meter)
 	topics := all.Gauge("skein.edge.topics", "{topic}", "Topics that this edge has subscribed to.")
 	members := all.Gauge("skein.edge.subscribers", "{channel}", "Channels that are joined or joining.")
-	delivered := all.Counter("skein.edge.deliveries", "{delivery}", "Broadcasts delivered to subscribers, counted once for each subscriber.")
-	dropped := all.Counter("skein.edge.broadcasts.dropped", "{broadcast}", "Broadcasts from routers that were not delivered to any subscriber, by reason.")
-	repairs := all.Counter("skein.edge.history.repairs", "{read}", "Reads of missing broadcasts from the history of a topic.")
+	delivered := all.Counter("skein.edge.deliveries", "{delivery}",
+		"Broadcasts delivered to subscribers, counted once for each subscriber.")
+	dropped := all.Counter("skein.edge.broadcasts.dropped", "{broadcast}",
+		"Broadcasts from routers that were not delivered to any subscriber, by reason.")
+	repairs := all.Counter("skein.edge.history.repairs", "{read}",
+		"Reads of missing broadcasts from the history of a topic.")
+
 	return all.Observe(func(o metric.Observer) {
 		metrics.Int(o, topics, h.counts.topics.Load())
 		metrics.Int(o, members, h.counts.members.Load())

@@ -62,12 +62,14 @@ func (m *Message) other(f Format) *variant {
 	if m.others == nil {
 		m.others = new([others]variant)
 	}
+
 	if f.Version == phx.Stream {
 		if f.Cursor {
 			return &m.others[sockets]
 		}
 		return &m.others[sockets-1]
 	}
+
 	i := int(f.Version)
 	if f.Deflate {
 		i += int(phx.Versions)
@@ -90,6 +92,7 @@ func (m *Message) encode(f Format) variant {
 		}
 		return variant{frame, encoded}
 	}
+
 	encode := f.Version.Broadcast
 	if f.Cursor {
 		encode = f.Version.BroadcastAt
@@ -97,6 +100,7 @@ func (m *Message) encode(f Format) variant {
 	if f.Supabase {
 		encode = f.Version.SupabaseBroadcast
 	}
+
 	frame, err := encode(m.broadcast)
 	if err != nil {
 		return variant{state: unfit}
@@ -109,6 +113,8 @@ func (m *Message) encode(f Format) variant {
 // itself.
 func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	defer h.later.run()
+
+	// Without an event, a broadcast is a notice of the router: the latest position, or a gap.
 	if b.Position.Epoch != 0 && b.Event == "" {
 		return h.deliverInOrder(b)
 	}
@@ -116,6 +122,7 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 		h.gap(b.Topic)
 		return 0
 	}
+
 	if b.Validate() != nil {
 		h.counts.dropped[reasonInvalid].Add(1)
 		return 0
@@ -123,6 +130,7 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	if b.Position.Epoch != 0 {
 		return h.deliverInOrder(b)
 	}
+
 	sh := h.shard(b.Topic)
 	sh.mu.RLock()
 	t := sh.topics[b.Topic]
@@ -132,6 +140,7 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 		return h.deliverBehind(sh, b)
 	}
 	defer sh.mu.RUnlock()
+
 	if t == nil || !t.confirmed || len(t.members) == 0 {
 		h.counts.dropped[reasonNoSubscriber].Add(1)
 		return 0
@@ -186,6 +195,7 @@ func (t *topic) deliver(m *Message, edge string) int {
 		}
 		return len(t.members)
 	}
+
 	n := 0
 	for _, s := range t.members {
 		switch subscription := s.subscription(); {

@@ -19,7 +19,7 @@ type feed struct {
 	delivered int // subscribers of the latest broadcast
 
 	arrived   channel.Position // the latest one, which may wait for a read
-	held      []held
+	held      []held           // in the order of arrival
 	heldBytes int
 }
 
@@ -29,11 +29,13 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 	sh := h.shard(b.Topic)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	t := sh.topics[b.Topic]
 	if t == nil {
 		h.counts.dropped[reasonNoSubscriber].Add(1)
 		return 0
 	}
+
 	if t.feed == nil {
 		t.feed = &feed{hub: h, shard: sh, topic: t}
 		t.feed.Follower = follow.New(channel.Position{}, t.feed)
@@ -42,6 +44,7 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 		}
 		defer t.feed.end(func(s *Subscription) bool { return s.AwaitsHistory }) // after b
 	}
+
 	t.feed.delivered = 0
 	if !reaches(t.feed.arrived, b.Position) {
 		t.feed.arrived = b.Position
@@ -62,7 +65,9 @@ func (t *topic) beginAt(at channel.Position) {
 }
 
 func entryOf(b channel.Broadcast) follow.Entry[channel.Broadcast] {
-	return follow.Entry[channel.Broadcast]{At: b.Position, Announcement: b.Event == "", Message: b, Bytes: len(b.Payload)}
+	return follow.Entry[channel.Broadcast]{
+		At: b.Position, Announcement: b.Event == "", Message: b, Bytes: len(b.Payload),
+	}
 }
 
 // readMissing starts a read if the follower needs one.
@@ -78,6 +83,7 @@ func (f *feed) handlePage(p *Page, err error) {
 	defer f.hub.later.run()
 	f.shard.mu.Lock()
 	defer f.shard.mu.Unlock()
+
 	if f.shard.topics[f.topic.name] != f.topic {
 		return
 	}
@@ -88,11 +94,13 @@ func (f *feed) handlePage(p *Page, err error) {
 		}
 		return
 	}
+
 	entries := make([]follow.Entry[channel.Broadcast], len(p.Broadcasts))
 	for i, b := range p.Broadcasts {
 		entries[i] = entryOf(b)
 	}
 	f.EndRead(entries, p.Last)
+
 	f.readMissing()
 	if !f.Reading() {
 		f.release(len(f.held))
@@ -121,6 +129,7 @@ func (f *feed) end(matches func(*Subscription) bool) {
 	if !t.confirmed { // no join is complete, so no subscriber has missed anything
 		return
 	}
+
 	var after time.Duration
 	for _, s := range slices.Backward(t.members) { // remove changes the list after s only
 		if !matches(s.subscription()) {
@@ -132,6 +141,7 @@ func (f *feed) end(matches func(*Subscription) bool) {
 		f.hub.failAfter(max(after, turn), f.shard, s)
 		after += failInterval
 	}
+
 	if after > 0 && len(t.members) == 0 {
 		f.hub.vacate(f.shard, t)
 	}

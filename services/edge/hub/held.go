@@ -35,6 +35,7 @@ func reaches(at, goal channel.Position) bool {
 func (h *Hub) deliverBehind(sh *shard, b channel.Broadcast) (subscribers int) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	t := sh.topics[b.Topic]
 	if t == nil {
 		h.counts.dropped[reasonNoSubscriber].Add(1)
@@ -44,6 +45,7 @@ func (h *Hub) deliverBehind(sh *shard, b channel.Broadcast) (subscribers int) {
 	if f == nil || !f.behind() { // the read has just ended
 		return h.send(t, b)
 	}
+
 	f.held = append(f.held, held{b, f.arrived})
 	f.heldBytes += heldOverhead + len(b.Payload)
 	if f.heldBytes > maxHeld {
@@ -71,6 +73,7 @@ func (f *feed) release(n int) {
 		f.heldBytes -= heldOverhead + len(b.Payload)
 		f.hub.send(f.topic, b.Broadcast)
 	}
+
 	clear(f.held[:n])
 	f.held = f.held[n:]
 	if len(f.held) == 0 {

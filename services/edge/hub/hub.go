@@ -80,7 +80,9 @@ type Subscription struct {
 	// It fails when the history begins, so that its client joins again and gets a cursor.
 	AwaitsHistory bool
 
-	index int32 // index in the topic's members, starting at 1; 0 while it is not subscribed; guarded by the mutex of the shard
+	// index is the place in the topic's members, starting at 1. It is 0 while the subscriber is in no topic. The mutex
+	// of the shard guards it.
+	index int32
 }
 
 func (s *Subscription) subscription() *Subscription { return s } //nolint:unused // implements Subscriber for types that embed a Subscription
@@ -106,7 +108,13 @@ type shard struct {
 	vacant []vacancy // topics without members, oldest first
 }
 
-// topic exists while the edge is subscribed to it.
+// topic exists while the edge is subscribed to it. It is in one of three states:
+//
+//   - It is unconfirmed until the router responds. Its members wait, and only [Hub.Confirm] can remove it.
+//   - It is in use while it is confirmed and has members.
+//   - It is vacant while it is confirmed and has none. It is removed after [UnsubscribeDelay], unless one joins.
+//
+// The index in the [Subscription] of each member is its place in members.
 type topic struct {
 	name      string
 	members   []Subscriber // joined if confirmed, otherwise waiting
@@ -157,6 +165,7 @@ func (h *Hub) add(name string, s Subscriber) bool {
 	sh := h.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	t := sh.topics[name]
 	if t == nil {
 		t = &topic{name: name}
@@ -164,6 +173,7 @@ func (h *Hub) add(name string, s Subscriber) bool {
 		h.counts.topics.Add(1)
 		h.interest.Subscribe(name)
 	}
+
 	t.add(s)
 	h.counts.members.Add(1)
 	return t.confirmed
@@ -176,6 +186,7 @@ func (h *Hub) Replace(name string, old, s Subscriber) bool {
 	sh := h.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	if old.subscription().index == 0 {
 		return false
 	}
@@ -191,15 +202,18 @@ func (h *Hub) Leave(name string, s Subscriber, last func()) bool {
 	sh := h.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	if s.subscription().index == 0 {
 		return false
 	}
+
 	t := sh.topics[name]
 	t.remove(s)
 	h.counts.members.Add(-1)
 	if len(t.members) == 0 {
 		h.vacate(sh, t)
 	}
+
 	if last != nil {
 		last()
 	}
@@ -247,15 +261,18 @@ func (h *Hub) confirm(name string, err error) []Subscriber {
 	sh := h.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	t := sh.topics[name]
 	if t == nil || t.confirmed {
 		return nil
 	}
+
 	waiting := slices.Clone(t.members)
 	if err != nil {
 		h.drop(sh, t)
 		return waiting
 	}
+
 	t.confirmed = true
 	if len(waiting) == 0 {
 		h.vacate(sh, t)
@@ -313,6 +330,7 @@ func (h *Hub) drop(sh *shard, t *topic) []Subscriber {
 	}
 	h.counts.members.Add(-int64(len(members)))
 	t.members = nil
+
 	h.forget(sh, t)
 	return members
 }

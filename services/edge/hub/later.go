@@ -27,11 +27,13 @@ func (l *later) run() {
 	if !l.due.Load() {
 		return
 	}
+
 	l.mu.Lock()
 	waiting := l.waiting
 	l.waiting = nil
 	l.due.Store(false)
 	l.mu.Unlock()
+
 	for _, do := range waiting {
 		do()
 	}

@@ -42,6 +42,7 @@ func (p *Page) Recovers(since channel.Position) bool {
 func (p *Page) Frames(n int, f Format) []wsframe.Frame {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.frames == nil {
 		p.frames = map[Format][]wsframe.Frame{}
 	}

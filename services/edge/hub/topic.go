@@ -15,11 +15,13 @@ func (t *topic) replace(old, s Subscriber) {
 func (t *topic) remove(s Subscriber) {
 	index := s.subscription().index
 	s.subscription().index = 0
+
 	last := len(t.members) - 1
 	if moved := t.members[last]; moved != s {
 		t.members[index-1] = moved
 		moved.subscription().index = index
 	}
+
 	t.members[last] = nil
 	t.members = t.members[:last]
 	t.shrink()

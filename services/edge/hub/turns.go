@@ -27,6 +27,7 @@ type failTurns struct {
 func (t *failTurns) take() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	now := time.Now()
 	wait := max(t.next.Sub(now), 0)
 	t.next = now.Add(wait + failInterval)

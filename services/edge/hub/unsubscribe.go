@@ -40,6 +40,7 @@ func (h *Hub) sweep() {
 	if h.counts.vacancies.Load() == 0 {
 		return
 	}
+
 	before := time.Since(h.startTime) - UnsubscribeDelay
 	for i := range h.shards {
 		h.sweepShard(&h.shards[i], before)
@@ -52,6 +53,7 @@ func (h *Hub) sweep() {
 func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+
 	n := 0
 	for n < len(sh.vacant) && sh.vacant[n].since <= before {
 		t, since := sh.vacant[n].topic, sh.vacant[n].since
@@ -64,6 +66,7 @@ func (h *Hub) sweepShard(sh *shard, before time.Duration) {
 	if n == 0 {
 		return
 	}
+
 	h.counts.vacancies.Add(-int64(n))
 	clear(sh.vacant[:n])
 	sh.vacant = sh.vacant[n:]
