@@ -27,13 +27,15 @@ func NewBudget(replayBytes int) *Budget {
 
 // SetReplayBytes changes the memory for replays. Those that have their memory keep it.
 func (b *Budget) SetReplayBytes(bytes int) {
-	b.replays.free.Add(int64(bytes) - b.replayBytes.Swap(int64(bytes)))
+	before := b.replayBytes.Swap(int64(bytes))
+	b.replays.free.Add(int64(bytes) - before)
 }
 
 type allowance struct{ free atomic.Int64 }
 
 func (a *allowance) take(bytes int) bool {
-	if a.free.Add(-int64(bytes)) >= 0 {
+	left := a.free.Add(-int64(bytes))
+	if left >= 0 {
 		return true
 	}
 	a.release(bytes)

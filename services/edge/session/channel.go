@@ -62,7 +62,12 @@ func (s *Session) subscribe(e *protocol.Subscribe) {
 	if conn, ok := s.conn.(latest.Outbox); ok && e.Latest {
 		conn.ExpectLatest()
 	}
-	if h := s.shared.Hub; e.Replaces != nil && h.Replace(c.core.Topic(), channelOf(e.Replaces), c) {
+	h := s.shared.Hub
+	replaced := false
+	if e.Replaces != nil {
+		replaced = h.Replace(c.core.Topic(), channelOf(e.Replaces), c)
+	}
+	if replaced {
 		c.Subscribed(nil)
 	} else {
 		h.Join(c.core.Topic(), c)
@@ -139,8 +144,10 @@ func (c *Channel) postLater(e protocol.Input) {
 // Excludes implements [hub.Excluder]. The publisher of b can exclude the socket or the user of c.
 // A push of an earlier socket of the client can be published after the client has joined again.
 func (c *Channel) Excludes(b *channel.Broadcast) bool {
-	edge := c.session.shared
-	if x := b.Except; x.ID == c.Connection && x.Incarnation == edge.Incarnation && (x.Edge == edge.Edge || x.Edge == edge.OpaqueEdge) {
+	edge, x := c.session.shared, &b.Except
+	sameNumbers := x.ID == c.Connection && x.Incarnation == edge.Incarnation
+	thisSocket := sameNumbers && (x.Edge == edge.Edge || x.Edge == edge.OpaqueEdge)
+	if thisSocket {
 		return true
 	}
 	if c.filter != nil && edge.isAmong(b.Except, c.filter.earlier) {
@@ -192,7 +199,8 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 		for _, frame := range e.Frames {
 			c.session.conn.Send(frame)
 		}
-		result.Progress, result.Err = f.gate.Open((*output)(c), e.Form, e.Start, missed), nil
+		result.Progress = f.gate.Open((*output)(c), e.Form, e.Start, missed)
+		result.Err = nil
 		result.Bytes = c.reserve(e.Shed)
 		if f.gate.Idle() && f.user == nil {
 			c.filter = nil
@@ -203,7 +211,11 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 
 func (c *Channel) catchUp(e protocol.CatchUp) {
 	result, missed := protocol.Progressed{Channel: c.core}, c.missed(e)
-	if c.between(func() { result.Progress, result.Bytes = c.filter.gate.CatchUp((*output)(c), missed), c.reserve(e.Shed) }) {
+	subscribed := c.between(func() {
+		result.Progress = c.filter.gate.CatchUp((*output)(c), missed)
+		result.Bytes = c.reserve(e.Shed)
+	})
+	if subscribed {
 		c.session.post(result)
 	}
 }
@@ -212,14 +224,20 @@ func (c *Channel) catchUp(e protocol.CatchUp) {
 func (c *Channel) reserve(shed bool) int {
 	f, budget := c.filter, &c.session.shared.Budget.replays
 	budget.release(f.reserved)
-	if f.reserved = f.gate.Bytes(); f.reserved > 0 && (shed || !budget.take(f.reserved)) {
-		if !shed {
-			c.session.limited(steps.ReplayMemory, c.core.Topic())
-		}
-		f.gate.Shed()
-		f.reserved = 0
+	f.reserved = f.gate.Bytes()
+	if f.reserved <= 0 {
+		return f.reserved
 	}
-	return f.reserved
+	if !shed {
+		fits := budget.take(f.reserved)
+		if fits {
+			return f.reserved
+		}
+		c.session.limited(steps.ReplayMemory, c.core.Topic())
+	}
+	f.gate.Shed()
+	f.reserved = 0
+	return 0
 }
 
 func (c *Channel) announce() { c.between(func() { c.filter.gate.Announce((*output)(c)) }) }
@@ -264,7 +282,13 @@ func (c *Channel) missed(e protocol.CatchUp) gate.Missed {
 // isAmong reports whether c is in a list of a client, which may know only the opaque ids of edges.
 func (s *Shared) isAmong(c channel.Connection, list []channel.Connection) bool {
 	return slices.ContainsFunc(list, func(other channel.Connection) bool {
-		return other.ID == c.ID && other.Incarnation == c.Incarnation && (other.Edge == c.Edge || s.Opaque != nil && other.Edge == s.Opaque(c.Edge))
+		if other.ID != c.ID || other.Incarnation != c.Incarnation {
+			return false
+		}
+		if other.Edge == c.Edge {
+			return true
+		}
+		return s.Opaque != nil && other.Edge == s.Opaque(c.Edge)
 	})
 }
 

@@ -124,7 +124,8 @@ func (s *Session) Ended(why phx.Ending) {
 	}
 	s.finish(protocol.Closed{})
 	ending := Ending{Kind: SocketClosed, Connection: s.conn.ID(), Reason: why.String(), Detail: causeOf(why)}
-	if noted, ok := s.shared.closures.LoadAndDelete(s); ok {
+	noted, ok := s.shared.closures.LoadAndDelete(s)
+	if ok {
 		c, _ := noted.(closure)
 		users = c.users
 		if c.why == why && c.reason != "" {

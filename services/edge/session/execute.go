@@ -121,7 +121,8 @@ func (s *Session) observe(effect protocol.Effect) {
 	deps := s.shared
 	switch e := effect.(type) {
 	case protocol.BeginSpan:
-		if own := deps.beginSpan(e.Name, e.Topic, e.Within, e.Wait); own.end != nil {
+		own := deps.beginSpan(e.Name, e.Topic, e.Within, e.Wait)
+		if own.end != nil {
 			e.Host = own
 		}
 	case protocol.EndSpan:

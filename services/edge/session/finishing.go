@@ -43,9 +43,12 @@ func (s *Session) finish(e protocol.Input) {
 			return
 		}
 		bytes := s.client.Backlog()
-		if bytes > 0 && !s.shared.Budget.finishing.take(bytes) {
-			s.step(protocol.Overloaded{})
-			bytes = 0
+		if bytes > 0 {
+			fits := s.shared.Budget.finishing.take(bytes)
+			if !fits {
+				s.step(protocol.Overloaded{})
+				bytes = 0
+			}
 		}
 		f := &s.shared.finishing
 		f.mu.Lock()

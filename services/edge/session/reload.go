@@ -78,7 +78,8 @@ func (s *Session) Reload(change Change) (outdated bool) {
 		}
 	}
 	s.run(func() {
-		for _, effect := range s.step(e) {
+		fx := s.step(e)
+		for _, effect := range fx {
 			if _, ok := effect.(protocol.Outdated); ok {
 				outdated = true
 			}

@@ -149,7 +149,8 @@ func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels 
 	s.run(func() {
 		var few [2]string
 		users := s.users(few[:0]) // before the kick ends the channels that name them
-		for _, effect := range s.step(protocol.Kick{User: user, Topic: topic, Reason: reason}) {
+		fx := s.step(protocol.Kick{User: user, Topic: topic, Reason: reason})
+		for _, effect := range fx {
 			if ban, ok := effect.(protocol.Banned); ok {
 				bans = append(bans, ban)
 				if ban.Channel == nil {
@@ -184,7 +185,8 @@ func (s *Session) Info() Info {
 	defer s.mu.Unlock()
 	l := Info{User: s.client.User(), Unanswered: s.client.Pending()}
 	for topic, user := range s.client.Joined {
-		l.User, l.Topics = cmp.Or(l.User, user), append(l.Topics, topic)
+		l.User = cmp.Or(l.User, user)
+		l.Topics = append(l.Topics, topic)
 	}
 	return l
 }
@@ -197,7 +199,9 @@ func (s *Session) Has(user, topic string) bool {
 	defer s.mu.Unlock()
 	own := user == "" || user == s.client.User()
 	for t, u := range s.client.Joined {
-		if (topic == "" || topic == t) && (own || user == u) {
+		topicMatches := topic == "" || topic == t
+		userMatches := own || user == u
+		if topicMatches && userMatches {
 			return true
 		}
 	}

@@ -112,11 +112,13 @@ func (s *Session) traceReplay(e protocol.Replayed) {
 	topic, spans := e.Channel.Topic(), 0
 	for i := 0; i < len(e.Broadcasts) && spans < maxReplaySpans; i++ {
 		b := &e.Broadcasts[i]
-		if b.Trace == nil || b.ExceptUser != "" && b.ExceptUser == e.User {
+		excluded := b.ExceptUser != "" && b.ExceptUser == e.User
+		if b.Trace == nil || excluded {
 			continue
 		}
 		spans++
-		if own := s.shared.beginSpan(protocol.ReplaySpan, topic, b.Trace, protocol.Wait{}); own.end != nil {
+		own := s.shared.beginSpan(protocol.ReplaySpan, topic, b.Trace, protocol.Wait{})
+		if own.end != nil {
 			r := s.report(topic, protocol.Facts{User: e.User})
 			r.Message, r.Link = b, spanOf(e.Join).context
 			own.end(r)

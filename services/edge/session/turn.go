@@ -51,7 +51,8 @@ func (s *Session) post(e protocol.Input) { s.run(func() { s.step(e) }) }
 
 // run calls steps under the lock. It then executes all effects, unless another goroutine does.
 func (s *Session) run(steps func()) {
-	if s.lockedSteps(steps) {
+	hasTurn := s.lockedSteps(steps)
+	if hasTurn {
 		s.executeAll()
 	}
 }
@@ -81,7 +82,8 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	}
 	waiting, all := s.client.Waiting(), &shared.Budget.waiting
 	if used, limit := all.Load(), int64(env.Limits.AllWaiting); limit > 0 {
-		env.Crowded, env.Tight = used >= limit, 2*used >= limit
+		env.Crowded = used >= limit
+		env.Tight = 2*used >= limit
 	}
 	s.client.Step(env, e, fx)
 	if more := s.client.Waiting() - waiting; more != 0 {
@@ -92,7 +94,9 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	} else if fx.Resume {
 		s.conn.Resume()
 	}
-	if at := fx.WakeAt; !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt)) {
+	at := fx.WakeAt
+	wakesEarlier := !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt))
+	if wakesEarlier {
 		t.wakeAt = at
 		if t.timer == nil {
 			t.timer = time.AfterFunc(at.Sub(now), s.tick)
@@ -142,7 +146,8 @@ func (s *Session) nextEffect() protocol.Effect {
 		if fx.next < len(fx.Queue) {
 			e := fx.Queue[fx.next]
 			fx.Queue[fx.next] = nil
-			if fx.next++; fx.next == len(fx.Queue) {
+			fx.next++
+			if fx.next == len(fx.Queue) {
 				fx.Queue, fx.next = fx.Queue[:0], 0
 			}
 			return e
