@@ -55,6 +55,7 @@ func (s *Session) subscribe(e *protocol.Subscribe) {
 		c.filter.user = optional(e.User)
 	}
 	e.Channel.Host = c
+
 	if e.PushOnly {
 		c.Subscribed(nil)
 		return
@@ -62,6 +63,7 @@ func (s *Session) subscribe(e *protocol.Subscribe) {
 	if conn, ok := s.conn.(latest.Outbox); ok && e.Latest {
 		conn.ExpectLatest()
 	}
+
 	h := s.shared.Hub
 	replaced := false
 	if e.Replaces != nil {
@@ -93,7 +95,8 @@ func (c *Channel) Deliver(m *hub.Message) {
 	switch {
 	case !ok:
 		c.session.shared.counts.add(protocol.Unfit)
-		c.session.shared.stepFailed(steps.Delivery, protocol.Unfit.String(), c.core.Topic(), "", "the serializer of the client cannot encode the payload")
+		c.session.shared.stepFailed(steps.Delivery, protocol.Unfit.String(), c.core.Topic(), "",
+			"the serializer of the client cannot encode the payload")
 		key = 0
 	case c.filter != nil:
 	case key == 0: // most deliveries
@@ -103,6 +106,7 @@ func (c *Channel) Deliver(m *hub.Message) {
 		(*output)(c).SendLatest(latest.Value{Key: key, Frame: f, Owner: (*output)(c)})
 		return
 	}
+
 	d := gate.Delivery{Frame: f, At: m.Position(), Latest: key}
 	if c.Resumes && m.Unrecorded() {
 		d.At = gate.Unknown
@@ -121,9 +125,11 @@ func (c *Channel) receive(d gate.Delivery) {
 	if f == nil {
 		return
 	}
+
 	f.mu.Lock()
 	need := f.gate.Receive((*output)(c), d)
 	f.mu.Unlock()
+
 	switch need {
 	case gate.Announce:
 		c.postLater(protocol.Unannounced{Channel: c.core})
@@ -153,6 +159,7 @@ func (c *Channel) Excludes(b *channel.Broadcast) bool {
 	if c.filter != nil && edge.isAmong(b.Except, c.filter.earlier) {
 		return true
 	}
+
 	if c.filter != nil && c.filter.user != nil {
 		return b.ExceptUser == *c.filter.user
 	}
@@ -190,12 +197,14 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 	result := &e.Result
 	result.Channel, result.Err = c.core, channel.ErrUnavailable
 	missed := c.missed(e.CatchUp)
+
 	c.between(func() {
 		f := c.filter
 		if f.gate.Overflowed() {
 			result.Err = channel.ErrOverloaded
 			return
 		}
+
 		for _, frame := range e.Frames {
 			c.session.conn.Send(frame)
 		}
@@ -223,11 +232,13 @@ func (c *Channel) catchUp(e protocol.CatchUp) {
 // reserve returns the size of the replay, after it has shed one for which there is no memory.
 func (c *Channel) reserve(shed bool) int {
 	f, budget := c.filter, &c.session.shared.Budget.replays
+
 	budget.release(f.reserved)
 	f.reserved = f.gate.Bytes()
 	if f.reserved <= 0 {
 		return f.reserved
 	}
+
 	if !shed {
 		fits := budget.take(f.reserved)
 		if fits {
@@ -235,6 +246,7 @@ func (c *Channel) reserve(shed bool) int {
 		}
 		c.session.limited(steps.ReplayMemory, c.core.Topic())
 	}
+
 	f.gate.Shed()
 	f.reserved = 0
 	return 0
@@ -264,10 +276,12 @@ func (c *Channel) missed(e protocol.CatchUp) gate.Missed {
 	if p == nil {
 		return gate.Missed{}
 	}
+
 	frames := e.Marked
 	if n := len(p.Broadcasts) - len(frames); n > 0 {
 		frames = append(slices.Clip(frames), p.Frames(n, c.format)...)
 	}
+
 	list := make([]gate.Delivery, len(frames))
 	for i := range list {
 		b := &p.Broadcasts[i]
@@ -301,7 +315,9 @@ func parseConnections(ids []string) []channel.Connection {
 		id, err1 := strconv.ParseUint(number, 10, 64)
 		incarnation, err2 := strconv.ParseUint(started, 36, 64)
 		if err1 == nil && err2 == nil && id != 0 {
-			list = append(list, channel.Connection{Edge: strings.TrimSuffix(edge, "/"), ID: id, Incarnation: incarnation})
+			list = append(list, channel.Connection{
+				Edge: strings.TrimSuffix(edge, "/"), ID: id, Incarnation: incarnation,
+			})
 		}
 	}
 	return list

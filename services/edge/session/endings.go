@@ -56,6 +56,7 @@ func (s *Session) recordChannel(e protocol.Ended) {
 	if s.shared.Endings == nil {
 		return
 	}
+
 	ending := Ending{Kind: ChannelEnded, Connection: s.conn.ID(), Topic: e.Channel.Name(), Reason: e.Reason}
 	switch e.Why {
 	case protocol.LeftByClient:
@@ -70,6 +71,7 @@ func (s *Session) recordChannel(e protocol.Ended) {
 		ending.Detail = "messages may be missing, so the client must join again"
 	default:
 	}
+
 	s.shared.Endings.Add(e.User, ending)
 }
 
@@ -102,6 +104,7 @@ func (s *Session) users(all []string) []string {
 	if s.shared.Endings == nil {
 		return all
 	}
+
 	if user := s.client.User(); user != "" {
 		all = append(all, user)
 	}
@@ -119,10 +122,12 @@ func (s *Session) Ended(why phx.Ending) {
 	s.mu.Lock()
 	users := s.users(few[:0])
 	s.mu.Unlock()
+
 	if why == phx.EndedSlow {
 		s.limited(steps.SendQueue, "")
 	}
 	s.finish(protocol.Closed{})
+
 	ending := Ending{Kind: SocketClosed, Connection: s.conn.ID(), Reason: why.String(), Detail: causeOf(why)}
 	noted, ok := s.shared.closures.LoadAndDelete(s)
 	if ok {
@@ -132,6 +137,7 @@ func (s *Session) Ended(why phx.Ending) {
 			ending.Detail = c.reason
 		}
 	}
+
 	for _, user := range users {
 		s.shared.Endings.Add(user, ending)
 	}

@@ -63,7 +63,8 @@ func (s *Session) call(effect protocol.Effect) {
 		deps.Backend.Leave(e.Namespace, e.Caller, e.Reason)
 	case protocol.Verify:
 		c := e.Channel
-		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.verified(protocol.Verified{Channel: c, Grant: g, Err: err}) })
+		deps.Tokens.Verify(e.Token,
+			func(g *grant.Grant, err error) { s.verified(protocol.Verified{Channel: c, Grant: g, Err: err}) })
 	case protocol.Read:
 		s.read(e)
 	default:

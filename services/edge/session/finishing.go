@@ -38,10 +38,12 @@ func (s *Session) finish(e protocol.Input) {
 		if s.client.Closed() {
 			return
 		}
+
 		s.step(e)
 		if s.client.NoPending() && !s.turn.taken {
 			return
 		}
+
 		bytes := s.client.Backlog()
 		if bytes > 0 {
 			fits := s.shared.Budget.finishing.take(bytes)
@@ -50,6 +52,7 @@ func (s *Session) finish(e protocol.Input) {
 				bytes = 0
 			}
 		}
+
 		f := &s.shared.finishing
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -62,6 +65,7 @@ func (s *Session) finish(e protocol.Input) {
 
 func (s *Session) finished() {
 	s.stopTimer()
+
 	f := &s.shared.finishing
 	f.mu.Lock()
 	s.shared.Budget.finishing.release(f.sessions[s])
@@ -70,6 +74,7 @@ func (s *Session) finished() {
 		f.sessions = nil
 	}
 	f.mu.Unlock()
+
 	if r, ok := s.conn.(*request); ok {
 		r.end(nil)
 	}

@@ -44,6 +44,7 @@ func (r *Rejected) Message(op wsframe.Opcode, data []byte) {
 		r.conn.Close(wsframe.CodeInternal, "")
 		return
 	}
+
 	topic, _ := m.Topic.Text()
 	switch event, _ := m.Event.Text(); {
 	case topic == protocol.TopicPhoenix && event == protocol.EventHeartbeat:

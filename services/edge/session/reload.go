@@ -26,6 +26,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 	if err := errors.Join(o.Limits.Validate(), s.validate(o.Namespaces)); err != nil {
 		return nil, err
 	}
+
 	r := &Rules{settings: protocol.Settings{
 		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Connect: o.Connect, Start: s.start,
 		Strict: o.Strict, Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
@@ -70,6 +71,7 @@ func (s *Session) Reload(change Change) (outdated bool) {
 	s.mu.Lock()
 	spare := s.client.SpareTokens(s.shared.CurrentNamespaces())
 	s.mu.Unlock()
+
 	e := protocol.Reload{Revoked: s.shared.revoked, Occupy: change.Events, Rejoin: change.Rejoin}
 	if len(spare) > 0 && s.shared.Tokens != nil {
 		e.Tokens = map[string]protocol.Verified{}
@@ -77,6 +79,7 @@ func (s *Session) Reload(change Change) (outdated bool) {
 			e.Tokens[token] = s.shared.awaitCheck(token)
 		}
 	}
+
 	s.run(func() {
 		fx := s.step(e)
 		for _, effect := range fx {
@@ -97,6 +100,7 @@ func (s *Session) CheckToken() {
 	if token == "" || s.shared.Tokens == nil {
 		return
 	}
+
 	if result := s.shared.awaitCheck(token); result.Err == nil {
 		s.post(protocol.Checked{Grant: result.Grant})
 	}

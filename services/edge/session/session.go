@@ -70,6 +70,7 @@ func New(conn Conn, shared *Shared, client Client) *Session {
 	if shared.Occupants != nil {
 		shared.Occupants.Enter(s, s.client.User(), "")
 	}
+
 	if client.Expected != nil {
 		s.post(protocol.Greet{})
 	}
@@ -94,11 +95,13 @@ func (s *Session) Message(op wsframe.Opcode, data []byte) {
 	if version == phx.V2 && s.shared.rules().supabase {
 		version = phx.Supabase // understands all of V2
 	}
+
 	m, err := version.Decode(data, op == wsframe.Binary)
 	if err != nil {
 		s.post(protocol.Malformed{})
 		return
 	}
+
 	e := protocol.Frame{Message: m}
 	if m.Event == `"`+channel.EventJoin+`"` {
 		topic, _ := m.Topic.Text()
@@ -132,6 +135,7 @@ func (s *Session) Move(reason string) bool {
 		first = !s.client.Moving()
 		s.step(protocol.Move{}) // before Close, because Closed may run before Close returns
 	})
+
 	moved := s.Close(wsframe.CodeRestart, reason)
 	if first && !moved { // the connection is closing for another reason
 		s.post(protocol.Move{Undo: true})
@@ -159,6 +163,7 @@ func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels 
 			}
 		}
 	})
+
 	// Another goroutine may have the turn, but no broadcast may follow the return.
 	for _, ban := range bans {
 		if ban.Channel == nil {
@@ -183,6 +188,7 @@ type Info struct {
 func (s *Session) Info() Info {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	l := Info{User: s.client.User(), Unanswered: s.client.Pending()}
 	for topic, user := range s.client.Joined {
 		l.User = cmp.Or(l.User, user)
@@ -197,6 +203,7 @@ func (s *Session) Info() Info {
 func (s *Session) Has(user, topic string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	own := user == "" || user == s.client.User()
 	for t, u := range s.client.Joined {
 		topicMatches := topic == "" || topic == t

@@ -82,10 +82,14 @@ type Deps struct {
 func (d *Deps) validate(names *namespace.Set) error {
 	var problems conf.Problems
 	for _, ns := range names.All() {
-		problems.Check(d.Backend != nil || !ns.CallsHandler(), "namespace %q needs a connection to its handler", ns.Topics)
-		problems.Check(d.Tokens != nil || ns.Join != namespace.JoinToken, "namespace %q needs keys to verify tokens", ns.Topics)
-		problems.Check(d.Histories != nil || !ns.History.Enabled(), "namespace %q needs a reader for histories", ns.Topics)
-		problems.Check(d.Presence != nil || !ns.Presence.Enabled(), "namespace %q needs a presence tracker", ns.Topics)
+		problems.Check(d.Backend != nil || !ns.CallsHandler(),
+			"namespace %q needs a connection to its handler", ns.Topics)
+		problems.Check(d.Tokens != nil || ns.Join != namespace.JoinToken,
+			"namespace %q needs keys to verify tokens", ns.Topics)
+		problems.Check(d.Histories != nil || !ns.History.Enabled(),
+			"namespace %q needs a reader for histories", ns.Topics)
+		problems.Check(d.Presence != nil || !ns.Presence.Enabled(),
+			"namespace %q needs a presence tracker", ns.Topics)
 	}
 	return problems.Err()
 }
@@ -111,7 +115,11 @@ func NewShared(deps Deps, limits Limits) (*Shared, error) {
 		deps.Budget = NewBudget(DefaultReplayBytes)
 	}
 	s := &Shared{Deps: deps, start: time.Now(), recorder: recorderOf(deps.Tracer)}
-	rules, err := s.NewRules(Options{Namespaces: deps.Namespaces, Limits: limits, CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent})
+
+	rules, err := s.NewRules(Options{
+		Namespaces: deps.Namespaces, Limits: limits,
+		CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +130,10 @@ func NewShared(deps Deps, limits Limits) (*Shared, error) {
 // RejectedJoins yields the number of rejected joins since the start for each reason, as in
 // the metric skein.edge.protocol.
 func (s *Shared) RejectedJoins(yield func(reason string, count uint64) bool) {
-	for _, o := range [...]protocol.Outcome{protocol.JoinFailed, protocol.JoinRefused, protocol.JoinUnauthorized, protocol.JoinUnmatched, protocol.TooManyChannels} {
+	for _, o := range [...]protocol.Outcome{
+		protocol.JoinFailed, protocol.JoinRefused, protocol.JoinUnauthorized, protocol.JoinUnmatched,
+		protocol.TooManyChannels,
+	} {
 		if !yield(o.String(), s.counts[o].Load()) {
 			return
 		}
@@ -137,7 +148,9 @@ func (c *counts) add(o protocol.Outcome) { c[o].Add(1) }
 func (s *Shared) observe() error {
 	all := metrics.New(s.Meter)
 	messages := all.Counter("skein.edge.protocol", "{event}", "What became of clients' messages and channels, by reason.")
-	resumes := all.Counter("skein.edge.resumes", "{join}", "Joins of clients and streams with a cursor, by result: recovered, or gap if messages are lost.")
+	resumes := all.Counter("skein.edge.resumes", "{join}",
+		"Joins of clients and streams with a cursor, by result: recovered, or gap if messages are lost.")
+
 	var at []string
 	if s.Mount != "" {
 		at = []string{"mount", s.Mount}

@@ -26,6 +26,7 @@ func (r plainRecorder) Record(
 	if name != protocol.JoinSpan && name != protocol.PushSpan {
 		return nil, nil
 	}
+
 	context, end := r.tracer.Begin(within, topic, string(name))
 	if end == nil {
 		return nil, nil
@@ -69,11 +70,13 @@ func (s *Session) publish(e protocol.Publish) {
 	if within := spanOf(p.Span()).context; within != nil {
 		b.Trace = within
 	}
+
 	own := s.shared.beginSpan(protocol.PublishSpan, b.Topic, b.Trace, e.Wait)
 	if own.end == nil {
 		s.shared.Mesh.Publish(b, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
 		return
 	}
+
 	b.Trace = own.context
 	r := s.report(b.Topic, protocol.Facts{User: e.User, Key: e.Key, Outcome: protocol.PushFailed})
 	r.Message = new(b)
@@ -89,11 +92,13 @@ func (s *Session) publish(e protocol.Publish) {
 func (s *Session) read(e protocol.Read) {
 	c, histories := e.Channel, s.shared.Histories
 	done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
+
 	var own span
 	traced, ok := histories.(protocol.TracedHistories)
 	if within := spanOf(e.Span).context; ok && within != nil {
 		own = s.shared.beginSpan(protocol.ReadSpan, c.Topic(), within, protocol.Wait{})
 	}
+
 	switch end, after := own.end, e.After; {
 	case end != nil:
 		traced.ReadWithin(own.context, c.Topic(), after, e.Latest, func(p *hub.Page, err error) {
@@ -116,6 +121,7 @@ func (s *Session) traceReplay(e protocol.Replayed) {
 		if b.Trace == nil || excluded {
 			continue
 		}
+
 		spans++
 		own := s.shared.beginSpan(protocol.ReplaySpan, topic, b.Trace, protocol.Wait{})
 		if own.end != nil {

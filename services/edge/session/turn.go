@@ -9,6 +9,9 @@ import (
 
 // turn is the state of a session that has effects to execute, or a deadline. It is guarded by the
 // session's lock.
+//
+// At most one goroutine has the turn. Others only append their effects, so effects run in the order of their steps.
+// The turn is given up under the same lock that finds the queue empty, so no effect is left behind.
 type turn struct {
 	effects *effects // nil if there are none
 	taken   bool     // a goroutine is executing effects
@@ -61,10 +64,12 @@ func (s *Session) run(steps func()) {
 func (s *Session) lockedSteps(steps func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock() // also after a panic, which the transport turns into a call of Closed
+
 	if s.turn == nil {
 		s.turn = turns.Get().(*turn) //nolint:errcheck,forcetypeassert // the pool has only this type
 	}
 	steps()
+
 	free := !s.turn.taken
 	s.turn.taken = true
 	return free
@@ -76,6 +81,7 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
 	fx, now := &t.use().Effects, time.Now()
 	before := len(fx.Queue)
+
 	env := protocol.Env{
 		Settings: &shared.rules().settings, Now: now, Connection: s.connection(),
 		OpaqueEdge: shared.OpaqueEdge, PublicEdge: shared.PublicEdge,
@@ -85,15 +91,18 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 		env.Crowded = used >= limit
 		env.Tight = 2*used >= limit
 	}
+
 	s.client.Step(env, e, fx)
 	if more := s.client.Waiting() - waiting; more != 0 {
 		all.Add(int64(more))
 	}
+
 	if fx.Pause {
 		s.conn.Pause()
 	} else if fx.Resume {
 		s.conn.Resume()
 	}
+
 	at := fx.WakeAt
 	wakesEarlier := !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt))
 	if wakesEarlier {
@@ -131,6 +140,7 @@ func (s *Session) executeAll() {
 			s.turn.taken = false
 		}
 	}()
+
 	for e := s.nextEffect(); e != nil; e = s.nextEffect() {
 		s.execute(e)
 	}
@@ -142,6 +152,7 @@ func (s *Session) nextEffect() protocol.Effect {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.turn
+
 	if fx := t.effects; fx != nil {
 		if fx.next < len(fx.Queue) {
 			e := fx.Queue[fx.next]
@@ -154,6 +165,7 @@ func (s *Session) nextEffect() protocol.Effect {
 		}
 		effectSet.Put(fx)
 	}
+
 	t.effects, t.taken = nil, false
 	if t.wakeAt.IsZero() {
 		if t.timer != nil {
