@@ -79,7 +79,8 @@ func (s Stream[Item, Out, In]) Client(
 	opening := time.AfterFunc(timeout.Extend(IdleTimeout), func() { cancel(ErrUnresponsive) })
 	var request bypass.Request
 	opened, err := open(ctx, &request)
-	if !opening.Stop() || err != nil {
+	inTime := opening.Stop()
+	if !inTime || err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	stream := bypass.Client(request.Pipe, opened)
@@ -150,7 +151,7 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 		}
 	}
 	if s.First != nil {
-		if send(s.First) != nil {
+		if err := send(s.First); err != nil {
 			return failed()
 		}
 	}
@@ -162,7 +163,7 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 		case <-received.done:
 			return received.reason(ctx)
 		case <-heartbeat.C:
-			if send(s.Heartbeat()) != nil {
+			if err := send(s.Heartbeat()); err != nil {
 				return failed()
 			}
 			continue
@@ -172,7 +173,7 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 		items = s.Queue.Take(items)
 		for rest := items; len(rest) > 0; {
 			n := s.chunk(rest)
-			if send(s.Pack(rest[:n])) != nil {
+			if err := send(s.Pack(rest[:n])); err != nil {
 				return failed()
 			}
 			rest = rest[n:]
@@ -250,9 +251,12 @@ func newSilenceTimer(r *receiver, timeout *failure.Timeout, expired func()) *sil
 		}
 		if count := r.messages.Load(); count != last {
 			last, idle = count, 0
-		} else if idle += HeartbeatInterval; idle >= timeout.Extend(IdleTimeout) {
-			expired()
-			return
+		} else {
+			idle += HeartbeatInterval
+			if idle >= timeout.Extend(IdleTimeout) {
+				expired()
+				return
+			}
 		}
 		d.timer.Reset(HeartbeatInterval)
 	})
