@@ -29,12 +29,15 @@ var ErrReplaced = errors.New("replaced by another stream to this peer")
 // Link keeps one stream to a peer open: when a stream ends, it opens the next one. Call
 // Run once. The other methods may be called concurrently.
 type Link struct {
-	Name    string                                                  // name of the stream in log messages, such as "load reports"
-	Address string                                                  // of the peer
-	Peer    string                                                  // its id; "" accepts any process at the address
-	Dial    func(address string) (*grpc.ClientConn, error)          // returns without waiting for the connection
-	Stream  func(context.Context, *grpc.ClientConn, Accepted) error // runs one stream until it breaks or its context ends, see [Stream.Client]
-	Log     *slog.Logger
+	Name    string // name of the stream in log messages, such as "load reports"
+	Address string // of the peer
+	Peer    string // its id; "" accepts any process at the address
+
+	// Dial returns without waiting for the connection.
+	Dial func(address string) (*grpc.ClientConn, error)
+	// Stream runs one stream until it breaks or its context ends, see [Stream.Client].
+	Stream func(context.Context, *grpc.ClientConn, Accepted) error
+	Log    *slog.Logger
 
 	conn      atomic.Pointer[grpc.ClientConn]    // of the current stream
 	reconnect atomic.Pointer[context.CancelFunc] // ends the current attempt and the pause after it
@@ -49,6 +52,7 @@ type Accepted func(peer string)
 func (l *Link) Run(ctx context.Context) {
 	log := l.Log.With("stream", l.Name, "address", l.Address)
 	backoff := wait.Backoff{First: minPause, Max: maxPause, Shorter: 0.5, Longer: 0.5}
+
 	for failed := false; ctx.Err() == nil; {
 		attempt, cancel := context.WithCancel(ctx)
 		l.reconnect.Store(&cancel)
@@ -59,6 +63,7 @@ func (l *Link) Run(ctx context.Context) {
 				log.InfoContext(ctx, "connected", "peer", peer)
 			}
 		})
+
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, ErrReplaced):
@@ -73,6 +78,7 @@ func (l *Link) Run(ctx context.Context) {
 			log.WarnContext(ctx, "connection failed, retrying", "error", err)
 		}
 		failed = true
+
 		if time.Since(began) >= maxPause {
 			backoff.Failures = 0
 		}
@@ -89,6 +95,7 @@ func (l *Link) open(ctx context.Context, accepted Accepted) error {
 		return fmt.Errorf("dial: %w", err)
 	}
 	defer conn.Close() //nolint:errcheck // the stream has ended
+
 	l.conn.Store(conn)
 	defer l.conn.Store(nil)
 	return l.Stream(grpccall.To(ctx, l.Peer), conn, accepted)

@@ -74,6 +74,7 @@ func (s Stream[Item, Out, In]) Client(
 ) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	// Opening waits for the connection, which may never be established.
 	timeout := failure.From(ctx)
 	opening := time.AfterFunc(timeout.Extend(IdleTimeout), func() { cancel(ErrUnresponsive) })
@@ -83,8 +84,10 @@ func (s Stream[Item, Out, In]) Client(
 	if !inTime || err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
+
 	stream := bypass.Client(request.Pipe, opened)
 	received := receive(stream.Recv, s.Handle)
+
 	// Flow control may block the sender, so a timer detects an unresponsive peer.
 	silence := newSilenceTimer(received, timeout, func() {
 		if !grpccall.IsPatient(ctx) || received.messages.Load() == 0 {
@@ -92,6 +95,7 @@ func (s Stream[Item, Out, In]) Client(
 		}
 	})
 	defer silence.stop()
+
 	err = s.send(ctx, stream.Send, received)
 	cancel(nil) // unblocks the receiver
 	<-received.done
@@ -106,8 +110,10 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(stream.Context(), func() { cancel(context.Cause(stream.Context())) })()
+
 	end := bypass.Server(bypass.Accepted(stream.Context()), stream)
 	received := receive(end.Recv, s.Handle)
+
 	ended := make(chan error, 2)
 	silence := newSilenceTimer(received, failure.From(ctx), func() {
 		if !grpccall.IsPatient(ctx) {
@@ -132,6 +138,7 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 			return err
 		}, received)
 	}()
+
 	err := <-ended
 	busy.Lock()
 	defer busy.Unlock()
@@ -150,11 +157,13 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 			return context.Cause(ctx)
 		}
 	}
+
 	if s.First != nil {
 		if err := send(s.First); err != nil {
 			return failed()
 		}
 	}
+
 	var items []Item
 	for {
 		select {
@@ -169,6 +178,7 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 			continue
 		case <-s.Queue.Ready():
 		}
+
 		runtime.Gosched() // the producer has put this goroutine before the others, which may have items too
 		items = s.Queue.Take(items)
 		for rest := items; len(rest) > 0; {
@@ -187,6 +197,7 @@ func (s Stream[Item, Out, In]) chunk(items []Item) int {
 	if s.Cut != nil {
 		items = items[:s.Cut(items)]
 	}
+
 	total := 0
 	for i, it := range items {
 		total += s.Size(it)
@@ -249,6 +260,7 @@ func newSilenceTimer(r *receiver, timeout *failure.Timeout, expired func()) *sil
 		if d.done.Load() {
 			return
 		}
+
 		if count := r.messages.Load(); count != last {
 			last, idle = count, 0
 		} else {
