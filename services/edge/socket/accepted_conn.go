@@ -109,7 +109,8 @@ func (g *acceptedConn) read(p []byte) (int, error) {
 		return g.Conn.Read(p)
 	}
 	n := copy(p, g.unread)
-	if g.unread = g.unread[n:]; len(g.unread) == 0 {
+	g.unread = g.unread[n:]
+	if len(g.unread) == 0 {
 		g.unread = nil
 	}
 	return n, nil
@@ -118,7 +119,8 @@ func (g *acceptedConn) read(p []byte) (int, error) {
 // SetReadDeadline does not move the deadline of the first request. Otherwise it would begin again
 // after the PROXY protocol header, and after the first byte.
 func (g *acceptedConn) SetReadDeadline(t time.Time) error {
-	if g.handshake.Load() && (t.IsZero() || t.After(g.due)) {
+	exceedsDue := t.IsZero() || t.After(g.due)
+	if g.handshake.Load() && exceedsDue {
 		t = g.due
 	}
 	return g.Conn.SetReadDeadline(t)
@@ -138,8 +140,10 @@ func (g *acceptedConn) Close() error {
 	}
 	defer g.finish() // the fallback handler may have taken the connection over
 	// With unread data, the kernel would reset the connection, and the client would lose the response.
-	if g.lingers && g.raw.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
-		_, _ = io.CopyN(io.Discard, g.raw, lingerBytes) // ends with an error in any case
+	if g.lingers {
+		if err := g.raw.SetReadDeadline(time.Now().Add(lingerTime)); err == nil {
+			_, _ = io.CopyN(io.Discard, g.raw, lingerBytes) // ends with an error in any case
+		}
 	}
 	return g.Conn.Close()
 }

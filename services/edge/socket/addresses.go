@@ -79,7 +79,8 @@ func (a *Addresses) Leave(addr netip.Addr) {
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.count[addr]--; a.count[addr] <= 0 {
+	a.count[addr]--
+	if a.count[addr] <= 0 {
 		delete(a.count, addr)
 	}
 }

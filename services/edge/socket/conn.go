@@ -61,7 +61,8 @@ func (c *Conn) Attach(h transport.Handler) { c.core.Attach(h) }
 // and closes the connection with [wsframe.CodeTryAgain]. Frames for a closing
 // connection are dropped.
 func (c *Conn) Send(f wsframe.Frame) {
-	if slow, _ := c.core.Send(c.settings(), f); slow {
+	slow, _ := c.core.Send(c.settings(), f)
+	if slow {
 		c.mount.server.opts.Slow(c)
 	}
 }
@@ -71,7 +72,8 @@ func (c *Conn) ExpectLatest() { c.core.ExpectLatest() }
 
 // SendLatest implements [latest.Outbox].
 func (c *Conn) SendLatest(v latest.Value) {
-	if c.core.SendLatest(c.settings(), v) {
+	slow := c.core.SendLatest(c.settings(), v)
+	if slow {
 		c.mount.server.opts.Slow(c)
 	}
 }
@@ -136,7 +138,8 @@ func (c *Conn) queueClose(why phx.Ending, reason string) {
 
 // lose records that the client receives nothing more. core.Mu is held.
 func (c *Conn) lose() {
-	if c.core.Lose() {
+	wasOpen := c.core.Lose()
+	if wasOpen {
 		c.leaveOpen()
 	}
 }

@@ -43,7 +43,8 @@ func newEpoll() (*epoll, error) {
 func (e *epoll) serve(handle func([]unix.EpollEvent) (more bool)) {
 	err := e.raw.Read(func(uintptr) bool {
 		events := rawio.Events(e.fd, e.events)
-		return handle(events) || len(events) == maxEvents
+		more := handle(events)
+		return more || len(events) == maxEvents
 	})
 	if err != nil { // the deadline, which can have passed before the first call
 		handle(rawio.Events(e.fd, e.events))

@@ -85,7 +85,11 @@ func (f *flusher) run() {
 		case <-f.done:
 			return
 		}
-		for f.take() {
+		for {
+			found := f.take()
+			if !found {
+				break
+			}
 			f.watch.Begin()
 			f.round()
 		}
@@ -161,7 +165,8 @@ func (f *flusher) count() {
 
 // flush writes once to a connection, with send(2).
 func (f *flusher) flush(c *nativeConn) {
-	if w, ok := f.next(c, f.gather[:0]); ok {
+	w, ok := f.next(c, f.gather[:0])
+	if ok {
 		n, err := rawio.Write(int(c.fd), w.data)
 		f.finishWrite(w, n, err)
 	}
@@ -170,7 +175,8 @@ func (f *flusher) flush(c *nativeConn) {
 // next returns the next write of a connection, which may use buf, or false if there is
 // none. The caller must pass the write to finishWrite.
 func (f *flusher) next(c *nativeConn, buf []byte) (write, bool) {
-	if !f.prepare(c) {
+	prepared := f.prepare(c)
+	if !prepared {
 		return write{}, false
 	}
 	defer clear(f.frames)

@@ -44,13 +44,17 @@ func (f *flusher) dropRing() {
 func (f *flusher) flushRing() {
 	used := 0 // bytes of f.gather
 	for _, c := range f.batch {
-		if f.ring != nil && (f.ring.Full() || used > ringBytes-gatherBytes) {
+		bufferFull := used > ringBytes-gatherBytes
+		if f.ring != nil && (f.ring.Full() || bufferFull) {
 			f.submit()
 			used = 0
 		}
 		if f.ring == nil { // the io_uring failed during this batch
 			f.flush(c)
-		} else if w, ok := f.next(c, f.gather[used:used]); ok {
+			continue
+		}
+		w, ok := f.next(c, f.gather[used:used])
+		if ok {
 			used += len(w.data)
 			f.ring.Send(int(c.fd), w.data, len(f.flight))
 			f.flight = append(f.flight, w)

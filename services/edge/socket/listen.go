@@ -71,7 +71,8 @@ func (s *Server) receive(conn net.Conn) {
 		return
 	}
 	g := newAcceptedConn(conn, s.opts.TLS, time.Now().Add(s.opts.Limits.Handshake))
-	if why, ok := s.enter(g); !ok {
+	why, ok := s.enter(g)
+	if !ok {
 		s.reject(g, why)
 		return
 	}
@@ -91,7 +92,11 @@ func (s *Server) receive(conn net.Conn) {
 func (s *Server) serve(g *acceptedConn) {
 	defer s.serving.Done()
 	proc.GrowStack()
-	if s.checkProxyHeader(g) && s.checkTLS(g) {
+	open := s.checkProxyHeader(g)
+	if open {
+		open = s.checkTLS(g)
+	}
+	if open {
 		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}
 	g.ended.Wait()

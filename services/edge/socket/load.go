@@ -36,12 +36,14 @@ func Full() handshake.Refusal {
 // counted and must be closed.
 func (s *Server) enter(g *acceptedConn) (refused, bool) {
 	budget := s.opts.Budget()
-	over := s.load.connections.Add(1) - int64(budget.Connections)
+	connections := s.load.connections.Add(1)
+	over := connections - int64(budget.Connections)
 	if over > int64(budget.Rejections) {
 		s.load.connections.Add(-1)
 		return refusedFull, false
 	}
-	if s.load.handshakes.Add(1) > int64(s.opts.Limits.Handshakes) {
+	handshakes := s.load.handshakes.Add(1)
+	if handshakes > int64(s.opts.Limits.Handshakes) {
 		s.load.handshakes.Add(-1)
 		s.load.connections.Add(-1)
 		return refusedBusy, false
@@ -54,7 +56,8 @@ func (s *Server) enter(g *acceptedConn) (refused, bool) {
 // served records the end of the handshake of a connection. Only the first call has an
 // effect.
 func (s *Server) served(g *acceptedConn) {
-	if g.handshake.Swap(false) {
+	wasCounted := g.handshake.Swap(false)
+	if wasCounted {
 		s.load.handshakes.Add(-1)
 	}
 }
@@ -73,8 +76,10 @@ func (s *Server) Accepted() int { return int(s.load.connections.Load()) }
 // connection. With TLS, the connection is closed without a response, because a response
 // needs a handshake first.
 func (s *Server) reject(g *acceptedConn, why refused) {
-	if g.tls == nil && g.isTCP() && g.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = g.Write(fullResponse) // errors are ignored: the client has disconnected
+	if g.tls == nil && g.isTCP() {
+		if err := g.SetWriteDeadline(time.Now().Add(time.Second)); err == nil {
+			_, _ = g.Write(fullResponse) // errors are ignored: the client has disconnected
+		}
 	}
 	s.rejectConn(g.Conn, why, "")
 }

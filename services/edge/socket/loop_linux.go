@@ -176,8 +176,12 @@ func (l *loop) attend(c *nativeConn) {
 		c.core.Mu.Unlock()
 		return
 	}
-	parked := c.core.Parked && c.core.Park()
-	over, finished := c.core.Intake() >= duplex.Remainder, c.broken || c.flushed()
+	parked := false
+	if c.core.Parked {
+		parked = c.core.Park()
+	}
+	over := c.core.Intake() >= duplex.Remainder
+	finished := c.broken || c.flushed()
 	c.core.Mu.Unlock()
 	if finished {
 		l.finish(c)
@@ -189,8 +193,12 @@ func (l *loop) attend(c *nativeConn) {
 	if parked {
 		return
 	}
-	if unparsed := c.takeUnparsed(); len(unparsed) > 0 && !l.input(c, unparsed, true) {
-		return
+	unparsed := c.takeUnparsed()
+	if len(unparsed) > 0 {
+		readOn := l.input(c, unparsed, true)
+		if !readOn {
+			return
+		}
 	}
 	l.read(c) // the loop ignored the events of data that arrived during the pause
 }
@@ -237,7 +245,8 @@ func (l *loop) scan() {
 				c.core.CloseIfStuck(c.settings())
 			}
 			late := c.ready && c.core.Phase() == duplex.Closing && l.now > c.deadline
-			open, silent := c.core.Phase() == duplex.Open && c.ready, time.Duration(l.now-c.lastFrame.Load())
+			open := c.core.Phase() == duplex.Open && c.ready
+			silent := time.Duration(l.now - c.lastFrame.Load())
 			if open && !c.streams && silent > c.mount.config().IdleTimeout {
 				c.shutdownWrite = true // an idle client probably does not respond to the close frame
 				c.core.BeginClose(phx.EndedIdle, "")

@@ -136,7 +136,8 @@ func (c *nativeConn) open() {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
 	c.ready = true
-	c.core.Parked = c.unparsed != nil || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
+	inputEnded := c.tls != nil && c.tls.Err() != nil
+	c.core.Parked = c.unparsed != nil || inputEnded // no event reports what was already read
 	c.watch()
 	if c.core.Parked || c.broken || c.core.Phase() != duplex.Open {
 		c.Nudge()
@@ -213,5 +214,8 @@ func (c *nativeConn) flushed() bool {
 
 // pending reports whether frames or TLS records wait for a write. core.Mu is held.
 func (c *nativeConn) pending() bool {
-	return c.core.Out.Len() > 0 || c.tls != nil && c.tls.Pending() > 0
+	if c.core.Out.Len() > 0 {
+		return true
+	}
+	return c.tls != nil && c.tls.Pending() > 0
 }

@@ -97,10 +97,11 @@ func (s *Server) checkTLS(g *acceptedConn) bool {
 // encryption, which TLS 1.3 cannot read.
 func tlsRefusal(err error) refused {
 	alert, _ := errors.AsType[*net.OpError](err)
+	alertSays := func(text string) bool { return alert != nil && strings.Contains(alert.Error(), text) }
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refusedTimeout
-	case errors.Is(err, io.EOF), alert != nil && (strings.Contains(alert.Error(), "certificate") || strings.Contains(alert.Error(), "bad record MAC")):
+	case errors.Is(err, io.EOF), alertSays("certificate"), alertSays("bad record MAC"):
 		return refusedCertificate
 	}
 	return refusedTLS

@@ -41,7 +41,8 @@ func (l Limits) Check(check func(ok bool, format string, args ...any)) {
 	check(l.OutboxBytes >= 1<<10, "outbox-bytes: must be at least 1KiB, got %s", l.OutboxBytes)
 	check(l.SendBuffer >= 1<<10, "send-buffer: must be at least 1KiB, got %s", l.SendBuffer)
 	check(l.Handshake > 0, "handshake-timeout: must be positive, got %s", l.Handshake)
-	check(l.MaxHeader == 0 || l.MaxHeader >= 1<<10 && l.MaxHeader <= 1<<20, "max-header-size: must be 1KiB to 1MiB, got %s", l.MaxHeader)
+	headerInRange := l.MaxHeader >= 1<<10 && l.MaxHeader <= 1<<20
+	check(l.MaxHeader == 0 || headerInRange, "max-header-size: must be 1KiB to 1MiB, got %s", l.MaxHeader)
 	check(l.KeepAlive >= 0, "http-idle-timeout: must not be negative, got %s", l.KeepAlive)
 }
 

@@ -27,7 +27,8 @@ func (c *portableConn) read() {
 	if c.streams {
 		c.watchStream()
 	} else {
-		c.fail(c.readFrames())
+		err := c.readFrames()
+		c.fail(err)
 	}
 }
 
@@ -38,7 +39,8 @@ func (c *portableConn) watchStream() {
 		if c.ending.Load() {
 			return
 		}
-		switch n, err := c.accepted.Read(buf); {
+		n, err := c.accepted.Read(buf)
+		switch {
 		case n > 0:
 			c.core.Close(phx.EndedProtocol, "")
 		case isTimeout(err):
@@ -69,7 +71,10 @@ func (c *portableConn) readFrames() error {
 		if complete {
 			c.waitResume()
 			idle = time.Now().Add(c.mount.config().IdleTimeout)
-		} else if data, err = c.receive(buf, idle); err != nil {
+			continue
+		}
+		data, err = c.receive(buf, idle)
+		if err != nil {
 			return err
 		}
 	}
@@ -80,7 +85,8 @@ func (c *portableConn) receive(buf []byte, idle time.Time) ([]byte, error) {
 	for {
 		deadline, last := c.readDeadline(idle)
 		_ = c.accepted.SetReadDeadline(deadline) // if the connection is closed, TLS may still have data
-		if c.interrupted.Swap(false) {
+		interrupted := c.interrupted.Swap(false)
+		if interrupted {
 			continue
 		}
 		n, err := c.accepted.Read(buf)
@@ -132,7 +138,11 @@ func (c *portableConn) frame(d *wsframe.Decoder, data []byte) (rest []byte, ok b
 		defer c.engine.inflaters.Put(inflater)
 	}
 	m, rest, ok, err := d.Next(data, c.mount.limits(), inflater)
-	for err == nil && ok && m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
+	for err == nil && ok && m.Op == wsframe.Pong {
+		consumed := c.core.Pong(m.Payload)
+		if !consumed {
+			break
+		}
 		c.mount.server.count.framesIn.Add(1)
 		m, rest, ok, err = d.Next(rest, c.mount.limits(), inflater)
 	}

@@ -53,7 +53,8 @@ const (
 // rejectUntrusted closes a connection that does not come from a load balancer. It first waits
 // briefly for a byte, because a health check that only connects is no client.
 func (s *Server) rejectUntrusted(conn net.Conn) {
-	if s.untrusted.Add(1) > maxUntrusted {
+	waiting := s.untrusted.Add(1)
+	if waiting > maxUntrusted {
 		s.untrusted.Add(-1)
 		s.rejectConn(conn, refusedPeer, "")
 		return

@@ -47,7 +47,8 @@ func (l *loop) read(c *nativeConn) {
 			return
 		}
 		l.bytes += int64(len(data))
-		if !l.input(c, data, false) {
+		readOn := l.input(c, data, false)
+		if !readOn {
 			return
 		}
 		if full {
@@ -125,16 +126,21 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 		}
 		l.frames++
 		data = rest
-		if m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
-			continue
+		if m.Op == wsframe.Pong {
+			consumed := c.core.Pong(m.Payload)
+			if consumed {
+				continue
+			}
 		}
 		c.lastFrame.Store(l.now)
-		switch {
-		case m.Op == wsframe.Close:
+		if m.Op == wsframe.Close {
 			c.inputDone = true
 			c.peerClose(m.Payload)
 			c.Nudge() // the closing handshake may be complete
-		case !c.deliver(m):
+			return true
+		}
+		next := c.deliver(m)
+		if !next {
 			if !owned {
 				rest = bytes.Clone(rest)
 			}

@@ -84,7 +84,10 @@ func (s *Server) recordRequest(why refused, c *fiber.Ctx, detail string) {
 }
 
 func asksForEvents(c *fiber.Ctx) bool {
-	return c.Query("topic") != "" && strings.HasSuffix(c.Path(), "/sse") || c.Get(fiber.HeaderAccept) == "text/event-stream" && c.Get("Sec-Fetch-Mode") != ""
+	if c.Query("topic") != "" && strings.HasSuffix(c.Path(), "/sse") {
+		return true
+	}
+	return c.Get(fiber.HeaderAccept) == "text/event-stream" && c.Get("Sec-Fetch-Mode") != ""
 }
 
 // recordFrom also counts a failed connect if the peer is a client.
@@ -108,13 +111,15 @@ func (s *Server) recordFrom(client bool, why refused, remote net.Addr, detail st
 func (s *Server) recordStray(c *fiber.Ctx) {
 	path := strings.TrimSuffix(c.Path(), "/")
 	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll") || asksForEvents(c)
-	switch status := c.Response().StatusCode(); {
-	case c.Context().Hijacked(), status == http.StatusServiceUnavailable: // the fallback handler serves it, as for the dashboard of skein dev
+	status := c.Response().StatusCode()
+	noRoute := status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+	switch {
+	case c.Context().Hijacked(), status == http.StatusServiceUnavailable:
 		return
 	case c.Method() == http.MethodPost && strings.Contains(path, "/v1/publish"):
 		s.opts.Rejected.At(steps.Publish).Failed("wrong_port", func() string { return "the request arrived at the port for clients" })
 		return
-	case transport && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed):
+	case transport && noRoute:
 	case c.Get(fiber.HeaderSecWebSocketKey) != "":
 	default:
 		return

@@ -105,8 +105,9 @@ func (s *Server) delay(after time.Duration) {
 	if after <= 0 {
 		return
 	}
+	waiting := s.delayed.Add(1)
 	defer s.delayed.Add(-1)
-	if s.delayed.Add(1) > maxDelayed {
+	if waiting > maxDelayed {
 		return
 	}
 	wait.Sleep(s.runCtx, after)
@@ -136,7 +137,8 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	}
 	r.AuthToken = protocols.Token
 	var ok bool
-	if r.Version, ok = handshake.ParamsVersion(r.Params); !ok {
+	r.Version, ok = handshake.ParamsVersion(r.Params)
+	if !ok {
 		return nil, "", refuse(http.StatusForbidden, refusedVersion)
 	}
 	protocol, ok := protocols.Choose(m.config().Subprotocols)
@@ -176,7 +178,8 @@ func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
 	case open == nil:
 		return refuse(http.StatusInternalServerError, refusedAdmission)
 	}
-	up.open, acceptedConnOf(c).upgrade = open, up
+	up.open = open
+	acceptedConnOf(c).upgrade = up
 	return nil
 }
 
@@ -197,7 +200,9 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 	if err != nil {
 		return nil, errPath
 	}
-	u.Scheme, u.Host, u.User = "http", strings.ToValidUTF8(string(c.Request().Host()), ""), nil
+	u.Scheme = "http"
+	u.Host = strings.ToValidUTF8(string(c.Request().Host()), "")
+	u.User = nil
 	if acceptedConnOf(c).tlsState() != nil {
 		u.Scheme = "https"
 	}

@@ -76,7 +76,8 @@ func New(opts Options) *Server {
 	}
 	var mounts []MountConfig
 	for i, m := range opts.Mounts {
-		s.mounts, mounts = append(s.mounts, &mount{Path: m.Path, Admit: m.Admit, index: i, server: s}), append(mounts, m.MountConfig)
+		s.mounts = append(s.mounts, &mount{Path: m.Path, Admit: m.Admit, index: i, server: s})
+		mounts = append(mounts, m.MountConfig)
 	}
 	s.settings = live.Fixed(*s.NewSettings(opts.Limits, mounts))
 	s.unlisten = sync.OnceValue(s.closeListener)
@@ -159,7 +160,8 @@ func (s *Server) Run(ctx context.Context) error {
 	defer unregister()
 	runCtx, end := context.WithCancel(ctx)
 	defer end()
-	s.runCtx, s.http = runCtx, s.routes()
+	s.runCtx = runCtx
+	s.http = s.routes()
 	accepting := make(chan error, 1)
 	listener := s.listen()
 	go func() { accepting <- s.accept(ctx, listener) }()

@@ -42,7 +42,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 		}
 		g.lingers = head.ContentLength() > 0
 		c.Context().Hijack(func(conn net.Conn) {
-			if conn.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)) == nil {
+			if err := conn.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)); err == nil {
 				_, _ = conn.Write(request.Refuse(no.Refusal)) // the client may have disconnected
 			}
 		})
@@ -100,7 +100,8 @@ type rawConn struct{ *Conn }
 
 // SendBoth implements [sse.Conn].
 func (c rawConn) SendBoth(first, second wsframe.Frame) {
-	if slow, _ := c.core.Send(c.settings(), first, second); slow {
+	slow, _ := c.core.Send(c.settings(), first, second)
+	if slow {
 		c.mount.server.opts.Slow(c.Conn)
 	}
 }

@@ -41,7 +41,8 @@ func (c *nativeConn) closeNotify() {
 	if c.tls == nil || c.broken {
 		return
 	}
-	if records := c.tls.CloseNotify(); len(records) > 0 {
+	records := c.tls.CloseNotify()
+	if len(records) > 0 {
 		_, _ = unix.Write(int(c.fd), records) // the client may have disconnected
 	}
 }

@@ -107,7 +107,8 @@ func (s *Server) upgrader() fiber.Handler {
 				s.dismiss(g)
 				return
 			}
-			g.unread, g.upgraded = drainEarly(conn), true
+			g.unread = drainEarly(conn)
+			g.upgraded = true
 			g.finish()
 		})
 		return nil
@@ -118,7 +119,7 @@ func (s *Server) upgrader() fiber.Handler {
 func (s *Server) dismiss(g *acceptedConn) {
 	g.lingers = true // the client sends its joins as soon as the socket opens
 	s.delay(g.upgrade.delay)
-	if g.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)) == nil {
+	if err := g.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)); err == nil {
 		_, _ = g.Write(g.upgrade.farewell.Wire()) // the client may have disconnected
 	}
 }
@@ -135,7 +136,7 @@ func (s *Server) adopt(g *acceptedConn) {
 // drainEarly returns the data that the client sent right after its handshake and that
 // the HTTP server has already read.
 func drainEarly(conn net.Conn) []byte {
-	if conn.SetReadDeadline(time.Unix(1, 0)) != nil {
+	if err := conn.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		return nil
 	}
 	var early []byte

@@ -99,14 +99,18 @@ func (r *Ring) mmap(p params) error {
 	}
 	size := max(p.sq.array+p.sqEntries*4, p.cq.cqes+p.cqEntries*uint32(unsafe.Sizeof(cqe{})))
 	var err error
-	if r.ring, err = r.share(offRings, int(size)); err != nil {
+	r.ring, err = r.share(offRings, int(size))
+	if err != nil {
 		return err
 	}
-	if r.sqes, err = r.share(offSQEs, int(p.sqEntries)*int(unsafe.Sizeof(sqe{}))); err != nil {
+	r.sqes, err = r.share(offSQEs, int(p.sqEntries)*int(unsafe.Sizeof(sqe{})))
+	if err != nil {
 		return err
 	}
 	at := func(offset uint32) unsafe.Pointer { return unsafe.Pointer(&r.ring[offset]) } //nolint:gosec // the kernel's interface
-	r.sqTail, r.cqHead, r.cqTail = (*uint32)(at(p.sq.tail)), (*uint32)(at(p.cq.head)), (*uint32)(at(p.cq.tail))
+	r.sqTail = (*uint32)(at(p.sq.tail))
+	r.cqHead = (*uint32)(at(p.cq.head))
+	r.cqTail = (*uint32)(at(p.cq.tail))
 	r.cqMask = *(*uint32)(at(p.cq.mask))
 	r.entries = unsafe.Slice((*sqe)(unsafe.Pointer(&r.sqes[0])), p.sqEntries) //nolint:gosec // the kernel's interface
 	r.completions = unsafe.Slice((*cqe)(at(p.cq.cqes)), p.cqEntries)          //nolint:gosec // the kernel's interface

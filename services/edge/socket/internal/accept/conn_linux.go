@@ -77,12 +77,14 @@ func (c *Conn) Read(p []byte) (int, error) {
 		if err := c.await(&c.in); err != nil {
 			return 0, c.failed("read", err)
 		}
-		if n, err := c.read(p); !errors.Is(err, unix.EAGAIN) {
+		n, err := c.read(p)
+		if !errors.Is(err, unix.EAGAIN) {
 			return n, c.failed("read", err)
 		}
 	}
 	n := copy(p, c.ahead)
-	if c.ahead = c.ahead[n:]; len(c.ahead) == 0 {
+	c.ahead = c.ahead[n:]
+	if len(c.ahead) == 0 {
 		c.ahead = nil
 	}
 	return n, nil
@@ -97,7 +99,8 @@ func (c *Conn) read(p []byte) (int, error) {
 		buf = small[:]
 	}
 	n, err := rawio.Read(c.fd, buf)
-	c.in.ready = err != unix.EAGAIN && (n == len(buf) || n == 0 || c.hangup) //nolint:errorlint // not wrapped
+	mayHaveMore := n == len(buf) || n == 0 || c.hangup // the end of the stream counts too
+	c.in.ready = err != unix.EAGAIN && mayHaveMore     //nolint:errorlint // not wrapped
 	switch {
 	case err != nil:
 		return 0, os.NewSyscallError("read", err)
@@ -116,9 +119,11 @@ func (c *Conn) Write(p []byte) (written int, err error) {
 	for err = c.await(&c.out); err == nil; err = c.await(&c.out) {
 		n, err := rawio.Write(c.fd, p[written:])
 		if errors.Is(err, unix.EAGAIN) {
-			c.out.ready, err = false, c.watchWrites()
+			c.out.ready = false
+			err = c.watchWrites()
 		}
-		if written += n; err != nil || written == len(p) {
+		written += n
+		if err != nil || written == len(p) {
 			return written, c.failed("write", os.NewSyscallError("write", err))
 		}
 	}

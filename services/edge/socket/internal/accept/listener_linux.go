@@ -69,7 +69,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 }
 
 func (l *Listener) accept() (fd int, remote netip.AddrPort, err error) {
-	if closed := l.raw.Control(func(listener uintptr) { fd, remote, err = rawio.Accept(int(listener)) }); closed != nil {
+	closed := l.raw.Control(func(listener uintptr) { fd, remote, err = rawio.Accept(int(listener)) })
+	if closed != nil {
 		return 0, remote, closed
 	}
 	return fd, remote, os.NewSyscallError("accept4", err)
