@@ -108,6 +108,7 @@ func (g *acceptedConn) read(p []byte) (int, error) {
 	if len(g.unread) == 0 {
 		return g.Conn.Read(p)
 	}
+
 	n := copy(p, g.unread)
 	g.unread = g.unread[n:]
 	if len(g.unread) == 0 {
@@ -139,6 +140,7 @@ func (g *acceptedConn) Close() error {
 		return nil
 	}
 	defer g.finish() // the fallback handler may have taken the connection over
+
 	// With unread data, the kernel would reset the connection, and the client would lose the response.
 	if g.lingers {
 		if err := g.raw.SetReadDeadline(time.Now().Add(lingerTime)); err == nil {

@@ -27,12 +27,14 @@ func (a *Addresses) SetLimit(limit int, open iter.Seq[netip.Addr]) {
 	if limit == 0 || a.counting.Load() {
 		return
 	}
+
 	count := map[netip.Addr]int{}
 	for addr := range open {
 		if addr.IsValid() {
 			count[handshake.Network(addr)]++
 		}
 	}
+
 	a.count = count
 	a.counting.Store(true)
 }
@@ -51,6 +53,7 @@ func (a *Addresses) below(addr netip.Addr) bool {
 	if !a.counts(addr) {
 		return true
 	}
+
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,6 +67,7 @@ func (a *Addresses) Enter(addr netip.Addr) bool {
 	if !a.counts(addr) {
 		return true
 	}
+
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -76,6 +80,7 @@ func (a *Addresses) Leave(addr netip.Addr) {
 	if !a.counts(addr) {
 		return
 	}
+
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -32,7 +32,9 @@ type Conn struct {
 	chunked  bool  // the stream has begun a body in chunks
 	deadline int64 // end of the closing handshake, on the server's clock
 
-	lastFrame atomic.Int64 // time of the last received frame or sent heartbeat, on the server's clock; used by several goroutines
+	// lastFrame is the time of the last received frame or sent heartbeat, on the server's clock. Several goroutines
+	// use it.
+	lastFrame atomic.Int64
 }
 
 var _ traits.Conn = (*Conn)(nil)
@@ -110,6 +112,7 @@ func (c *Conn) Info() transport.Info {
 	if c.streams {
 		i.Transport, i.IdleTime = handshake.SSE, 0
 	}
+
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
 	c.core.Describe(&i)
@@ -158,6 +161,7 @@ func (c *Conn) peerClose(payload []byte) {
 	if _, _, err := wsframe.ParseClose(payload); err != nil {
 		why, reason = phx.EndedProtocol, err.Error()
 	}
+
 	c.core.Mu.Lock()
 	c.peerDone = true
 	c.core.BeginClose(why, reason)

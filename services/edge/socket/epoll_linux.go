@@ -29,6 +29,7 @@ func newEpoll() (*epoll, error) {
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, errors.Join(os.NewSyscallError("fcntl", err), unix.Close(fd))
 	}
+
 	e := &epoll{fd: fd, file: os.NewFile(uintptr(fd), "epoll"), events: make([]unix.EpollEvent, maxEvents)}
 	e.raw, err = e.file.SyscallConn()
 	// Only a file that Go's poller has accepted supports deadlines.

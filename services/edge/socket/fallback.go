@@ -15,6 +15,7 @@ func (s *Server) fallback() fiber.Handler {
 	if s.opts.Fallback == nil {
 		return func(c *fiber.Ctx) error { return c.SendStatus(http.StatusNotFound) }
 	}
+
 	serve := adaptor.HTTPHandler(withExchange(s.opts.Fallback))
 	return func(c *fiber.Ctx) error {
 		g := acceptedConnOf(c)
@@ -22,8 +23,10 @@ func (s *Server) fallback() fiber.Handler {
 			s.served(g)   // the request may be a long-poll, which is not a handshake in progress
 			g.keepAlive() // unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls
 			tune(g.raw, s.settings().sendBuffer)
-			_ = g.SetReadDeadline(time.Now().Add(s.opts.Limits.Handshake)) // for the body, whose read reports a closed connection
+			// This deadline is for the body, whose read reports a closed connection.
+			_ = g.SetReadDeadline(time.Now().Add(s.opts.Limits.Handshake))
 		}
+
 		x := &exchange{tls: g.tlsState()}
 		for name, value := range c.Request().Header.AllInOrder() {
 			if string(name) == fiber.HeaderCookie {
@@ -35,6 +38,7 @@ func (s *Server) fallback() fiber.Handler {
 			x.body = &body{stream: stream, left: x.length}
 			c.Request().ResetBody() // otherwise the adaptor reads the whole body into memory
 		}
+
 		c.Context().SetUserValue(exchangeKey{}, x)
 		err := serve(c)
 		if x.body != nil && x.body.abandoned() {

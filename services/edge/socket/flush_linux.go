@@ -20,6 +20,9 @@ const maxExtraWrites = 32
 // flusher writes the send queues of its connections. New frames are queued while it works
 // through the marked connections. Under load, one write therefore carries several
 // frames; without load, frames are written immediately.
+//
+// Until it breaks, a connection with queued frames is in dirty, batch or long. Only one whose send buffer is full is
+// blocked instead, and its loop marks it again when the kernel reports room.
 type flusher struct {
 	server *Server
 	watch  *proc.Loop
@@ -85,6 +88,7 @@ func (f *flusher) run() {
 		case <-f.done:
 			return
 		}
+
 		for {
 			found := f.take()
 			if !found {
@@ -126,6 +130,7 @@ func (f *flusher) catchUp() {
 		f.batch, f.long = f.long, f.batch[:0]
 		f.flushBatch()
 	}
+
 	for _, c := range f.long {
 		f.mark(c)
 	}
@@ -180,10 +185,12 @@ func (f *flusher) next(c *nativeConn, buf []byte) (write, bool) {
 		return write{}, false
 	}
 	defer clear(f.frames)
+
 	if c.tls == nil {
 		data, _ := gather(buf, f.frames, f.offset)
 		return write{conn: c, data: data}, true
 	}
+
 	w, err := f.encrypt(c, buf)
 	if err != nil {
 		f.finishWrite(w, 0, err)
@@ -196,6 +203,7 @@ func (f *flusher) next(c *nativeConn, buf []byte) (write, bool) {
 func (f *flusher) prepare(c *nativeConn) bool {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
+
 	if c.core.Phase() == duplex.Gone || c.broken {
 		return false
 	}
@@ -203,6 +211,7 @@ func (f *flusher) prepare(c *nativeConn) bool {
 		c.drained()
 		return false
 	}
+
 	f.frames, f.offset = c.core.Out.Take(f.frames)
 	c.writing, c.writable = true, false
 	return true
@@ -215,6 +224,7 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 		c.tls.Unsent(w.data[n:])
 		done = w.encrypted
 	}
+
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
 	c.writing = false
@@ -223,12 +233,14 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 		_ = unix.Close(int(c.fd)) // the loop did not close it, because writing was set
 		return
 	}
+
 	before := c.core.Out.Len()
 	c.core.Out.Progress(n)
 	c.core.Out.Written(done)
 	f.tally.frames += int64(before - c.core.Out.Len())
 	f.tally.bytes += int64(done)
 	f.tally.writes++
+
 	full := errors.Is(err, unix.EAGAIN)
 	switch {
 	case full && !c.writable: // otherwise the event has already arrived, during the write
@@ -256,6 +268,7 @@ func (c *nativeConn) drained() {
 	if c.core.Phase() != duplex.Closing {
 		return
 	}
+
 	if c.shutdownWrite {
 		c.closeNotify()
 		_ = unix.Shutdown(int(c.fd), unix.SHUT_WR) // if the connection is broken, the loop handles it

@@ -17,6 +17,7 @@ func (f *flusher) openRing() (release func()) {
 	if f.server.opts.Writer == WriteCalls {
 		return func() {}
 	}
+
 	ring, err := uring.New(ringEntries)
 	if err != nil {
 		if f.server.opts.Writer == UringWriter {
@@ -24,6 +25,7 @@ func (f *flusher) openRing() (release func()) {
 		}
 		return func() {}
 	}
+
 	f.ring, f.gather = ring, make([]byte, 0, ringBytes)
 	return f.dropRing
 }
@@ -49,6 +51,7 @@ func (f *flusher) flushRing() {
 			f.submit()
 			used = 0
 		}
+
 		if f.ring == nil { // the io_uring failed during this batch
 			f.flush(c)
 			continue
@@ -60,6 +63,7 @@ func (f *flusher) flushRing() {
 			f.flight = append(f.flight, w)
 		}
 	}
+
 	if f.ring != nil {
 		f.submit()
 	}
@@ -81,6 +85,7 @@ func (f *flusher) submit() {
 			}
 		}
 	}
+
 	clear(f.flight)
 	f.flight = f.flight[:0]
 }

@@ -14,6 +14,7 @@ func gather(buf []byte, frames []wsframe.Frame, skip int) ([]byte, int) {
 	if len(frames) == 1 || len(first)+frames[1].Len() > room {
 		return first, 1
 	}
+
 	buf = append(buf, first...)
 	for i, frame := range frames[1:] {
 		if len(buf)+frame.Len() > room {

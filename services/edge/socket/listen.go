@@ -17,6 +17,7 @@ func (s *Server) listen() net.Listener {
 	if !ok || s.epollEngine() == nil {
 		return s.opts.Listener
 	}
+
 	listener, err := s.epollEngine().listen(tcp)
 	if err != nil {
 		if !errors.Is(err, net.ErrClosed) { // Accept reports that
@@ -24,6 +25,7 @@ func (s *Server) listen() net.Listener {
 		}
 		return tcp
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listener = listener
@@ -46,6 +48,7 @@ func (s *Server) accept(ctx context.Context, listener net.Listener) error {
 		if tcp, ok := conn.(*net.TCPConn); ok && err == nil && s.epollEngine() != nil {
 			conn, err = s.epollEngine().take(tcp)
 		}
+
 		switch {
 		case err == nil:
 			retries.Failures = 0
@@ -70,12 +73,14 @@ func (s *Server) receive(conn net.Conn) {
 		s.rejectUntrusted(conn)
 		return
 	}
+
 	g := newAcceptedConn(conn, s.opts.TLS, time.Now().Add(s.opts.Limits.Handshake))
 	why, ok := s.enter(g)
 	if !ok {
 		s.reject(g, why)
 		return
 	}
+
 	s.mu.Lock()
 	s.accepted[g] = struct{}{}
 	s.mu.Unlock()
@@ -92,6 +97,7 @@ func (s *Server) receive(conn net.Conn) {
 func (s *Server) serve(g *acceptedConn) {
 	defer s.serving.Done()
 	proc.GrowStack()
+
 	open := s.checkProxyHeader(g)
 	if open {
 		open = s.checkTLS(g)
@@ -100,10 +106,12 @@ func (s *Server) serve(g *acceptedConn) {
 		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}
 	g.ended.Wait()
+
 	s.recordOpening(g)
 	if g.upgraded {
 		s.adopt(g)
 	}
+
 	s.mu.Lock()
 	delete(s.accepted, g)
 	s.mu.Unlock()

@@ -42,12 +42,14 @@ func (s *Server) enter(g *acceptedConn) (refused, bool) {
 		s.load.connections.Add(-1)
 		return refusedFull, false
 	}
+
 	handshakes := s.load.handshakes.Add(1)
 	if handshakes > int64(s.opts.Limits.Handshakes) {
 		s.load.handshakes.Add(-1)
 		s.load.connections.Add(-1)
 		return refusedBusy, false
 	}
+
 	g.handshake.Store(true)
 	g.surplus = over > 0 || s.opts.Overload()
 	return 0, true

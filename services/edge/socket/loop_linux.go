@@ -107,6 +107,7 @@ func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 	l.watch.Begin()
 	defer l.watch.End()
 	l.now = l.server.now()
+
 	conns := l.ready[:len(events)]
 	l.table.resolve(events, conns)
 	for i, c := range conns {
@@ -117,8 +118,10 @@ func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 		}
 	}
 	clear(conns)
+
 	l.readAgain()
 	l.attendPosts()
+
 	if l.bytes > 0 {
 		l.server.count.framesIn.Add(l.frames)
 		l.server.count.bytesIn.Add(l.bytes)
@@ -148,6 +151,7 @@ func (l *loop) event(c *nativeConn, mask uint32) {
 	}
 	readable := c.ready && !c.core.Parked && c.core.Phase() != duplex.Gone
 	c.core.Mu.Unlock()
+
 	if room {
 		c.Flush()
 	}
@@ -162,6 +166,7 @@ func (l *loop) attendPosts() {
 	list := l.posts
 	l.posts = l.attended
 	l.inbox.Unlock()
+
 	for _, c := range list {
 		l.attend(c)
 	}
@@ -183,6 +188,7 @@ func (l *loop) attend(c *nativeConn) {
 	over := c.core.Intake() >= duplex.Remainder
 	finished := c.broken || c.flushed()
 	c.core.Mu.Unlock()
+
 	if finished {
 		l.finish(c)
 		return
@@ -193,6 +199,7 @@ func (l *loop) attend(c *nativeConn) {
 	if parked {
 		return
 	}
+
 	unparsed := c.takeUnparsed()
 	if len(unparsed) > 0 {
 		readOn := l.input(c, unparsed, true)
@@ -208,6 +215,7 @@ func (l *loop) attend(c *nativeConn) {
 // flusher closes the descriptor instead.
 func (l *loop) finish(c *nativeConn) {
 	l.readRemainder(c)
+
 	c.core.Mu.Lock()
 	if c.core.Phase() == duplex.Gone {
 		c.core.Mu.Unlock()
@@ -219,12 +227,14 @@ func (l *loop) finish(c *nativeConn) {
 	}
 	c.lose()
 	c.core.Out = backlog.Queue{}
+
 	l.table.remove(c) // before the flusher can close the descriptor
 	writing := c.writing
 	if !writing {
 		c.closeNotify()
 	}
 	c.core.Mu.Unlock()
+
 	if !writing {
 		_ = unix.Close(int(c.fd)) // the descriptor is closed even after an error
 	}
@@ -236,6 +246,7 @@ func (l *loop) finish(c *nativeConn) {
 func (l *loop) scan() {
 	l.watch.Begin()
 	defer l.watch.End()
+
 	for from, more := 0, true; more; from += scanChunk {
 		l.spare, more = l.table.chunk(l.spare[:0], from)
 		for _, c := range l.spare {
@@ -252,6 +263,7 @@ func (l *loop) scan() {
 				c.core.BeginClose(phx.EndedIdle, "")
 			}
 			c.core.Mu.Unlock()
+
 			if late {
 				l.finish(c)
 			} else if open && c.streams && silent >= c.mount.heartbeat() {

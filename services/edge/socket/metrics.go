@@ -74,9 +74,13 @@ func (s *Server) register(meter metric.Meter) (unregister func(), _ error) {
 		{all.Counter("skein.socket.writes", "{call}", "System calls that wrote these frames"), n.writeCalls.Load},
 		{all.Counter("skein.socket.write.stalls", "{call}", "Writes that found the send buffer of a client full"), n.stalled.Load},
 	}
-	limit := all.Gauge("skein.socket.accepted.limit", "{connection}", "Maximum of skein.socket.accepted: further clients are rejected")
+
+	limit := all.Gauge("skein.socket.accepted.limit", "{connection}",
+		"Maximum of skein.socket.accepted: further clients are rejected")
 	closes := all.Counter("skein.socket.closes", "{connection}", "Closed sockets, by reason")
-	refusals := all.Counter("skein.socket.refusals", "{request}", "Rejected requests for a socket, and rejected connections, by reason")
+	refusals := all.Counter("skein.socket.refusals", "{request}",
+		"Rejected requests for a socket, and rejected connections, by reason")
+
 	return all.Start(func(o metric.Observer) {
 		for _, v := range values {
 			metrics.Int(o, v.metric, v.read())

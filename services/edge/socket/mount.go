@@ -88,6 +88,7 @@ func CheckPath(path string) error {
 	if !ok {
 		return fmt.Errorf("path %q must begin with a slash", path)
 	}
+
 	seen := map[string]bool{}
 	for segment := range strings.SplitSeq(segments, "/") {
 		name, isParam := strings.CutPrefix(segment, ":")
@@ -118,6 +119,7 @@ func checkMounts(mounts []Mount) error {
 	if len(mounts) == 0 {
 		errs = append(errs, errors.New("socket: no mounts"))
 	}
+
 	seen := map[string]bool{}
 	for _, m := range mounts {
 		if err := CheckPath(m.Path); err != nil {

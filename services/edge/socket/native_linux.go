@@ -67,6 +67,7 @@ func newNative(s *Server) (*native, error) {
 		}
 		n.loops = append(n.loops, l)
 	}
+
 	for _, l := range n.loops {
 		n.running.Go(l.run)
 		n.running.Go(l.flusher.run)
@@ -99,6 +100,7 @@ func (n *native) adopt(g *acceptedConn) error {
 	if err := n.tune(fd, up.mount.config().IdleTimeout); err != nil {
 		return errors.Join(err, unix.Close(fd))
 	}
+
 	c := &nativeConn{
 		loop: n.loops[slices.IndexFunc(n.loops, func(l *loop) bool { return l.requests == raw.Poller() })],
 		tls:  g.tls,
@@ -110,6 +112,7 @@ func (n *native) adopt(g *acceptedConn) error {
 		unread = append(unread, c.tls.Decrypt(nil, nil)...)
 	}
 	c.keepUnparsed(unread)
+
 	up.init(&c.Conn, c)
 	within := n.server.begin(g, &c.Conn)
 	c.loop.table.add(c)
@@ -135,6 +138,7 @@ func (c *nativeConn) takeUnparsed() (data []byte) {
 func (c *nativeConn) open() {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
+
 	c.ready = true
 	inputEnded := c.tls != nil && c.tls.Err() != nil
 	c.core.Parked = c.unparsed != nil || inputEnded // no event reports what was already read

@@ -68,6 +68,7 @@ func (s *Server) checkTLS(g *acceptedConn) bool {
 	if g.tls == nil {
 		return true
 	}
+
 	err := g.SetReadDeadline(g.due)
 	if err == nil {
 		err = g.tls.Handshake() //nolint:noctx // the deadline ends it
@@ -75,15 +76,18 @@ func (s *Server) checkTLS(g *acceptedConn) bool {
 	if err == nil {
 		return true
 	}
+
 	record, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case !g.tls.Received() || s.draining.Load():
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE): // HAProxy ends its TLS health checks like this
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		// HAProxy ends its TLS health checks like this.
 	case notTLS && isProxyHeader(record.RecordHeader):
 		s.record(refusedProxy, g.RemoteAddr(), unexpectedProxy)
 	case notTLS && record.Conn != nil:
 		s.record(refusedPlaintext, g.RemoteAddr(), "")
-		_, _ = io.WriteString(g.raw, plaintextResponse) // fits into the empty send buffer; the client may have disconnected
+		// The response fits into the empty send buffer. The client may have disconnected.
+		_, _ = io.WriteString(g.raw, plaintextResponse)
 		g.lingers = true
 	default:
 		s.record(tlsRefusal(err), g.RemoteAddr(), err.Error())
@@ -98,6 +102,7 @@ func (s *Server) checkTLS(g *acceptedConn) bool {
 func tlsRefusal(err error) refused {
 	alert, _ := errors.AsType[*net.OpError](err)
 	alertSays := func(text string) bool { return alert != nil && strings.Contains(alert.Error(), text) }
+
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refusedTimeout

@@ -69,15 +69,19 @@ const (
 
 // Options of a [Server]. Listener and Mounts are required.
 type Options struct {
-	Listener  net.Listener
-	TLS       *tls.Config               // encrypts all connections; may be nil. A listener that adds TLS itself needs the portable engine
-	Mounts    []Mount                   // the first mount with a matching path is used
-	Fallback  http.Handler              // serves all other paths; nil responds with 404
-	Balancers []netip.Prefix            // networks of load balancers. If set, every connection must come from one of them and begin with a PROXY protocol header. The header precedes TLS
-	Budget    func() descriptors.Budget // maximum number of client connections, called for each connection; nil means no limit
-	Overload  func() bool               // returns true to reject new sockets although the budget allows them; nil never rejects
-	Addresses *Addresses                // limits the sockets of each address; nil means no limit
-	NextID    func() uint64             // returns the id of a new connection, called concurrently; nil counts from 1
+	Listener net.Listener
+	// TLS encrypts all connections, and may be nil. A listener that adds TLS itself needs the portable engine.
+	TLS      *tls.Config
+	Mounts   []Mount      // the first mount with a matching path is used
+	Fallback http.Handler // serves all other paths; nil responds with 404
+	// Balancers are the networks of load balancers. If they are set, every connection must come from one of them and
+	// begin with a PROXY protocol header. The header precedes TLS.
+	Balancers []netip.Prefix
+	// Budget returns the maximum number of client connections, and is called for each connection. Nil means no limit.
+	Budget    func() descriptors.Budget
+	Overload  func() bool   // returns true to reject new sockets although the budget allows them; nil never rejects
+	Addresses *Addresses    // limits the sockets of each address; nil means no limit
+	NextID    func() uint64 // returns the id of a new connection, called concurrently; nil counts from 1
 	Limits    Limits
 	Engine    Engine
 	Writer    Writer
@@ -125,6 +129,7 @@ func (o Options) withDefaults() Options {
 	o.Writer = cmp.Or(o.Writer, AutoWriter)
 	o.Loops = cmp.Or(o.Loops, max(1, runtime.GOMAXPROCS(0)/2))
 	o.Limits = o.Limits.withDefaults()
+
 	if o.Slow == nil {
 		o.Slow = func(transport.Conn) {}
 	}

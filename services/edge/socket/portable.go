@@ -56,11 +56,13 @@ func (p *portable) adopt(g *acceptedConn) {
 	}
 	g.upgrade.init(&c.Conn, c)
 	tune(g.raw, p.server.settings().sendBuffer)
+
 	within := p.server.begin(g, &c.Conn)
 	p.mu.Lock()
 	p.conns[c] = struct{}{}
 	p.mu.Unlock()
 	p.server.createHandler(&c.Conn, g.upgrade.open, within)
+
 	go c.write()
 	go c.read()
 }
@@ -116,5 +118,6 @@ func (c *portableConn) Nudge() {
 func (c *portableConn) Closing(why phx.Ending, reason string) {
 	c.queueClose(why, reason)
 	c.ending.Store(true)
-	_ = c.accepted.SetWriteDeadline(time.Now().Add(c.mount.server.opts.Limits.CloseWait)) // fails only if the connection is closed
+	// This fails only if the connection is closed.
+	_ = c.accepted.SetWriteDeadline(time.Now().Add(c.mount.server.opts.Limits.CloseWait))
 }

@@ -39,6 +39,7 @@ func (c *portableConn) watchStream() {
 		if c.ending.Load() {
 			return
 		}
+
 		n, err := c.accepted.Read(buf)
 		switch {
 		case n > 0:
@@ -62,12 +63,14 @@ func (c *portableConn) readFrames() error {
 	var decoder wsframe.Decoder
 	buf := make([]byte, portableBuffer)
 	var data []byte // received, but not parsed; part of buf
+
 	for idle := time.Now().Add(c.mount.config().IdleTimeout); ; {
 		rest, complete, err := c.frame(&decoder, data)
 		if err != nil {
 			return err
 		}
 		data = rest
+
 		if complete {
 			c.waitResume()
 			idle = time.Now().Add(c.mount.config().IdleTimeout)
@@ -89,6 +92,7 @@ func (c *portableConn) receive(buf []byte, idle time.Time) ([]byte, error) {
 		if interrupted {
 			continue
 		}
+
 		n, err := c.accepted.Read(buf)
 		switch {
 		case n > 0 || err == nil:
@@ -115,6 +119,7 @@ func isTimeout(err error) bool {
 func (c *portableConn) readDeadline(idle time.Time) (deadline time.Time, last bool) {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
+
 	now, end := time.Now(), c.mount.server.start.Add(time.Duration(c.deadline))
 	switch intake := c.core.Intake(); {
 	case intake == duplex.Paced:
@@ -137,6 +142,7 @@ func (c *portableConn) frame(d *wsframe.Decoder, data []byte) (rest []byte, ok b
 		inflater, _ = c.engine.inflaters.Get().(*wsframe.Inflater)
 		defer c.engine.inflaters.Put(inflater)
 	}
+
 	m, rest, ok, err := d.Next(data, c.mount.limits(), inflater)
 	for err == nil && ok && m.Op == wsframe.Pong {
 		consumed := c.core.Pong(m.Payload)
@@ -149,6 +155,7 @@ func (c *portableConn) frame(d *wsframe.Decoder, data []byte) (rest []byte, ok b
 	if err != nil || !ok {
 		return nil, false, err
 	}
+
 	c.received()
 	if m.Op == wsframe.Close {
 		c.peerClose(m.Payload)
@@ -206,6 +213,7 @@ func (c *portableConn) fail(err error) {
 		c.abort()
 		return
 	}
+
 	c.notifyClosed()
 	c.discardInput()
 }
@@ -218,6 +226,7 @@ func (c *portableConn) discardInput() {
 		<-c.ended
 		_ = half.CloseWrite() // best effort
 	}
+
 	buf := make([]byte, portableBuffer)
 	for {
 		if _, err := c.receive(buf, time.Time{}); err != nil {
@@ -246,6 +255,7 @@ func (c *portableConn) finish() {
 	c.notifyClosed()
 	<-c.ended
 	_ = c.accepted.Conn.Close() // fails if it is already closed
+
 	c.engine.mu.Lock()
 	delete(c.engine.conns, c)
 	c.engine.mu.Unlock()

@@ -24,6 +24,7 @@ func (c *portableConn) write() {
 				}
 				break
 			}
+
 			c.writeAll(frames)
 			clear(frames)
 		}
@@ -47,6 +48,7 @@ func (c *portableConn) pending(buf []wsframe.Frame) ([]wsframe.Frame, duplex.Pha
 func (c *portableConn) writeAll(frames []wsframe.Frame) {
 	buf, _ := c.engine.gathers.Get().(*[]byte)
 	defer c.engine.gathers.Put(buf)
+
 	total := 0
 	for left := frames; len(left) > 0; {
 		chunk, used := gather(*buf, left, 0)
@@ -62,6 +64,7 @@ func (c *portableConn) writeAll(frames []wsframe.Frame) {
 		}
 		left = left[used:]
 	}
+
 	c.mount.server.count.framesOut.Add(int64(len(frames)))
 	c.mount.server.count.bytesOut.Add(int64(total))
 	c.core.Mu.Lock()

@@ -59,12 +59,14 @@ func (s *Server) rejectUntrusted(conn net.Conn) {
 		s.rejectConn(conn, refusedPeer, "")
 		return
 	}
+
 	s.serving.Go(func() {
 		defer s.untrusted.Add(-1)
 		err := conn.SetReadDeadline(time.Now().Add(untrustedTime))
 		if err == nil {
 			_, err = conn.Read(make([]byte, 1))
 		}
+
 		if hungUp(err) {
 			_ = conn.Close() // the peer has closed it
 			return
@@ -82,10 +84,12 @@ func (s *Server) checkProxyHeader(g *acceptedConn) bool {
 	if len(s.opts.Balancers) == 0 {
 		return true
 	}
+
 	err := g.SetReadDeadline(g.due)
 	if err == nil {
 		err = g.readProxyHeader()
 	}
+
 	if errors.Is(err, io.EOF) { // a load balancer's health check, which only connects
 		_ = g.Close()
 		return false
@@ -103,11 +107,13 @@ func (g *acceptedConn) readProxyHeader() error {
 	if err != nil {
 		return err
 	}
+
 	if g.tls != nil {
 		g.tls.Unread(rest)
 	} else {
 		g.unread = rest
 	}
+
 	// Without a client IP address in the header, the address of the load balancer is
 	// used. This happens for its own connections (LOCAL) and for clients behind a Unix
 	// socket.
@@ -136,6 +142,7 @@ func readProxyHeader(r io.Reader) (header *proxyproto.Header, rest []byte, err e
 			header, err := proxyproto.Read(bufio.NewReader(bytes.NewReader(buf[:size])))
 			return header, buf[size:], err
 		}
+
 		buf = slices.Grow(buf, 1)
 		n, err := r.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]

@@ -17,6 +17,7 @@ func (l *loop) readAgain() {
 	if len(l.again) == 0 {
 		return
 	}
+
 	list := l.again
 	l.again, l.spare = l.spare[:0], nil
 	for _, c := range list {
@@ -46,6 +47,7 @@ func (l *loop) read(c *nativeConn) {
 			l.finish(c)
 			return
 		}
+
 		l.bytes += int64(len(data))
 		readOn := l.input(c, data, false)
 		if !readOn {
@@ -72,9 +74,11 @@ func (l *loop) readRemainder(c *nativeConn) {
 	c.core.EndInput()
 	wanted := c.core.Intake() == duplex.Remainder
 	c.core.Mu.Unlock()
+
 	if !wanted {
 		return
 	}
+
 	l.input(c, c.takeUnparsed(), true)
 	for i := 0; i < lastReads && !c.inputDone; i++ {
 		data, _, err := l.receive(c)
@@ -110,11 +114,13 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 	if c.streams && len(data) > 0 && !c.inputDone {
 		l.refuse(c, nil)
 	}
+
 	limits := c.mount.limits()
 	var inflater *wsframe.Inflater
 	if c.deflate {
 		inflater = &l.inflater
 	}
+
 	for !c.inputDone {
 		m, rest, ok, err := c.decoder.Next(data, limits, inflater)
 		if err != nil {
@@ -124,6 +130,7 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 		if !ok {
 			return true
 		}
+
 		l.frames++
 		data = rest
 		if m.Op == wsframe.Pong {
@@ -132,6 +139,7 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 				continue
 			}
 		}
+
 		c.lastFrame.Store(l.now)
 		if m.Op == wsframe.Close {
 			c.inputDone = true
@@ -139,6 +147,7 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 			c.Nudge() // the closing handshake may be complete
 			return true
 		}
+
 		next := c.deliver(m)
 		if !next {
 			if !owned {
@@ -160,6 +169,7 @@ func (l *loop) refuse(c *nativeConn, err error) {
 	if e, ok := errors.AsType[*wsframe.Error](err); ok {
 		code = e.Code
 	}
+
 	c.core.Mu.Lock()
 	c.shutdownWrite = true
 	c.core.BeginClose(phx.EndingOf(code), "")
@@ -178,6 +188,7 @@ func (l *loop) end(c *nativeConn) {
 	}
 	wait := c.core.Phase() == duplex.Closing && !c.flushed() && !c.broken
 	c.core.Mu.Unlock()
+
 	if wait {
 		c.notifyClosed()
 	} else {

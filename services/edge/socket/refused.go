@@ -97,6 +97,7 @@ func (s *Server) recordFrom(client bool, why refused, remote net.Addr, detail st
 	if r.what == "" {
 		return
 	}
+
 	if detail != "" {
 		r.cause += fmt.Sprintf(" (%.300s)", detail)
 	}
@@ -113,17 +114,21 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll") || asksForEvents(c)
 	status := c.Response().StatusCode()
 	noRoute := status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+
 	switch {
 	case c.Context().Hijacked(), status == http.StatusServiceUnavailable:
+		// The fallback handler serves it, as for the dashboard of skein dev.
 		return
 	case c.Method() == http.MethodPost && strings.Contains(path, "/v1/publish"):
-		s.opts.Rejected.At(steps.Publish).Failed("wrong_port", func() string { return "the request arrived at the port for clients" })
+		s.opts.Rejected.At(steps.Publish).Failed("wrong_port",
+			func() string { return "the request arrived at the port for clients" })
 		return
 	case transport && noRoute:
 	case c.Get(fiber.HeaderSecWebSocketKey) != "":
 	default:
 		return
 	}
+
 	var served []string
 	for _, m := range s.mounts {
 		served = append(served, m.Path+suffix)
@@ -163,6 +168,8 @@ func (s *Server) recordEnding(c *Conn) {
 	default:
 		return
 	}
-	s.opts.Rejected.Add(s.runCtx, "closed_"+c.core.Cause().String(), "socket closed", "remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
+
+	s.opts.Rejected.Add(s.runCtx, "closed_"+c.core.Cause().String(), "socket closed",
+		"remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
 	s.opts.Rejected.At(step).Failed("closed_"+c.core.Cause().String(), func() string { return cause })
 }

@@ -81,6 +81,7 @@ func (s *Server) screen(m *mount) fiber.Handler {
 			up.farewell, up.delay = backoff.Close(no.Refusal), no.After
 			acceptedConnOf(c).upgrade = up
 		}
+
 		up.normalise(c, protocol)
 		return c.Next()
 	}
@@ -105,6 +106,7 @@ func (s *Server) delay(after time.Duration) {
 	if after <= 0 {
 		return
 	}
+
 	waiting := s.delayed.Add(1)
 	defer s.delayed.Add(-1)
 	if waiting > maxDelayed {
@@ -117,7 +119,9 @@ func (s *Server) delay(after time.Duration) {
 // refusal. A refusal of [Mount.Admit] comes with both.
 func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusal) {
 	if c.Method() != http.MethodGet {
-		return nil, "", &refusal{handshake.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method()}
+		return nil, "", &refusal{
+			handshake.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method(),
+		}
 	}
 	if no := s.checkCapacity(c); no != nil {
 		return nil, "", no
@@ -127,6 +131,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 		no.detail = "a proxy must use HTTP/1.1 and pass the headers Upgrade and Connection: " + reason
 		return nil, "", no
 	}
+
 	r, err := s.request(c)
 	if err != nil {
 		return nil, "", badRequest(err.Error())
@@ -136,6 +141,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 		return nil, "", badRequest(err.Error())
 	}
 	r.AuthToken = protocols.Token
+
 	var ok bool
 	r.Version, ok = handshake.ParamsVersion(r.Params)
 	if !ok {
@@ -145,6 +151,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if !ok {
 		return nil, "", refuse(http.StatusForbidden, refusedSubprotocol)
 	}
+
 	up := &upgrade{request: r, mount: m}
 	if m.config().Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
 		up.deflate = handshake.AcceptDeflate(lines(c, fiber.HeaderSecWebSocketExtensions))
@@ -156,7 +163,10 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 func (s *Server) checkCapacity(c *fiber.Ctx) *refusal {
 	switch {
 	case s.leaving():
-		return &refusal{handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"}, refusedDraining, ""}
+		return &refusal{
+			handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"},
+			refusedDraining, "",
+		}
 	case acceptedConnOf(c).surplus:
 		return &refusal{Full(), refusedFull, ""}
 	}
@@ -167,8 +177,12 @@ func (s *Server) checkCapacity(c *fiber.Ctx) *refusal {
 // its upgrade afterwards.
 func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
 	if !s.opts.Addresses.below(up.request.Remote.Addr()) {
-		return &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress, ""}
+		return &refusal{
+			handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"},
+			refusedAddress, "",
+		}
 	}
+
 	ctx, cancel := context.WithTimeout(s.runCtx, s.opts.Limits.Handshake)
 	defer cancel()
 	open, no := up.mount.Admit(ctx, up.request)
@@ -178,6 +192,7 @@ func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
 	case open == nil:
 		return refuse(http.StatusInternalServerError, refusedAdmission)
 	}
+
 	up.open = open
 	acceptedConnOf(c).upgrade = up
 	return nil
@@ -206,6 +221,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 	if acceptedConnOf(c).tlsState() != nil {
 		u.Scheme = "https"
 	}
+
 	params, err := handshake.ParseParams(u.RawQuery)
 	if err != nil {
 		return nil, err
@@ -217,6 +233,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 		}
 		params.Set(strings.Clone(name), strings.Clone(value))
 	}
+
 	all := headers(head)
 	header := handshake.VisibleHeader(all)
 	_, hasOrigin := header["Origin"]
@@ -242,6 +259,7 @@ func headers(head *fasthttp.RequestHeader) http.Header {
 		text.Write(b)
 		return text.String()[text.Len()-len(b):]
 	}
+
 	all, values := http.Header{}, make([]string, 0, usual)
 	for name, value := range head.AllInOrder() { // All would parse the cookies, and drop some
 		values = append(values, keep(value))
@@ -262,6 +280,7 @@ func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
 	key := strings.Clone(c.Get(fiber.HeaderSecWebSocketKey))
 	h.Reset()
 	c.Request().URI().SetQueryString("")
+
 	h.Set(fiber.HeaderConnection, "Upgrade")
 	h.Set(fiber.HeaderUpgrade, "websocket")
 	h.Set(fiber.HeaderSecWebSocketVersion, "13")
@@ -285,6 +304,7 @@ func upgradeProblem(c *fiber.Ctx) string {
 			return fmt.Sprintf("'%s' header must contain '%s', got %s", must.header, must.token, quoted(c, must.header))
 		}
 	}
+
 	if c.Get(fiber.HeaderSecWebSocketKey) == "" {
 		return "'sec-websocket-key' header is absent"
 	}

@@ -21,6 +21,9 @@ import (
 
 // Server accepts connections and manages their sockets. Create it with [New] and call
 // [Server.Run] once.
+//
+// An accepted connection belongs to the HTTP server until it is closed or upgraded, and then to one engine. A drain
+// therefore ends the requests first, because each of them can still become a socket.
 type Server struct {
 	// Static after construction.
 	opts     Options
@@ -74,12 +77,14 @@ func New(opts Options) *Server {
 		listener: opts.Listener,
 		accepted: map[*acceptedConn]struct{}{},
 	}
+
 	var mounts []MountConfig
 	for i, m := range opts.Mounts {
 		s.mounts = append(s.mounts, &mount{Path: m.Path, Admit: m.Admit, index: i, server: s})
 		mounts = append(mounts, m.MountConfig)
 	}
 	s.settings = live.Fixed(*s.NewSettings(opts.Limits, mounts))
+
 	s.unlisten = sync.OnceValue(s.closeListener)
 	s.portable = newPortable(s)
 	s.engines = []engine{s.portable}
@@ -123,6 +128,7 @@ func (s *Server) All() iter.Seq[transport.Conn] {
 		s.mu.Lock()
 		engines := s.engines
 		s.mu.Unlock()
+
 		for _, e := range engines {
 			more := true
 			e.each(func(c *Conn) bool {
@@ -158,6 +164,7 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	defer unregister()
+
 	runCtx, end := context.WithCancel(ctx)
 	defer end()
 	s.runCtx = runCtx
@@ -165,6 +172,7 @@ func (s *Server) Run(ctx context.Context) error {
 	accepting := make(chan error, 1)
 	listener := s.listen()
 	go func() { accepting <- s.accept(ctx, listener) }()
+
 	select {
 	case <-ctx.Done():
 		s.draining.Store(true)
@@ -177,6 +185,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.draining.Store(true)
 		err = errors.Join(err, s.unlisten())
 	}
+
 	end()
 	s.drain()
 	return err
@@ -193,12 +202,14 @@ func (s *Server) drain() {
 	s.await(&s.serving, func() {
 		s.eachAccepted(func(g *acceptedConn) { _ = g.raw.Close() }) // the request took longer than CloseWait
 	})
+
 	s.closeAll() // also the sockets that were opened since the first call
 	s.await(&s.sockets, func() {
 		for _, e := range s.engines {
 			e.abort()
 		}
 	})
+
 	for _, e := range s.engines {
 		e.stop()
 	}
@@ -220,6 +231,7 @@ func (s *Server) await(group *sync.WaitGroup, cut func()) {
 	}()
 	timeout := time.NewTimer(s.opts.Limits.CloseWait)
 	defer timeout.Stop()
+
 	select {
 	case <-gone:
 	case <-timeout.C:
@@ -242,6 +254,7 @@ func (s *Server) startNative() *native {
 	if s.opts.Engine != Auto {
 		return nil
 	}
+
 	e, err := newNative(s)
 	if err != nil {
 		if runtime.GOOS == "linux" {
@@ -249,6 +262,7 @@ func (s *Server) startNative() *native {
 		}
 		return nil
 	}
+
 	s.mu.Lock()
 	s.engines = append(slices.Clip(s.engines), e)
 	s.mu.Unlock()
@@ -266,6 +280,7 @@ func (s *Server) begin(g *acceptedConn, c *Conn) (within bool) {
 	now := s.now()
 	c.opened = uint32(time.Duration(now) / time.Second) //nolint:gosec // more than a century
 	c.lastFrame.Store(now)
+
 	s.sockets.Add(1)
 	s.count.open.Add(1)
 	s.count.opened.Add(1)
@@ -290,6 +305,7 @@ func (s *Server) createHandler(c *Conn, open func(transport.Conn) transport.Hand
 func (s *Server) end(c *Conn) {
 	s.opts.Addresses.Leave(c.addr)
 	s.recordEnding(c)
+
 	if c.streams {
 		s.count.streams.Add(-1)
 	}

@@ -18,7 +18,9 @@ type Settings struct {
 func (s *Server) NewSettings(limits Limits, mounts []MountConfig) *Settings {
 	limits = limits.withDefaults()
 	settings := &Settings{
-		conns:      duplex.Settings{Backlog: backlog.Limits{Bytes: int(limits.OutboxBytes), Now: s.now, Scarce: s.opts.Scarce}, Log: s.opts.Log},
+		conns: duplex.Settings{
+			Backlog: backlog.Limits{Bytes: int(limits.OutboxBytes), Now: s.now, Scarce: s.opts.Scarce}, Log: s.opts.Log,
+		},
 		sendBuffer: int(limits.SendBuffer),
 	}
 	for _, m := range mounts {

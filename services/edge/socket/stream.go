@@ -28,6 +28,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 		head := &c.Request().Header
 		g, request := acceptedConnOf(c), sse.NewRequest(headers(head), head.IsHTTP11())
 		no := s.checkStream(c, m, request)
+
 		c.Context().HijackSetNoResponse(true)
 		if no == nil {
 			c.Context().Hijack(func(net.Conn) {
@@ -36,6 +37,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 			})
 			return nil
 		}
+
 		if no.Status != http.StatusNoContent {
 			s.recordRequest(no.why, c, no.detail)
 			s.delay(no.After)
@@ -54,8 +56,11 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 func (s *Server) checkStream(c *fiber.Ctx, m *mount, request *sse.Request) *refusal {
 	invalid := func(no handshake.Refusal) *refusal { return &refusal{no, refusedStream, no.Body} }
 	if !m.config().SSE {
-		return invalid(handshake.Refusal{Status: http.StatusNotFound, Body: "server-sent events are off; set the option sse"})
+		return invalid(handshake.Refusal{
+			Status: http.StatusNotFound, Body: "server-sent events are off; set the option sse",
+		})
 	}
+
 	r, err := s.request(c)
 	if err != nil {
 		return invalid(handshake.Refusal{Status: http.StatusBadRequest, Body: err.Error()})
@@ -64,6 +69,7 @@ func (s *Server) checkStream(c *fiber.Ctx, m *mount, request *sse.Request) *refu
 		return invalid(no)
 	}
 	r.Transport, r.Version = handshake.SSE, phx.Stream
+
 	if no := s.checkCapacity(c); no != nil {
 		return no
 	}

@@ -34,6 +34,7 @@ func (s *Server) routes() *fasthttp.Server {
 		StreamRequestBody:            true,
 		DisablePreParseMultipartForm: true,
 	})
+
 	upgrade := s.upgrader()
 	app.Use(s.handleRequest)
 	for _, m := range s.mounts {
@@ -46,6 +47,7 @@ func (s *Server) routes() *fasthttp.Server {
 		return fallback(c)
 	})
 	app.Handler() // builds the routes
+
 	server := app.Server()
 	// The server gets its buffers back after an upgrade. Otherwise each handshake
 	// would allocate new ones, because a streamed body keeps its reader.
@@ -62,6 +64,7 @@ func (s *Server) handleRequest(c *fiber.Ctx) (err error) {
 	}
 	g.busy.Store(true)
 	g.requested = true
+
 	defer func() {
 		if p := recover(); p != nil {
 			s.opts.Log.Error("request panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
@@ -81,6 +84,7 @@ func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 	if !ok || state != fasthttp.StateIdle {
 		return
 	}
+
 	g.busy.Store(false)
 	s.served(g)
 	if s.leaving() {
@@ -98,6 +102,7 @@ func (s *Server) upgrader() fiber.Handler {
 		if err := respond(c); err != nil {
 			return err
 		}
+
 		g := acceptedConnOf(c)
 		if g.upgrade.deflate != "" { // package websocket refuses to respond if this is set earlier
 			c.Set(fiber.HeaderSecWebSocketExtensions, g.upgrade.deflate)
@@ -139,6 +144,7 @@ func drainEarly(conn net.Conn) []byte {
 	if err := conn.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		return nil
 	}
+
 	var early []byte
 	var buf [64]byte // most clients wait for the response
 	for {

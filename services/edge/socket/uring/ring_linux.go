@@ -83,6 +83,7 @@ func New(entries int) (*Ring, error) {
 	if errno != 0 {
 		return nil, os.NewSyscallError("io_uring_setup", errno)
 	}
+
 	r := &Ring{fd: int(fd)}
 	if err := r.mmap(p); err != nil {
 		return nil, errors.Join(err, r.Close())
@@ -97,6 +98,7 @@ func (r *Ring) mmap(p params) error {
 	if p.features&featSingleMmap == 0 {
 		return errors.New("io_uring: kernel too old")
 	}
+
 	size := max(p.sq.array+p.sqEntries*4, p.cq.cqes+p.cqEntries*uint32(unsafe.Sizeof(cqe{})))
 	var err error
 	r.ring, err = r.share(offRings, int(size))
@@ -107,6 +109,7 @@ func (r *Ring) mmap(p params) error {
 	if err != nil {
 		return err
 	}
+
 	at := func(offset uint32) unsafe.Pointer { return unsafe.Pointer(&r.ring[offset]) } //nolint:gosec // the kernel's interface
 	r.sqTail = (*uint32)(at(p.sq.tail))
 	r.cqHead = (*uint32)(at(p.cq.head))
@@ -114,6 +117,7 @@ func (r *Ring) mmap(p params) error {
 	r.cqMask = *(*uint32)(at(p.cq.mask))
 	r.entries = unsafe.Slice((*sqe)(unsafe.Pointer(&r.sqes[0])), p.sqEntries) //nolint:gosec // the kernel's interface
 	r.completions = unsafe.Slice((*cqe)(at(p.cq.cqes)), p.cqEntries)          //nolint:gosec // the kernel's interface
+
 	// The queue contains indexes of entries. Entry i is always at position i.
 	for i, indexes := uint32(0), unsafe.Slice((*uint32)(at(p.sq.array)), p.sqEntries); i < p.sqEntries; i++ { //nolint:gosec // likewise
 		indexes[i] = i
@@ -136,6 +140,7 @@ func (r *Ring) probe() error {
 		_ = unix.Close(pair[0]) // only used for this test
 		_ = unix.Close(pair[1]) // likewise
 	}()
+
 	sent := 0
 	r.Send(pair[0], []byte{1}, 0)
 	err = r.Submit(func(_ int, n int, failed error) { sent, err = n, failed })
@@ -175,6 +180,7 @@ func (r *Ring) Submit(done func(tag, n int, err error)) error {
 		clear(r.pinned)
 		r.pinned = r.pinned[:0]
 	}()
+
 	atomic.AddUint32(r.sqTail, uint32(r.queued)) //nolint:gosec // at most len(entries)
 	pending, unknown := r.queued, r.queued
 	r.queued = 0

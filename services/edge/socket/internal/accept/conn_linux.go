@@ -41,6 +41,7 @@ func (p *Poller) Take(tcp *net.TCPConn) (*Conn, error) {
 	if err := errors.Join(err, tcp.SetKeepAlive(false)); err != nil {
 		return nil, err
 	}
+
 	fd, dup := -1, error(nil)
 	err = raw.Control(func(old uintptr) { fd, dup = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) })
 	if err := errors.Join(err, os.NewSyscallError("dup", dup)); err != nil {
@@ -61,6 +62,7 @@ func (c *Conn) OnInput(deadline time.Time, start func()) {
 		c.unlockAndWake()
 		return
 	}
+
 	timer := time.AfterFunc(time.Until(deadline), func() { c.notify(0) })
 	c.first = func() {
 		timer.Stop()
@@ -73,6 +75,7 @@ func (c *Conn) OnInput(deadline time.Time, start func()) {
 func (c *Conn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for len(c.ahead) == 0 && len(p) > 0 {
 		if err := c.await(&c.in); err != nil {
 			return 0, c.failed("read", err)
@@ -82,6 +85,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 			return n, c.failed("read", err)
 		}
 	}
+
 	n := copy(p, c.ahead)
 	c.ahead = c.ahead[n:]
 	if len(c.ahead) == 0 {
@@ -98,9 +102,11 @@ func (c *Conn) read(p []byte) (int, error) {
 	if len(p) < len(small) {
 		buf = small[:]
 	}
+
 	n, err := rawio.Read(c.fd, buf)
 	mayHaveMore := n == len(buf) || n == 0 || c.hangup // the end of the stream counts too
 	c.in.ready = err != unix.EAGAIN && mayHaveMore     //nolint:errorlint // not wrapped
+
 	switch {
 	case err != nil:
 		return 0, os.NewSyscallError("read", err)
@@ -116,6 +122,7 @@ func (c *Conn) read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (written int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for err = c.await(&c.out); err == nil; err = c.await(&c.out) {
 		n, err := rawio.Write(c.fd, p[written:])
 		if errors.Is(err, unix.EAGAIN) {

@@ -35,6 +35,7 @@ func Listen(tcp *net.TCPListener, pollers ...*Poller) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Listener{tcp: tcp, raw: raw, pollers: pollers}
 	l.in.deadline = time.Now().Add(closeCheck)
 	var watched error
@@ -49,12 +50,14 @@ func Listen(tcp *net.TCPListener, pollers ...*Poller) (*Listener, error) {
 func (l *Listener) Accept() (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	for {
 		if err := l.await(&l.in); errors.Is(err, net.ErrClosed) {
 			return nil, err
 		} else if err != nil {
 			l.in.deadline = time.Now().Add(closeCheck)
 		}
+
 		fd, remote, err := l.accept()
 		switch {
 		case errors.Is(err, unix.EAGAIN):

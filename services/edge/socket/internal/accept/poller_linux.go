@@ -50,6 +50,7 @@ func (p *Poller) watch(d *descriptor, fd int) error {
 	p.mu.Lock()
 	p.watched[fd] = d
 	p.mu.Unlock()
+
 	err := rawio.Watch(p.epoll, unix.EPOLL_CTL_ADD, fd, Reads)
 	if err != nil {
 		p.forget(d)

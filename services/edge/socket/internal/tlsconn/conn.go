@@ -57,6 +57,7 @@ func (c *Conn) Decrypt(dst, records []byte) []byte {
 		}
 		c.err = err
 	}
+
 	c.wire.in = nil
 	releaseBuffers(c.Conn)
 	if c.Pending() > maxPending {
