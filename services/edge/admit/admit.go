@@ -211,7 +211,8 @@ func takeExpectation(params url.Values) *rights.Expectation {
 func (g judge) checkUser(client session.Client) decision {
 	user := client.SocketUser()
 	err := client.Expected.Check(user)
-	if err == nil || user == "" && g.config.Connect != ConnectHandler {
+	joinsMayName := user == "" && g.config.Connect != ConnectHandler
+	if err == nil || joinsMayName {
 		return decision{outcome: admitted}
 	}
 	detail := fmt.Errorf("the client expects the user %.100q, but its login names %.100q", client.Expected.User, user)
@@ -239,7 +240,8 @@ func (g judge) checkOrigin(ctx context.Context, r *handshake.Request) decision {
 	case allowed:
 	case g.origins.byHandler:
 		var err error
-		if allowed, err = g.deps.Backend.CheckOrigin(ctx, r); err != nil {
+		allowed, err = g.deps.Backend.CheckOrigin(ctx, r)
+		if err != nil {
 			return unanswered(ctx, err)
 		}
 	default:

@@ -77,7 +77,10 @@ func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (r
 		return "", true
 	}
 	for user := d.hash(client.SocketUser()); m < d.count; m++ {
-		if e := d.ring[m%keptDisconnects]; (e.user == 0 || e.user == user) && (e.connection == 0 || e.connection == connection) {
+		e := d.ring[m%keptDisconnects]
+		userMatches := e.user == 0 || e.user == user
+		connectionMatches := e.connection == 0 || e.connection == connection
+		if userMatches && connectionMatches {
 			return e.reason, true
 		}
 	}

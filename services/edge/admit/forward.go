@@ -57,6 +57,7 @@ func (c *Config) forwarded(r *handshake.Request) *handshake.Request {
 func (c *Config) forwardsCookie(name string) bool {
 	return slices.ContainsFunc(c.ConnectCookies, func(pattern string) bool {
 		prefix, wild := strings.CutSuffix(pattern, "*")
-		return name == pattern || wild && strings.HasPrefix(name, prefix)
+		hasPrefix := wild && strings.HasPrefix(name, prefix)
+		return name == pattern || hasPrefix
 	})
 }

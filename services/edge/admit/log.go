@@ -63,8 +63,11 @@ func (g judge) params(all url.Values) string {
 
 // secret reports whether the value of a parameter must not be logged.
 func (g judge) secret(name string) bool {
+	if name == g.config.TokenParam || name == keyParam {
+		return true
+	}
 	lower := strings.ToLower(name)
-	return name == g.config.TokenParam || name == keyParam || slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
+	return slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
 		return strings.Contains(lower, strings.ToLower(word))
 	})
 }

@@ -65,7 +65,8 @@ func parseOrigins(words []string) (*origins, error) {
 	if len(words) == 0 {
 		errs = append(errs, errors.New("check-origin: must not be empty; use own, conn, off, handler or a list of origins"))
 	}
-	if (o.all || o.byHandler) && len(words) > 1 {
+	exclusive := o.all || o.byHandler
+	if exclusive && len(words) > 1 {
 		errs = append(errs, fmt.Errorf("check-origin: %q: off and handler cannot be combined with other values", strings.Join(words, ",")))
 	}
 	return o, errors.Join(errs...)
@@ -119,18 +120,24 @@ func (o *origins) allow(origin string, requested *url.URL) bool {
 	if !ok {
 		return false
 	}
-	if requested != nil && (o.own || o.conn) {
-		to := site{strings.ToLower(requested.Scheme), requested.Hostname(), requested.Port()}
-		if to.port == "" {
-			to.port = impliedPort(to.scheme)
-		}
-		same := strings.EqualFold(from.host, to.host)
-		if o.own && (same || loopback(from.host) && loopback(to.host)) ||
-			o.conn && same && from.scheme == to.scheme && from.port == to.port {
-			return true
-		}
+	if requested != nil && o.allowsOwn(from, requested) {
+		return true
 	}
 	return slices.ContainsFunc(o.patterns, func(p pattern) bool { return p.match(from) })
+}
+func (o *origins) allowsOwn(from site, requested *url.URL) bool {
+	if !o.own && !o.conn {
+		return false
+	}
+	to := site{strings.ToLower(requested.Scheme), requested.Hostname(), requested.Port()}
+	if to.port == "" {
+		to.port = impliedPort(to.scheme)
+	}
+	if strings.EqualFold(from.host, to.host) {
+		sameSite := from.scheme == to.scheme && from.port == to.port
+		return o.own || sameSite
+	}
+	return o.own && loopback(from.host) && loopback(to.host)
 }
 
 // loopback reports whether a host is this machine. During development, tools open pages
@@ -140,8 +147,15 @@ func loopback(host string) bool { return cluster.Loopback(net.JoinHostPort(host,
 // match compares hosts case-sensitively, as Phoenix does, because browsers send them in
 // lower case.
 func (p pattern) match(s site) bool {
-	return (p.scheme == "" || p.scheme == s.scheme) && (p.port == "" || p.port == s.port) &&
-		(p.host == "" || p.host == s.host || p.wild && strings.HasSuffix(s.host, "."+p.host))
+	schemeMatches := p.scheme == "" || p.scheme == s.scheme
+	portMatches := p.port == "" || p.port == s.port
+	if !schemeMatches || !portMatches {
+		return false
+	}
+	if p.host == "" || p.host == s.host {
+		return true
+	}
+	return p.wild && strings.HasSuffix(s.host, "."+p.host)
 }
 
 // parseSite parses "scheme://host:port" as Phoenix does: scheme and port are optional,
@@ -153,7 +167,8 @@ func parseSite(text string) (site, bool) {
 		return site{}, false
 	}
 	name, colon := strings.CutSuffix(scheme, ":")
-	if scheme != "" && (!colon || !validScheme(name)) {
+	wellFormed := colon && validScheme(name)
+	if scheme != "" && !wellFormed {
 		return site{}, false
 	}
 	s := site{scheme: strings.ToLower(name)}
@@ -161,7 +176,8 @@ func parseSite(text string) (site, bool) {
 	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
 		authority = rest[:end]
 	}
-	if s.host, s.port, ok = splitPort(authority); !ok || s.host == "" {
+	s.host, s.port, ok = splitPort(authority)
+	if !ok || s.host == "" {
 		return site{}, false
 	}
 	if s.port == "" {
@@ -173,7 +189,8 @@ func parseSite(text string) (site, bool) {
 // splitPort separates host and port. The host of "[::1]" is "::1".
 func splitPort(authority string) (host, port string, ok bool) {
 	if inner, after, found := strings.Cut(authority, "]"); found {
-		if !strings.HasPrefix(inner, "[") || after != "" && after[0] != ':' {
+		strayText := after != "" && after[0] != ':'
+		if !strings.HasPrefix(inner, "[") || strayText {
 			return "", "", false
 		}
 		host, port = inner[1:], strings.TrimPrefix(after, ":")
@@ -186,7 +203,11 @@ func splitPort(authority string) (host, port string, ok bool) {
 func validScheme(s string) bool {
 	for i, c := range []byte(strings.ToLower(s)) {
 		letter := c >= 'a' && c <= 'z'
-		if !letter && (i == 0 || !strings.ContainsRune("0123456789+-.", rune(c))) {
+		allowed := letter
+		if !letter && i > 0 {
+			allowed = strings.ContainsRune("0123456789+-.", rune(c))
+		}
+		if !allowed {
 			return false
 		}
 	}

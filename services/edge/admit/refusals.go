@@ -82,7 +82,8 @@ func (r *Refusals) refused(from netip.Addr, now time.Time) time.Duration {
 	entry, _ := element.Value.(*refusal)
 	free := float64(throttle.Free)
 	drained := now.Sub(entry.at).Seconds() * free / throttle.Within.Seconds()
-	entry.level, entry.at = min(max(entry.level-drained, 0)+1, 2*free), now
+	entry.level = min(max(entry.level-drained, 0)+1, 2*free)
+	entry.at = now
 	if entry.level > free {
 		return throttle.Delay
 	}

@@ -21,5 +21,6 @@ func AlwaysReturns(s *session.Session) bool {
 func alwaysReturns(r *handshake.Request, identifies bool) bool {
 	isStream := r.Transport == handshake.SSE // EventSource reconnects in a hidden tab too
 	isOutsideBrowser := r.Transport == handshake.WebSocket && !r.HasOrigin
-	return isStream || identifies && isOutsideBrowser
+	isOwnClient := identifies && isOutsideBrowser
+	return isStream || isOwnClient
 }

@@ -101,14 +101,17 @@ func (g *Authorizer) Review(s *session.Session) (standing Standing, reason strin
 		return Allowed, ""
 	}
 	r, a := g.rules(), handle.Value()
-	switch listed := r.listsKey(a.apiKey); {
+	listed := r.listsKey(a.apiKey)
+	handlerIsNew := r.config.Connect == ConnectHandler && !a.byHandler
+	originHandlerIsNew := a.hasOrigin && r.origins.byHandler && !a.originByHandler
+	switch {
 	case a.hasOrigin && !r.origins.byHandler && !r.origins.allow(a.origin, &url.URL{Scheme: a.scheme, Host: a.host}):
 		return Forbidden, "origin not allowed"
 	case r.supabase != nil && len(r.supabase.Keys) > 0 && !listed:
 		return Forbidden, errKey.Error()
 	case r.config.Connect == ConnectToken && !token && !listed:
 		return Forbidden, grant.ErrMissing.Error()
-	case r.config.Connect == ConnectHandler && !a.byHandler, a.hasOrigin && r.origins.byHandler && !a.originByHandler:
+	case handlerIsNew, originHandlerIsNew:
 		return Undecided, "rules changed"
 	}
 	return Allowed, ""

@@ -24,7 +24,8 @@ func (g judge) countRefusal(r *handshake.Request, v decision) {
 		reason = steps.LoggedOut
 	}
 	g.deps.Rejected.At(steps.Connect).Failed(reason, func() string {
-		if bare && (v.outcome == tokenMissing || v.outcome == handlerRefused) {
+		mayLackQuery := v.outcome == tokenMissing || v.outcome == handlerRefused
+		if bare && mayLackQuery {
 			return g.cause(r, v) + "; the URL has no vsn, so " + steps.LostQuery
 		}
 		return g.cause(r, v)
