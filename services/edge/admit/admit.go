@@ -100,12 +100,14 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 		v = g.checkUser(client)
 	}
 	g.counts.add(v.outcome)
+
 	switch {
 	case v.outcome == admitted:
 		client.Admission = g.admission(r, identifies)
 		g.deps.Refusals.admitted(r.Remote.Addr())
 		if g.deps.Log.Enabled(ctx, slog.LevelDebug) {
-			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", client.SocketUser()))
+			g.deps.Log.DebugContext(ctx, "socket admitted",
+				"request", g.logged(r), "user", fmt.Sprintf("%.100q", client.SocketUser()))
 		}
 		return client, handshake.Refusal{}
 	case ctx.Err() == nil && v.refusal.RetryAfter == 0: // a busy handler is not the fault of this address
@@ -114,9 +116,11 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 			g.counts.slowed.Add(1)
 		}
 	}
+
 	g.logRefusal(ctx, r, v)
 	g.countRefusal(r, v)
 	g.recordRefusal(client, v)
+
 	if identifies && v.outcome.isDecision() {
 		return session.Client{}, backoff.Explained(v.refusal)
 	}
@@ -158,9 +162,13 @@ func unanswered(ctx context.Context, err error) decision {
 	wait := cmp.Or(congestion.RetryAfter(err), backoff.Soon())
 	switch {
 	case errors.Is(err, channel.ErrOverloaded):
-		return decision{handlerOverloaded, handshake.Refusal{Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: wait}, nil}
+		return decision{handlerOverloaded, handshake.Refusal{
+			Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: wait,
+		}, nil}
 	case errors.Is(err, backoff.ErrHandler) && !errors.Is(ctx.Err(), context.Canceled): // a stop of the edge cancels
-		return decision{handlerUnavailable, handshake.Refusal{Status: http.StatusBadGateway, Body: channel.ErrUnavailable.Error(), RetryAfter: wait}, err}
+		return decision{handlerUnavailable, handshake.Refusal{
+			Status: http.StatusBadGateway, Body: channel.ErrUnavailable.Error(), RetryAfter: wait,
+		}, err}
 	}
 	return unavailable(handlerUnavailable, err)
 }
@@ -170,6 +178,7 @@ func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client
 	if v := g.checkOrigin(ctx, r); v.outcome != admitted {
 		return client, v
 	}
+
 	sent, err := g.credentials(r)
 	if err != nil {
 		return client, forbid(keyInvalid, fmt.Errorf("%w; see supabase-keys", err)).because(err)
@@ -184,6 +193,7 @@ func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client
 	if err != nil && !errors.Is(err, grant.ErrMissing) {
 		g.counts.ignored.Add(1)
 	}
+
 	client.Grant = granted
 	if g.config.Connect == ConnectHandler {
 		return g.connect(ctx, r, client)
@@ -215,6 +225,7 @@ func (g judge) checkUser(client session.Client) decision {
 	if err == nil || joinsMayName {
 		return decision{outcome: admitted}
 	}
+
 	detail := fmt.Errorf("the client expects the user %.100q, but its login names %.100q", client.Expected.User, user)
 	return forbid(userUnexpected, detail).because(err)
 }
@@ -247,8 +258,10 @@ func (g judge) checkOrigin(ctx context.Context, r *handshake.Request) decision {
 	default:
 		allowed = g.origins.allow(r.Origin, r.URL)
 	}
+
 	if !allowed {
-		return forbid(originRefused, fmt.Errorf("origin %.200q is not allowed; add it to check-origin. Allowed: %s", r.Origin, g.origins.expected(r)))
+		return forbid(originRefused, fmt.Errorf("origin %.200q is not allowed; add it to check-origin. Allowed: %s",
+			r.Origin, g.origins.expected(r)))
 	}
 	return decision{outcome: admitted}
 }
@@ -261,6 +274,7 @@ func (g judge) verify(ctx context.Context, text string) (*grant.Grant, error) {
 	case g.deps.Tokens == nil:
 		return nil, grant.ErrUnchecked
 	}
+
 	type result struct {
 		grant *grant.Grant
 		err   error
@@ -293,6 +307,7 @@ func (g judge) connect(ctx context.Context, r *handshake.Request, client session
 	if client.Grant != nil {
 		claims = client.Grant.Claims
 	}
+
 	a, err := g.deps.Backend.Connect(ctx, g.config.forwarded(r), claims)
 	switch {
 	case err != nil:
@@ -302,15 +317,20 @@ func (g judge) connect(ctx context.Context, r *handshake.Request, client session
 		if status < http.StatusBadRequest || status > 599 {
 			status = http.StatusForbidden
 		}
-		return client, decision{handlerRefused, handshake.Refusal{Status: status, Body: a.Reason}, fmt.Errorf("reason %.200q", a.Reason)}
+		return client, decision{
+			handlerRefused, handshake.Refusal{Status: status, Body: a.Reason}, fmt.Errorf("reason %.200q", a.Reason),
+		}
 	}
+
 	client.Login, err = rights.NewLogin(a.User, a.Claims)
 	if err != nil { // Routers of 0.4.0 pass claims on without a check.
 		return client, unanswered(ctx, fmt.Errorf("%w: %w", backoff.ErrHandler, err))
 	}
 	client.User, client.Assigns = cmp.Or(a.User, client.Login.User()), a.Assigns
 	if ends := client.Login.Ends(); !ends.IsZero() && !time.Now().Before(ends) {
-		detail := fmt.Errorf("the connect handler returned claims that expired at %s; exp is a time in seconds since 1970", ends.UTC().Format(time.RFC3339))
+		detail := fmt.Errorf(
+			"the connect handler returned claims that expired at %s; exp is a time in seconds since 1970",
+			ends.UTC().Format(time.RFC3339))
 		return client, forbid(handlerRefused, detail).because(rights.ErrDecisionExpired)
 	}
 	return client, decision{outcome: admitted}

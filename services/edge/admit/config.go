@@ -44,7 +44,8 @@ func (c *Config) SetDefaults() {
 func (c *Config) Validate() error {
 	_, err := parseOrigins(c.CheckOrigin)
 	p := conf.Problems{err}
-	p.Check(slices.Contains([]Connect{ConnectOpen, ConnectToken, ConnectHandler}, c.Connect), "connect: %q is none of open, token and handler", c.Connect)
+	p.Check(slices.Contains([]Connect{ConnectOpen, ConnectToken, ConnectHandler}, c.Connect),
+		"connect: %q is none of open, token and handler", c.Connect)
 	p.Check(c.TokenParam != "", "token-param: a name is required")
 	p.Check(!slices.Contains(c.FilterParams, ""), "filter-params: words must not be empty")
 	c.validateForwarding(&p)

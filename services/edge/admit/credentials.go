@@ -33,6 +33,7 @@ func (g judge) credentials(r *handshake.Request) (credentials, error) {
 	if g.supabase == nil {
 		return sent, nil
 	}
+
 	key := apiKeyOf(r)
 	sent.listedKey = g.listsKey(key)
 	switch {
@@ -54,6 +55,7 @@ func (g judge) withBearer(r *handshake.Request, token string, err error) (*hands
 		g.counts.ignored.Add(1)
 		return r, grant.ErrMissing
 	}
+
 	with := *r
 	with.AuthToken = token
 	return &with, err

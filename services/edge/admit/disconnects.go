@@ -41,12 +41,14 @@ type disconnect struct {
 func (d *Disconnects) Add(user string, connection uint64, reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.count == 0 {
 		d.seed = maphash.MakeSeed()
 	}
 	if len(d.ring) < keptDisconnects {
 		d.ring = append(d.ring, disconnect{})
 	}
+
 	d.ring[d.count%keptDisconnects] = disconnect{d.hash(user), connection, reason, time.Now()}
 	d.count++
 }
@@ -70,12 +72,14 @@ func (d *Disconnects) Mark() Mark {
 func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (reason string, applies bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	switch {
 	case m == d.count:
 		return "", false
 	case d.count-m > keptDisconnects:
 		return "", true
 	}
+
 	for user := d.hash(client.SocketUser()); m < d.count; m++ {
 		e := d.ring[m%keptDisconnects]
 		userMatches := e.user == 0 || e.user == user
@@ -92,9 +96,11 @@ func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (r
 func (d *Disconnects) Recent(user string, period time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.count == 0 {
 		return false
 	}
+
 	hash, start := d.hash(user), time.Now().Add(-period)
 	for age := range Mark(len(d.ring)) {
 		e := &d.ring[(d.count-1-age)%keptDisconnects]

@@ -20,12 +20,15 @@ var (
 // validateForwarding checks the cookies and headers that the connect handler receives.
 func (c *Config) validateForwarding(p *conf.Problems) {
 	for _, name := range c.ConnectCookies {
-		p.Check(cookieName.MatchString(name), "connect-cookies: %q is neither the name of a cookie nor a prefix followed by *", name)
+		p.Check(cookieName.MatchString(name),
+			"connect-cookies: %q is neither the name of a cookie nor a prefix followed by *", name)
 	}
 	for _, name := range c.ConnectHeaders {
 		p.Check(headerName.MatchString(name), "connect-headers: %q is not the name of a header", name)
-		p.Check(!strings.EqualFold(name, "cookie"), "connect-headers: %q is not allowed; name the cookies in connect-cookies", name)
-		p.Check(!reservedHeader.MatchString(name), "connect-headers: %q cannot be forwarded, because it would change the request to the handler", name)
+		p.Check(!strings.EqualFold(name, "cookie"),
+			"connect-headers: %q is not allowed; name the cookies in connect-cookies", name)
+		p.Check(!reservedHeader.MatchString(name),
+			"connect-headers: %q cannot be forwarded, because it would change the request to the handler", name)
 	}
 }
 
@@ -43,6 +46,7 @@ func (c *Config) forwarded(r *handshake.Request) *handshake.Request {
 			chosen.Forwarded[strings.ToLower(name)] = strings.ToValidUTF8(strings.Join(values, ", "), "\ufffd")
 		}
 	}
+
 	// The parser of net/http drops values that browsers send and frameworks read, such as JSON.
 	line := strings.ToValidUTF8(strings.Join(r.AllHeaders.Values("Cookie"), ";"), "\ufffd")
 	for pair := range strings.SplitSeq(line, ";") {

@@ -52,6 +52,7 @@ func (g judge) params(all url.Values) string {
 			words = append(words, fmt.Sprintf("and %d more", len(names)-i))
 			break
 		}
+
 		value := filtered
 		if !g.secret(name) && !strings.Contains(all.Get(name), jwtStart) {
 			value = fmt.Sprintf("%.*q", maxLoggedValue, all.Get(name))

@@ -62,12 +62,15 @@ func parseOrigins(words []string) (*origins, error) {
 			errs = append(errs, o.add(word))
 		}
 	}
+
 	if len(words) == 0 {
-		errs = append(errs, errors.New("check-origin: must not be empty; use own, conn, off, handler or a list of origins"))
+		errs = append(errs,
+			errors.New("check-origin: must not be empty; use own, conn, off, handler or a list of origins"))
 	}
 	exclusive := o.all || o.byHandler
 	if exclusive && len(words) > 1 {
-		errs = append(errs, fmt.Errorf("check-origin: %q: off and handler cannot be combined with other values", strings.Join(words, ",")))
+		errs = append(errs, fmt.Errorf("check-origin: %q: off and handler cannot be combined with other values",
+			strings.Join(words, ",")))
 	}
 	return o, errors.Join(errs...)
 }
@@ -85,6 +88,7 @@ func (o *origins) add(word string) error {
 	case !strings.HasSuffix(strings.TrimSuffix(text, ":"+at.port), "//"+bracketed(at.host)):
 		return fmt.Errorf("check-origin: %q: an origin must end with its host and port", word)
 	}
+
 	host, wild := strings.CutPrefix(at.host, "*.")
 	web := at.scheme == "" || impliedPort(at.scheme) != ""
 	switch {
@@ -95,6 +99,7 @@ func (o *origins) add(word string) error {
 	case web:
 		host = strings.ToLower(host) // as browsers send it
 	}
+
 	if anyPort {
 		at.port = ""
 	}
@@ -116,23 +121,29 @@ func (o *origins) allow(origin string, requested *url.URL) bool {
 	if o.all || slices.Contains(o.exact, origin) {
 		return true
 	}
+
 	from, ok := parseSite(origin)
 	if !ok {
 		return false
 	}
+
 	if requested != nil && o.allowsOwn(from, requested) {
 		return true
 	}
 	return slices.ContainsFunc(o.patterns, func(p pattern) bool { return p.match(from) })
 }
+
+// allowsOwn reports whether the keyword own or conn allows a page to connect to the requested URL.
 func (o *origins) allowsOwn(from site, requested *url.URL) bool {
 	if !o.own && !o.conn {
 		return false
 	}
+
 	to := site{strings.ToLower(requested.Scheme), requested.Hostname(), requested.Port()}
 	if to.port == "" {
 		to.port = impliedPort(to.scheme)
 	}
+
 	if strings.EqualFold(from.host, to.host) {
 		sameSite := from.scheme == to.scheme && from.port == to.port
 		return o.own || sameSite
@@ -152,6 +163,7 @@ func (p pattern) match(s site) bool {
 	if !schemeMatches || !portMatches {
 		return false
 	}
+
 	if p.host == "" || p.host == s.host {
 		return true
 	}
@@ -166,11 +178,13 @@ func parseSite(text string) (site, bool) {
 	if !ok || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '\\' || r == '@' || r >= 0x7f }) {
 		return site{}, false
 	}
+
 	name, colon := strings.CutSuffix(scheme, ":")
 	wellFormed := colon && validScheme(name)
 	if scheme != "" && !wellFormed {
 		return site{}, false
 	}
+
 	s := site{scheme: strings.ToLower(name)}
 	authority := rest
 	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
@@ -237,6 +251,7 @@ func (o *origins) expected(r *handshake.Request) string {
 	if r.URL != nil && o.conn {
 		words = append(words, fmt.Sprintf("%s://%.100s", r.URL.Scheme, r.URL.Host))
 	}
+
 	words = append(words, o.exact...)
 	for _, p := range o.patterns {
 		words = append(words, p.String())

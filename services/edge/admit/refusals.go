@@ -69,6 +69,7 @@ func (r *Refusals) refused(from netip.Addr, now time.Time) time.Duration {
 	if throttle.Delay == 0 || !from.IsValid() {
 		return 0
 	}
+
 	from = handshake.Network(from)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,6 +80,7 @@ func (r *Refusals) refused(from netip.Addr, now time.Time) time.Duration {
 		r.forget()
 	}
 	r.recent.MoveToFront(element)
+
 	entry, _ := element.Value.(*refusal)
 	free := float64(throttle.Free)
 	drained := now.Sub(entry.at).Seconds() * free / throttle.Within.Seconds()
@@ -95,6 +97,7 @@ func (r *Refusals) admitted(from netip.Addr) {
 	if !from.IsValid() {
 		return
 	}
+
 	from = handshake.Network(from)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,6 +112,7 @@ func (r *Refusals) forget() {
 	if r.recent.Len() <= maxAddresses {
 		return
 	}
+
 	oldest := r.recent.Back()
 	entry, _ := oldest.Value.(*refusal)
 	r.recent.Remove(oldest)

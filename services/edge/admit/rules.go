@@ -63,7 +63,10 @@ func (r *Rules) admission(req *handshake.Request, identifies bool) any {
 		}
 		return text
 	}
-	a := admission{hasOrigin: req.HasOrigin, byHandler: r.config.Connect == ConnectHandler, originByHandler: r.origins.byHandler}
+
+	a := admission{
+		hasOrigin: req.HasOrigin, byHandler: r.config.Connect == ConnectHandler, originByHandler: r.origins.byHandler,
+	}
 	a.origin = bounded(req.Origin, maxOrigin)
 	if a.hasOrigin && req.URL != nil {
 		a.scheme, a.host = req.URL.Scheme, bounded(req.URL.Host, maxOrigin)
@@ -100,10 +103,12 @@ func (g *Authorizer) Review(s *session.Session) (standing Standing, reason strin
 	if !known {
 		return Allowed, ""
 	}
+
 	r, a := g.rules(), handle.Value()
 	listed := r.listsKey(a.apiKey)
 	handlerIsNew := r.config.Connect == ConnectHandler && !a.byHandler
 	originHandlerIsNew := a.hasOrigin && r.origins.byHandler && !a.originByHandler
+
 	switch {
 	case a.hasOrigin && !r.origins.byHandler && !r.origins.allow(a.origin, &url.URL{Scheme: a.scheme, Host: a.host}):
 		return Forbidden, "origin not allowed"

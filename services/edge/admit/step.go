@@ -19,6 +19,7 @@ func (g judge) countRefusal(r *handshake.Request, v decision) {
 	if bare && !r.HasOrigin && !proxiedSocket(r) {
 		return
 	}
+
 	reason := v.outcome.String()
 	if g.loggedOut(r, v) {
 		reason = steps.LoggedOut
@@ -68,8 +69,10 @@ func (g judge) cookieNames(r *handshake.Request) string {
 			sent = append(sent, name)
 		}
 	}
+
 	if len(sent) == 0 {
 		return "the client sent no cookie"
 	}
-	return fmt.Sprintf("connect_cookies passed %.30q of the cookies %.30q", slices.Sorted(maps.Keys(g.config.forwarded(r).Cookies)), sent)
+	return fmt.Sprintf("connect_cookies passed %.30q of the cookies %.30q",
+		slices.Sorted(maps.Keys(g.config.forwarded(r).Cookies)), sent)
 }
