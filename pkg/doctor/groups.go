@@ -76,7 +76,7 @@ func absentClients(f Fleet) []Finding {
 
 	return []Finding{newFinding(
 		checks.MovedClientsAway, "fleet",
-		fmt.Sprintf("at least %d of %d moved clients have stayed away", away, moved),
+		fmt.Sprintf("at least %d of %d moved clients stayed away for longer than reconnect_wait", away, moved),
 		"They receive no messages until they return. phoenix.js 1.8 and supabase-js do not reconnect in a hidden tab.",
 		"Let your pages reconnect while they are hidden; docs/rebalancing.md#hidden-tabs shows how. "+
 			"If your clients only wait long between attempts, raise reconnect_wait.",
