@@ -142,6 +142,11 @@ func TestWatch(t *testing.T) {
 	blueSilent, unsure := edges(Green), edges(Green)
 	blueSilent.Silent = []string{Blue}
 	unsure.Incomplete = true
+	blueDrained := edges(Blue, Green)
+	blueDrained.Edges[0].State = fleetv1.EdgeState_EDGE_STATE_DRAINING
+	evacuated := &fleetv1.Overrides{Seq: 2, EndedRollout: &fleetv1.EndedRollout{
+		Rollout: &fleetv1.Rollout{From: "east", To: "west", Rate: 1}, Gone: "east",
+	}}
 
 	for _, c := range []struct {
 		name, want string
@@ -160,6 +165,8 @@ func TestWatch(t *testing.T) {
 		},
 		{"unnamed edges have always run beside green", "open", open().see(edges(":5", "green:5"), 100)},
 		{"blue may be among the unheard edges", "open", open().see(unsure, 100)},
+		{"blue stays drained", "settled green", blue().see(blueDrained, 61)},
+		{"an evacuated zone served again", "open", successor(evacuated).see(edges("east:40", "west:60"), 9)},
 		{"blue returns in time", "settled blue", blue().see(edges(Green), 59).see(edges(Blue, Green), 100)},
 		{"blue cannot reach presence", "settled blue", blue().see(blueSilent, 100).see(edges(Green), 50)},
 		{"presence cannot reach a router", "settled blue", blue().see(unsure, 100).see(edges(Green), 50)},

@@ -30,9 +30,11 @@ func (f Fleet) mayServe(chosen string) bool {
 	return f.Incomplete || slices.ContainsFunc(groups, func(group string) bool { return Includes(chosen, group) })
 }
 
-// runs reports whether a group is known to have an edge, in whatever state.
+// runs reports whether a group is known to have an edge that does not drain.
 func (f Fleet) runs(group string) bool {
-	reports := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
+	reports := slices.ContainsFunc(f.Edges, func(e *fleetv1.Edge) bool {
+		return e.GetGroup() == group && e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING
+	})
 	return reports || slices.Contains(f.Silent, group)
 }
 
@@ -97,6 +99,9 @@ func (w *Watch) Step(o *fleetv1.Overrides, f Fleet, now time.Time) *fleetv1.Choi
 	if groups, found := inherited(c, f); inherits && found {
 		next, _ := apply(nil, RanAlone, groups, now)
 		return next
+	}
+	if inherits && areZones(c, f) {
+		return &fleetv1.Choice{}
 	}
 
 	if groups, found := w.afterUngrouped(c, f); found {
@@ -176,4 +181,15 @@ func inherited(c *fleetv1.Choice, f Fleet) (pair, bool) {
 		}
 	}
 	return pair{}, false
+}
+
+// areZones reports whether the groups of an old rollout have both been serving since, as zones do after an evacuation.
+func areZones(c *fleetv1.Choice, f Fleet) bool {
+	inUse := func(group string) bool {
+		own, largest := f.clients(group)
+		return own > 0 && !Unused(own, largest)
+	}
+	isColor := c.GetChosen() == Blue || c.GetChosen() == Green
+
+	return StateOf(c) != Open && !isColor && inUse(c.GetChosen()) && inUse(c.GetWaiting())
 }

@@ -41,7 +41,8 @@ func strayClients(f Fleet) []Finding {
 		fmt.Sprintf("group %s waits for a rollout, but has %d of %d clients", c.GetWaiting(), strays, strays+served),
 		fmt.Sprintf("New clients go to %s, but nothing moves these ones. They may have arrived while %[1]s was down.",
 			c.GetChosen()),
-		fmt.Sprintf("%s Otherwise, move the clients with: skein rollout --from %s --to %s",
+		fmt.Sprintf("%s If %s is the right group, choose it with: skein rollout --from %[3]s --to %[2]s. "+
+			"Otherwise, move its clients with: skein rollout --from %[2]s --to %[3]s",
 			renameAdvice, c.GetWaiting(), c.GetChosen()),
 	)}
 }
