@@ -60,7 +60,8 @@ func (p *pressure) step(edges []*fleetv1.Edge, moving bool, settings Settings) {
 		if moving {
 			continue
 		}
-		s.adjust(s.use > apart*sum/float64(len(edges)) || len(edges) == 1)
+		standsOut := s.use > apart*sum/float64(len(edges)) || len(edges) == 1
+		s.adjust(standsOut)
 	}
 }
 
@@ -91,13 +92,13 @@ func (s *edgeLoad) update(e *fleetv1.Edge, settings Settings) {
 }
 
 // adjust changes the factor if the usage was high or low for long enough.
-func (s *edgeLoad) adjust(alone bool) {
+func (s *edgeLoad) adjust(standsOut bool) {
 	if s.rest > 0 {
 		s.rest--
 		return
 	}
 	switch {
-	case s.high >= highSamples && alone && s.factor > minFactor:
+	case s.high >= highSamples && standsOut && s.factor > minFactor:
 		s.factor = max(minFactor, s.factor*max(largestCut, 1/s.use))
 		s.rest = restSamples
 	case s.low >= lowSamples && s.factor < 1:

@@ -91,9 +91,12 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	} else if p.members.rolling(f.at, p.settings.DrainCooldown) {
 		closeGate(GateDrain, "an edge drained in the last %s", p.settings.DrainCooldown)
 	}
-	if moved, back := p.flow.returned(f.nodes); moved >= fewMoves && float64(back) < backShare*float64(moved) {
+	moved, back := p.flow.returned(f.nodes)
+	fewReturned := moved >= fewMoves && float64(back) < backShare*float64(moved)
+	onlyWaiting := p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0
+	if fewReturned {
 		closeGate(GateReturn, "%d of %d moved clients have reconnected", back, moved)
-	} else if p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0 && f.away() >= fewMoves {
+	} else if onlyWaiting && f.away() >= fewMoves {
 		closeGate(GateReturn, "%d moved clients are away, and no client has connected since", f.away())
 	}
 	for _, pool := range f.pools {

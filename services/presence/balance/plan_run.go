@@ -36,9 +36,13 @@ const keepRecords = 100
 // needed reports whether the plan has enough moves to start.
 func (p *Planner) needed(f *fleet) bool {
 	moves := movesOf(f.nodes)
-	uncertain := p.flow.arriving() + p.flow.leaving()
+	if moves <= 0 {
+		return false
+	}
 
-	return moves > 0 && (moves > p.worth(f)+uncertain || p.applied || f.emptying() || p.inherits(f))
+	uncertain := p.flow.arriving() + p.flow.leaving()
+	worthwhile := moves > p.worth(f)+uncertain
+	return worthwhile || p.applied || f.emptying() || p.inherits(f)
 }
 
 // inherits reports whether a previous planner has left a run unfinished. Edges know that from their
@@ -46,8 +50,9 @@ func (p *Planner) needed(f *fleet) bool {
 // the minimum weight, which they also do after a drain.
 func (p *Planner) inherits(f *fleet) bool {
 	return !p.decided && slices.ContainsFunc(f.serving(), func(n *node) bool {
-		seems := n.Rebalancing == nil && n.GetWeight() == floor && n.GetMoved() > 0
-		return n.moves > 0 && n.share > 0 && (n.GetRebalancing() || seems)
+		seemsUnfinished := n.Rebalancing == nil && n.GetWeight() == floor && n.GetMoved() > 0
+		unfinished := n.GetRebalancing() || seemsUnfinished
+		return n.moves > 0 && n.share > 0 && unfinished
 	})
 }
 
@@ -95,7 +100,8 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	}
 	outcome := p.outcome(f, gates)
 	if outcome == "" {
-		if len(gates) == 0 && movesOf(f.nodes) > 0 && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
+		mayMove := len(gates) == 0 && movesOf(f.nodes) > 0
+		if mayMove && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
 			p.plan.moving++
 		}
 		return
@@ -243,10 +249,11 @@ func (p *Planner) History() []*fleetv1.Record {
 
 // trigger returns the kind of reason for the moves.
 func (p *Planner) trigger(f *fleet) fleetv1.Trigger {
+	overloaded := func(n *node) bool { return n.moves > 0 && p.pressure.because(n.GetId()) != "" }
 	switch {
 	case f.emptying():
 		return fleetv1.Trigger_TRIGGER_ROLLOUT
-	case slices.ContainsFunc(f.serving(), func(n *node) bool { return n.moves > 0 && p.pressure.because(n.GetId()) != "" }):
+	case slices.ContainsFunc(f.serving(), overloaded):
 		return fleetv1.Trigger_TRIGGER_OVERLOAD
 	case p.applied && movesOf(f.nodes) <= p.worth(f):
 		return fleetv1.Trigger_TRIGGER_APPLIED
@@ -273,7 +280,10 @@ func (p *Planner) because(f *fleet, moves int) string {
 	}
 	var emptiest *node
 	for _, n := range f.serving() {
-		if n.takes && (emptiest == nil || n.deficit() > emptiest.deficit()) {
+		if !n.takes {
+			continue
+		}
+		if emptiest == nil || n.deficit() > emptiest.deficit() {
 			emptiest = n
 		}
 	}

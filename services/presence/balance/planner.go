@@ -124,7 +124,10 @@ const (
 
 // weightsIgnored reports whether weights probably have no effect.
 func (p *Planner) weightsIgnored(f *fleet) bool {
-	return p.flow.effect == ignored || p.flow.effect == unknown && !f.polled()
+	if p.flow.effect == unknown {
+		return !f.polled()
+	}
+	return p.flow.effect == ignored
 }
 
 // setWeights computes the weights for load balancers.

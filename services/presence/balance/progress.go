@@ -36,7 +36,8 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 		g.active = f.at
 	}
 	idle := f.at.Sub(g.active) > p.settings.ReconnectWait
-	if situation != g.situation || idle && (g.stalled == "" || needed == 0) {
+	expired := idle && (g.stalled == "" || needed == 0)
+	if situation != g.situation || expired {
 		*g = progress{situation: situation, active: g.active}
 	}
 	if g.round.sources == nil {
@@ -50,7 +51,9 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 		return
 	}
 	// Clients that come and go can hide a gain, but then the moved ones do not return to their edges.
-	useless := float64(r.needed-needed) < leastGain*float64(settled) && float64(r.returned) >= backShare*float64(settled)
+	gainedLittle := float64(r.needed-needed) < leastGain*float64(settled)
+	cameBack := float64(r.returned) >= backShare*float64(settled)
+	useless := gainedLittle && cameBack
 	if useless && (needed > p.worth(f) || f.emptying()) {
 		g.stalled = fmt.Sprintf("moved clients return to the same edges: %d moves changed nothing", settled)
 		p.applied = false

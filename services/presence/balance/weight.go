@@ -77,7 +77,8 @@ func (p *pool) similar() bool {
 	const much = 0.35
 	return !slices.ContainsFunc(p.nodes, func(n *node) bool {
 		published := int(n.GetWeight())
-		if (published == floor) != (n.weight == floor) || published == 0 {
+		changesMinimum := (published == floor) != (n.weight == floor)
+		if changesMinimum || published == 0 {
 			return true
 		}
 		return math.Abs(float64(published-n.weight)) > much*float64(n.weight)
@@ -90,7 +91,8 @@ func (p *pool) similar() bool {
 func (p *pool) weightsPending(wait time.Duration) (late *node) {
 	for _, n := range p.nodes {
 		age := time.Duration(n.GetWeightAgeMs()) * time.Millisecond //nolint:gosec // bounded where it is received
-		if n.hinted() && n.weight == floor && (n.GetWeight() != floor || age < wait) {
+		mayBeUnread := n.GetWeight() != floor || age < wait
+		if n.hinted() && n.weight == floor && mayBeUnread {
 			return n
 		}
 	}
