@@ -28,12 +28,14 @@ func (p *Planner) AfterDrain(s Sample, edge string) *fleetv1.Plan {
 		}
 	}
 	s.Edges = edges
+
 	f := newFleet(s, p.pressure.factor)
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
 		pool.setDrainWeights()
 	}
 	p.explain(f)
+
 	plan := &fleetv1.Plan{Needed: true, Reason: "drain of edge " + edge}
 	for _, n := range f.nodes {
 		n.moves = 0 // there is no other rebalance during a drain
@@ -43,6 +45,7 @@ func (p *Planner) AfterDrain(s Sample, edge string) *fleetv1.Plan {
 		}
 	}
 	plan.Shares = shares(f)
+
 	spread := min(time.Duration(plan.GetMoves())*drainInterval, drainSpread) //nolint:gosec // at most maxCount
 	plan.DurationMs = uint64((drainDelay + spread).Milliseconds())           //nolint:gosec // positive
 	plan.Rate = float64(plan.GetMoves()) / max(spread.Seconds(), drainInterval.Seconds())

@@ -54,6 +54,7 @@ func (p *pressure) step(edges []*fleetv1.Edge, moving bool, settings Settings) {
 		kept[e.GetId()] = s
 		sum += s.use
 	}
+
 	p.edges, p.all = kept, len(edges) > 0
 	for _, s := range kept {
 		p.all = p.all && s.high >= highSamples
@@ -76,9 +77,11 @@ func (s *edgeLoad) update(e *fleetv1.Edge, settings Settings) {
 			use, what = m, "memory"
 		}
 	}
+
 	const smoothing = 0.3
 	s.use += smoothing * (use - s.use)
 	s.what = what
+
 	if s.use > 1 {
 		s.high++
 	} else {
@@ -97,6 +100,7 @@ func (s *edgeLoad) adjust(standsOut bool) {
 		s.rest--
 		return
 	}
+
 	switch {
 	case s.high >= highSamples && standsOut && s.factor > minFactor:
 		s.factor = max(minFactor, s.factor*max(largestCut, 1/s.use))

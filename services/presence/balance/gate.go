@@ -47,11 +47,13 @@ func (m *membership) step(f *fleet) {
 	for _, n := range f.nodes {
 		fmt.Fprintf(&b, "%s/%d/%v ", n.GetId(), n.GetIncarnation(), n.serving)
 	}
+
 	if b.String() == m.edges && m.seen {
 		m.steady++
 	} else {
 		m.edges, m.steady, m.seen = b.String(), 0, true
 	}
+
 	if f.draining() {
 		m.drained = f.at
 	}
@@ -72,12 +74,14 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	closeGate := func(name, format string, args ...any) {
 		gates = append(gates, &fleetv1.Gate{Name: name, Reason: fmt.Sprintf(format, args...)})
 	}
+
 	if f.paused {
 		closeGate(GatePaused, "paused by an operator; continue with: skein rebalance resume")
 	}
 	if p.stalled(f) {
 		closeGate(GateEffect, "%s", p.progress.stalled)
 	}
+
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)
 	}
@@ -86,11 +90,13 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	} else if !p.members.known() {
 		closeGate(GateMembership, "edges were added or removed in the last %d seconds", steadySamples)
 	}
+
 	if f.draining() {
 		closeGate(GateDrain, "an edge is draining")
 	} else if p.members.rolling(f.at, p.settings.DrainCooldown) {
 		closeGate(GateDrain, "an edge drained in the last %s", p.settings.DrainCooldown)
 	}
+
 	moved, back := p.flow.returned(f.nodes)
 	fewReturned := moved >= fewMoves && float64(back) < backShare*float64(moved)
 	onlyWaiting := p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0
@@ -99,11 +105,13 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	} else if onlyWaiting && f.away() >= fewMoves {
 		closeGate(GateReturn, "%d moved clients are away, and no client has connected since", f.away())
 	}
+
 	for _, pool := range f.pools {
 		if late := pool.weightsPending(p.settings.WeightWait); late != nil && movesOf(pool.nodes) > 0 {
 			closeGate(GateWeights, "load balancers may not have read the new weight of %s yet", late.GetId())
 		}
 	}
+
 	return gates
 }
 

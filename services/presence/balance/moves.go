@@ -20,6 +20,7 @@ func apportion(total int, weights []float64, have []int) []int {
 	if sum == 0 || total == 0 {
 		return parts
 	}
+
 	order := make([]int, 0, len(weights))
 	remainders := make([]float64, len(weights))
 	left := total
@@ -32,6 +33,7 @@ func apportion(total int, weights []float64, have []int) []int {
 			order = append(order, i)
 		}
 	}
+
 	slices.SortStableFunc(order, func(a, b int) int {
 		if d := remainders[b] - remainders[a]; math.Abs(d) > epsilon {
 			return cmp.Compare(d, 0)
@@ -57,6 +59,7 @@ func (p *pool) planMoves(away int) {
 	for i, n := range p.nodes {
 		weights[i], have[i] = n.share, n.count
 	}
+
 	for i, target := range apportion(p.count+away, weights, have) {
 		n := p.nodes[i]
 		n.target = target
@@ -64,6 +67,7 @@ func (p *pool) planMoves(away int) {
 			n.gives = false
 		}
 	}
+
 	p.pair()
 }
 
@@ -79,6 +83,7 @@ func (p *pool) pair() {
 		weights[i] = float64(have[i])
 		surplus += have[i]
 	}
+
 	moves := have
 	if surplus > room {
 		moves = apportion(room, weights, have)

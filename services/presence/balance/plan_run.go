@@ -11,7 +11,8 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// planRun is the current rebalance run.
+// planRun is the current rebalance run. [Planner.begin] creates it, and [Planner.end] turns it into a record of the
+// history. A closed gate suspends its moves, but the run lasts until it has an outcome.
 type planRun struct {
 	number    uint64
 	trigger   fleetv1.Trigger
@@ -62,6 +63,7 @@ func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
 	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known() || p.stalled(f)
 	waiting = waiting || p.silence.awaited(f) != nil
+
 	switch {
 	case p.plan != nil:
 		p.plan.rate = max(p.plan.rate, p.rate(f, moves))
@@ -98,6 +100,7 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	if p.plan == nil {
 		return
 	}
+
 	outcome := p.outcome(f, gates)
 	if outcome == "" {
 		mayMove := len(gates) == 0 && movesOf(f.nodes) > 0
@@ -106,16 +109,19 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 		}
 		return
 	}
+
 	for _, n := range f.nodes {
 		if p.progress.stalled == "" {
 			n.moves = 0 // the remaining few connections stay
 		}
 	}
+
 	outcome += p.plan.deviation()
 	record := p.plan.record()
 	record.Ended, record.Outcome, record.After = timestamppb.New(f.at), outcome, shares(f)
 	p.history = append(p.history, record)
 	p.history = p.history[max(0, len(p.history)-keepRecords):]
+
 	p.recordAbsence(f.at)
 	p.plan = nil
 	p.setWeights(f)
@@ -192,6 +198,7 @@ func (p *Planner) account(f *fleet) {
 	for _, n := range p.flow.ticks[len(p.flow.ticks)-1].moved {
 		moved += uint64(n) //nolint:gosec // positive
 	}
+
 	j := p.plan
 	if j == nil {
 		last := len(p.history) - 1
@@ -201,6 +208,7 @@ func (p *Planner) account(f *fleet) {
 		}
 		return
 	}
+
 	j.moved += moved
 	if len(p.silence.edges) > 0 {
 		return
@@ -270,6 +278,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 	if moves == 0 {
 		return "all edges have their share of the connections"
 	}
+
 	switch p.trigger(f) { //nolint:exhaustive // all other triggers come from a deficit
 	case fleetv1.Trigger_TRIGGER_ROLLOUT:
 		return fmt.Sprintf("rollout from group %q to %q", f.rollout.GetFrom(), f.rollout.GetTo())
@@ -278,6 +287,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 	case fleetv1.Trigger_TRIGGER_APPLIED:
 		return "requested by an operator"
 	}
+
 	var emptiest *node
 	for _, n := range f.serving() {
 		if !n.takes {
@@ -287,6 +297,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 			emptiest = n
 		}
 	}
+
 	text := fmt.Sprintf("%s is %d below its target", emptiest.GetId(), emptiest.deficit())
 	if !p.decided && slices.ContainsFunc(f.nodes, (*node).GetRebalancing) {
 		return text + "; this continues an interrupted rebalance"

@@ -31,6 +31,9 @@ type Decision struct {
 }
 
 // Planner plans the rebalancing of a fleet. It is not safe for concurrent use.
+//
+// Each step computes the targets and the moves anew. Hints allow these moves only while a run exists and no gate is
+// closed, and there is at most one run at a time.
 type Planner struct {
 	settings Settings
 	self     string
@@ -40,9 +43,9 @@ type Planner struct {
 	flow     flow
 	pressure pressure
 	progress progress
-	applied  bool // an operator requested a run even if it has few moves
-	decided  bool // the planner has returned hints
-	plan     *planRun
+	applied  bool              // an operator requested a run even if it has few moves
+	decided  bool              // the planner has returned hints
+	plan     *planRun          // nil between two runs
 	history  []*fleetv1.Record // latest last
 	absences []absence         // of the latest runs, the latest last
 }
@@ -65,11 +68,13 @@ func (p *Planner) Step(s Sample) Decision {
 	p.silence.step(s)
 	p.flow.step(s.At, slices.Concat(s.Edges, p.silence.edges), p.settings.ReconnectWait)
 	p.pressure.step(s.Edges, p.plan != nil, p.settings)
+
 	f := newFleet(s, p.pressure.factor)
 	if !p.members.seen {
 		p.members.drained = s.Drained
 	}
 	p.members.step(f)
+
 	p.plan.mark(f)
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
@@ -77,17 +82,20 @@ func (p *Planner) Step(s Sample) Decision {
 	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
 	p.slow(f)
+
 	p.begin(f)
 	p.setWeights(f)
 	p.measureResponse(f)
 	gates := p.gates(f)
 	p.end(f, gates)
+
 	p.explain(f)
 	p.plan.note(f)
 	status := p.status(f, s.Overrides, gates)
 	if !p.decided && !p.members.known() {
 		return Decision{Status: status}
 	}
+
 	p.decided = true
 	return Decision{Hints: p.hints(f, len(gates) == 0), Status: status}
 }
@@ -108,6 +116,7 @@ func (p *Planner) slow(f *fleet) {
 	if !p.weightsIgnored(f) {
 		return
 	}
+
 	for _, n := range f.serving() {
 		bound := n.target
 		if n.share > 0 {
@@ -225,6 +234,7 @@ func (p *Planner) explain(f *fleet) {
 		default:
 			n.reason = "balanced"
 		}
+
 		if n.waitsForHandler() {
 			n.reason += "; waits for handler " + n.GetPace().GetHandler()
 		}
@@ -241,7 +251,8 @@ func (p *Planner) explain(f *fleet) {
 func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv1.Gate) *fleetv1.Status {
 	moves := movesOf(f.nodes)
 	plan := &fleetv1.Plan{
-		Shares: shares(f), Moves: uint64(max(moves, 0)), Rate: p.rate(f, moves), Needed: moves > 0 && (p.plan != nil || p.needed(f)),
+		Shares: shares(f), Moves: uint64(max(moves, 0)), Rate: p.rate(f, moves),
+		Needed:  moves > 0 && (p.plan != nil || p.needed(f)),
 		Trigger: p.trigger(f), Reason: p.because(f, moves),
 	}
 	if p.plan != nil {
@@ -250,8 +261,10 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 	if moves > 0 {
 		plan.DurationMs = uint64(1000 * float64(moves) / plan.GetRate())
 	}
+
 	status := &fleetv1.Status{
-		Planner: p.self, Phase: p.phase(f, gates), Plan: plan, Gates: gates, Overrides: overrides, Warnings: p.warnings(f),
+		Planner: p.self, Phase: p.phase(f, gates), Plan: plan,
+		Gates: gates, Overrides: overrides, Warnings: p.warnings(f),
 	}
 	status.StayedAway, status.RecentMoves = p.stayedAway(f.at)
 	if p.plan != nil {
@@ -268,6 +281,7 @@ func (p *Planner) phase(f *fleet, gates []*fleetv1.Gate) fleetv1.Phase {
 	closed := func(names ...string) bool {
 		return slices.ContainsFunc(gates, func(g *fleetv1.Gate) bool { return slices.Contains(names, g.GetName()) })
 	}
+
 	switch {
 	case f.paused:
 		return fleetv1.Phase_PHASE_PAUSED
@@ -298,12 +312,14 @@ func (p *Planner) warnings(f *fleet) []string {
 	case p.flow.effect == unknown && totalDeficit(serving) > p.worth(f) && !f.polled():
 		warnings = append(warnings, "no load balancer reads the weights of the edges, so moved clients may reconnect to any edge; enable agent-check in HAProxy, or endpoint discovery in Envoy")
 	}
+
 	if p.plan != nil && p.plan.late() {
 		warnings = append(warnings, fmt.Sprintf("rebalance %d takes much longer than predicted: many clients have pending requests, or clients connect and disconnect often", p.plan.number))
 	}
 	if p.pressure.all {
 		warnings = append(warnings, "all edges have a high CPU or memory usage, so moving connections does not help; add edges")
 	}
+
 	for _, n := range serving {
 		if !n.hinted() {
 			warnings = append(warnings, fmt.Sprintf("version %[2]s of edge %[1]s does not support rebalancing; update it", n.GetId(), n.GetVersion()))

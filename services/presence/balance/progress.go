@@ -32,6 +32,7 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 	g := &p.progress
 	needed := movesOf(f.nodes) + f.away()
 	situation := fmt.Sprint(p.members.edges, overrides)
+
 	if p.plan != nil {
 		g.active = f.at
 	}
@@ -40,16 +41,19 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 	if situation != g.situation || expired {
 		*g = progress{situation: situation, active: g.active}
 	}
+
 	if g.round.sources == nil {
 		g.round = round{needed: needed, sources: map[string]bool{}}
 		return
 	}
+
 	r := &g.round
 	r.add(p.flow.ticks[len(p.flow.ticks)-1])
 	settled := r.moved - f.away()
 	if g.stalled != "" || settled < max(r.needed, evidence) {
 		return
 	}
+
 	// Clients that come and go can hide a gain, but then the moved ones do not return to their edges.
 	gainedLittle := float64(r.needed-needed) < leastGain*float64(settled)
 	cameBack := float64(r.returned) >= backShare*float64(settled)
@@ -58,6 +62,7 @@ func (p *Planner) judgeMoves(f *fleet, overrides uint64) {
 		g.stalled = fmt.Sprintf("moved clients return to the same edges: %d moves changed nothing", settled)
 		p.applied = false
 	}
+
 	g.round = round{}
 }
 

@@ -24,6 +24,7 @@ func (s *series) step(before, t tick, wait time.Duration) {
 	if s.moved != nil && t.at.Sub(s.since) > wait {
 		*s = series{gone: s.missing()}
 	}
+
 	if len(t.moved) > 0 {
 		if s.moved == nil {
 			s.moved, s.opened = map[string]int{}, map[string]int{}
@@ -34,6 +35,7 @@ func (s *series) step(before, t tick, wait time.Duration) {
 	if s.moved == nil {
 		return
 	}
+
 	if s.blocked && len(t.opened) > 0 {
 		s.since, s.blocked = t.at, false
 	}

@@ -38,13 +38,16 @@ func (s Settings) Validate() error {
 	check(s.MinMoveShare > 0 && s.MinMoveShare < 1, "min-move-share: must be between 0 and 1, got %v", s.MinMoveShare)
 	check(s.MovesPerSecond > 0, "max-moves-per-second: must be positive, got %v", s.MovesPerSecond)
 	check(s.Arrivals > 0, "max-arrivals-per-second: must be positive, got %v", s.Arrivals)
+
 	for _, d := range []struct {
 		name  string
 		value time.Duration
 	}{{"move-spread", s.MoveSpread}, {"weight-wait", s.WeightWait}, {"drain-cooldown", s.DrainCooldown}, {"reconnect-wait", s.ReconnectWait}} {
 		check(d.value > 0, "%s: must be positive, got %s", d.name, d.value)
 	}
+
 	check(s.HighCPU >= 0 && s.HighCPU <= 1, "high-cpu: must be between 0 and 1, got %v", s.HighCPU)
 	check(s.HighMemory >= 0 && s.HighMemory <= 1, "high-memory: must be between 0 and 1, got %v", s.HighMemory)
+
 	return problems.Err()
 }

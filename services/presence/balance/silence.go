@@ -40,6 +40,7 @@ func (s *silence) step(sample Sample) {
 		latest[e.GetId()] = h
 		total += h.count()
 	}
+
 	s.edges = nil
 	for _, id := range slices.Sorted(maps.Keys(s.heard)) {
 		h := s.heard[id]
@@ -51,6 +52,7 @@ func (s *silence) step(sample Sample) {
 			s.edges = append(s.edges, h.report)
 		}
 	}
+
 	s.heard, s.total = latest, total
 	for _, e := range s.edges {
 		s.total += latest[e.GetId()].count()

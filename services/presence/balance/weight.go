@@ -21,6 +21,7 @@ func (p *pool) spread() {
 	for _, n := range p.nodes {
 		largest = max(largest, n.share)
 	}
+
 	scale := 1.0
 	switch {
 	case largest > ceiling:
@@ -28,6 +29,7 @@ func (p *pool) spread() {
 	case largest < minTop:
 		scale = neutral / max(largest, 1)
 	}
+
 	for _, n := range p.nodes {
 		n.weight = min(max(int(math.Round(n.share*scale)), floor), ceiling)
 	}
@@ -51,6 +53,7 @@ func (p *pool) setWeights(minimum float64, enough int) {
 		p.spread()
 		return
 	}
+
 	for _, n := range p.nodes {
 		n.weight = floor
 		switch share := float64(n.deficit()) / float64(largest); {
@@ -61,6 +64,7 @@ func (p *pool) setWeights(minimum float64, enough int) {
 			n.weight = enough
 		}
 	}
+
 	if p.similar() {
 		for _, n := range p.nodes {
 			n.weight = int(n.GetWeight())
@@ -102,7 +106,9 @@ func (p *pool) weightsPending(wait time.Duration) (late *node) {
 // polled reports whether a load balancer reads the weight of any edge.
 func (f *fleet) polled() bool {
 	const recently = 30_000 // milliseconds; HAProxy's default interval is 2 s
-	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.serving && n.GetPolled() && n.GetPollAgeMs() <= recently })
+	return slices.ContainsFunc(f.nodes, func(n *node) bool {
+		return n.serving && n.GetPolled() && n.GetPollAgeMs() <= recently
+	})
 }
 
 // setDrainWeights sends the clients of draining edges to edges that will not restart soon: to
