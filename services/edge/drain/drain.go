@@ -230,7 +230,8 @@ func (d *Drain) Run(ctx context.Context) error {
 		case <-stop:
 			d.Set(Stop, true)
 			d.mu.Lock()
-			stop, d.stopped, d.solo = nil, true, d.prepared
+			stop = nil
+			d.stopped, d.solo = true, d.prepared
 			d.mu.Unlock()
 			if d.empty {
 				d.emptied = time.Time{} // the time of an earlier drain does not count
@@ -259,7 +260,8 @@ func (d *Drain) step(now time.Time) time.Duration {
 	if held {
 		return forever
 	}
-	if d.sweep != nil && (!draining || d.drain != drain) { // the drain was cancelled
+	cancelled := !draining || d.drain != drain
+	if d.sweep != nil && cancelled {
 		d.sweep, d.empty, d.emptied = nil, false, time.Time{}
 		d.deps.Refuse(false)
 	}
@@ -267,7 +269,10 @@ func (d *Drain) step(now time.Time) time.Duration {
 		d.drain = drain
 		return d.stepDrain(now, since, stops)
 	}
-	return min(d.stepMoves(now), d.stepRecycles(now))
+
+	untilMove := d.stepMoves(now)
+	untilRecycle := d.stepRecycles(now)
+	return min(untilMove, untilRecycle)
 }
 
 func (d *Drain) stepMoves(now time.Time) time.Duration {
@@ -298,7 +303,8 @@ func (d *Drain) admitMove(now time.Time, c Conn) bool {
 
 // end closes a connection. It returns false if the connection was already closing.
 func (d *Drain) end(c Conn, why reason) bool {
-	if !c.Move(why.String()) {
+	moved := c.Move(why.String())
+	if !moved {
 		return false
 	}
 	d.closes[why].Add(1)
@@ -320,7 +326,8 @@ func (d *Drain) stepRecycles(now time.Time) time.Duration {
 		return forever
 	}
 	rate := max(recycleRate, recycleFactor*float64(d.deps.Open())/limit.Seconds())
-	return d.recycles.step(now, math.MaxUint64, rate, func(l transport.Info) bool { return l.Age > lifetime(l.ID, limit) })
+	tooOld := func(l transport.Info) bool { return l.Age > lifetime(l.ID, limit) }
+	return d.recycles.step(now, math.MaxUint64, rate, tooOld)
 }
 
 // stepDrain continues a drain that started at since. stops means that the process stops.
@@ -333,7 +340,8 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 			return wait
 		}
 		d.deps.Refuse(true)
-		d.sweep, d.swept, d.noted = d.sweepAll(now, *d.cfg()), now, now
+		d.sweep = d.sweepAll(now, *d.cfg())
+		d.swept, d.noted = now, now
 		d.deadline = now.Add(d.cfg().longest())
 	case d.sweep.over() && d.deps.Open() > 0: // they were opened while the drain started
 		left := max(d.deadline.Sub(now), 0)
@@ -346,9 +354,13 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 	d.limit.sweeps(d.sweep, d.deadline)
 	left := d.deps.Remaining()
 	late := now.Sub(d.deadline) > d.cfg().Wait+lastRequests
-	if (d.sweep.over() && left == 0 || late) && d.workIsOver(now) {
-		d.finish(left)
-		return forever
+	allClosed := d.sweep.over() && left == 0
+	if allClosed || late {
+		over := d.workIsOver(now) // the first call starts the wait for the work
+		if over {
+			d.finish(left)
+			return forever
+		}
 	}
 	if now.Sub(d.noted) >= time.Second {
 		d.noted = now

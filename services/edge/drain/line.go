@@ -40,10 +40,16 @@ func (l *line) step(now time.Time, limit uint64, rate float64, may func(transpor
 		if c == nil {
 			return l.pause
 		}
-		if l.admit != nil && !l.admit(now, c) {
-			return tick
+		if l.admit != nil {
+			admitted := l.admit(now, c)
+			if !admitted {
+				return tick
+			}
 		}
-		if l.end(take(&l.waiting), l.reason) {
+
+		next := take(&l.waiting)
+		closed := l.end(next, l.reason)
+		if closed {
 			l.pace.took(now, rate, 0.5+rand.Float64()) //nolint:gosec // jitter
 			limit--
 		}
@@ -67,7 +73,8 @@ func (l *line) first(now time.Time, limit uint64, may func(transport.Info) bool)
 		if now.Sub(l.walked) < l.pause {
 			return nil
 		}
-		l.walked, l.waiting = now, pick(l.conns, may, int(min(limit, uint64(l.limit)))) //nolint:gosec // not negative
+		l.walked = now
+		l.waiting = pick(l.conns, may, int(min(limit, uint64(l.limit)))) //nolint:gosec // not negative
 	}
 }
 

@@ -30,7 +30,8 @@ func (d *Drain) awaitCalls(patience time.Duration) {
 			return info.NoPending || info.Closing
 		})
 		spent := time.Since(began)
-		if spent >= patience && (len(busy) == 0 || spent >= limit) {
+		requestsOver := len(busy) == 0 || spent >= limit
+		if spent >= patience && requestsOver {
 			return
 		}
 		<-time.After(tick)

@@ -57,10 +57,16 @@ func (s *sweep) canWait() bool { return s.slack >= tick }
 func (s *sweep) step(now time.Time, end func(Conn) bool) {
 	if !s.waiting.IsZero() {
 		waited := min(now.Sub(s.waiting), s.slack)
-		s.began, s.slack, s.waiting = s.began.Add(waited), s.slack-waited, time.Time{}
+		s.began = s.began.Add(waited)
+		s.slack -= waited
+		s.waiting = time.Time{}
 	}
 	spent := now.Sub(s.began) + tick
-	if !s.closeIdle(spent, end) || len(s.todo) == 0 && !s.closeBusy(spent, end) {
+	ok := s.closeIdle(spent, end)
+	if ok && len(s.todo) == 0 {
+		ok = s.closeBusy(spent, end)
+	}
+	if !ok {
 		s.waiting = now
 	}
 }
@@ -73,8 +79,11 @@ func (s *sweep) closeIdle(spent time.Duration, end func(Conn) bool) bool {
 	}
 	for range n {
 		info := s.todo[0].Info()
-		if info.NoPending && !end(s.todo[0]) {
-			return false
+		if info.NoPending {
+			ended := end(s.todo[0])
+			if !ended {
+				return false
+			}
 		}
 		c := take(&s.todo)
 		if !info.NoPending && !info.Closing {
@@ -99,7 +108,8 @@ func (s *sweep) closeBusy(spent time.Duration, end func(Conn) bool) bool {
 	n := due(s.stuck, len(s.busy), spent-s.middle, s.total-s.middle)
 	closed, ok := s.checkAgain(n, end)
 	for ; ok && closed < n && len(s.busy) > 0; closed++ {
-		if ok = end(s.busy[0]); ok {
+		ok = end(s.busy[0])
+		if ok {
 			take(&s.busy)
 		}
 	}
@@ -114,8 +124,11 @@ func (s *sweep) checkAgain(limit int, end func(Conn) bool) (closed int, ok bool)
 			break
 		}
 		info := s.busy[0].Info()
-		if info.NoPending && !end(s.busy[0]) {
-			return closed, false
+		if info.NoPending {
+			ended := end(s.busy[0])
+			if !ended {
+				return closed, false
+			}
 		}
 		c := take(&s.busy)
 		if info.NoPending || info.Closing {

@@ -8,7 +8,11 @@ const maxListen = 5 * time.Second
 
 // stopListening closes the listener when it is due.
 func (d *Drain) stopListening(now time.Time) {
-	if d.closed || d.deps.NeedsListener != nil && d.deps.NeedsListener() && now.Sub(d.swept) < maxListen {
+	if d.closed {
+		return
+	}
+	needed := d.deps.NeedsListener != nil && d.deps.NeedsListener()
+	if needed && now.Sub(d.swept) < maxListen {
 		return
 	}
 	d.closed = true
@@ -35,8 +39,11 @@ func (d *Drain) workIsOver(now time.Time) bool {
 // and returns the amount that is left. Run and AwaitWork together wait for at most
 // [Config.Calls]. Call it after Run.
 func (d *Drain) AwaitWork() (left int) {
-	for !d.workIsOver(time.Now()) {
+	for {
+		over := d.workIsOver(time.Now())
+		if over {
+			return d.work()
+		}
 		<-time.After(tick)
 	}
-	return d.work()
 }
