@@ -55,9 +55,11 @@ func pick(all iter.Seq[Conn], may func(transport.Info) bool, limit int) []Conn {
 			candidates = append(candidates, candidate{rank(i), i.ID, c})
 		}
 	}
+
 	slices.SortFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.id, b.id))
 	})
+
 	best := make([]Conn, 0, min(len(candidates), limit))
 	for _, c := range candidates[:min(len(candidates), limit)] {
 		best = append(best, c.conn)

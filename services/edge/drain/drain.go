@@ -69,6 +69,7 @@ func (c Config) Validate() error {
 			errs = append(errs, fmt.Errorf("%s: must not be negative, got %s", v.name, v.value))
 		}
 	}
+
 	if c.MaxLifetime != 0 && c.MaxLifetime < minLifetime {
 		errs = append(errs, fmt.Errorf("max-lifetime: must be 0 or at least %s, got %s", minLifetime, c.MaxLifetime))
 	}
@@ -114,6 +115,16 @@ func (c Cause) String() string { return [causeCount]string{"stop", "request", "o
 
 // Drain drains one edge. All methods may be called concurrently. Run must be called only
 // once.
+//
+// The edge drains while at least one cause is set. Run then takes it through these states:
+//
+//   - It waits for load balancers until [Config.Delay] has passed. There is no sweep yet.
+//   - It rejects new clients, and a sweep closes the connections.
+//   - It waits for the work that they have left behind, since the time emptied.
+//   - It is empty, and stays so until the drain is cancelled.
+//
+// A drain can be cancelled and another one started between two steps. Drains have numbers, so that the new one does
+// not inherit the sweep or the completion of the old one.
 type Drain struct {
 	// Static after construction.
 	cfg        live.Value[Config]
@@ -155,6 +166,7 @@ func New(cfg Config, deps Deps) (*Drain, error) {
 	d := &Drain{cfg: live.Fixed(cfg), deps: deps, wake: make(chan struct{}, 1), since: time.Now(), ended: make(chan struct{})}
 	d.moves = &line{reason: rebalanced, conns: deps.Conns, end: d.end, admit: d.admitMove, pause: walkPause, limit: walkTakes}
 	d.recycles = &line{reason: recycled, conns: deps.Conns, end: d.end, pause: recycleInterval, limit: math.MaxInt}
+
 	var err error
 	d.unregister, err = d.observe(deps.Meter)
 	return d, err
@@ -194,6 +206,7 @@ func (d *Drain) Set(cause Cause, on bool) {
 		}
 	}
 	d.mu.Unlock()
+
 	if before == after {
 		return
 	}
@@ -222,8 +235,10 @@ const forever = time.Hour
 // and returns when all connections are closed or the timeout has passed.
 func (d *Drain) Run(ctx context.Context) error {
 	defer d.unregister()
+
 	next := time.NewTimer(0)
 	defer next.Stop()
+
 	stop := ctx.Done()
 	for {
 		select {
@@ -239,6 +254,7 @@ func (d *Drain) Run(ctx context.Context) error {
 		case <-d.wake:
 		case <-next.C:
 		}
+
 		wait := d.step(time.Now())
 		d.limitCloseWait()
 		if stop == nil && d.empty {
@@ -257,14 +273,17 @@ func (d *Drain) step(now time.Time) time.Duration {
 	stops := d.causes[Stop]
 	held := d.prepared != nil && !d.stopped
 	d.mu.Unlock()
+
 	if held {
 		return forever
 	}
+
 	cancelled := !draining || d.drain != drain
 	if d.sweep != nil && cancelled {
 		d.sweep, d.empty, d.emptied = nil, false, time.Time{}
 		d.deps.Refuse(false)
 	}
+
 	if draining {
 		d.drain = drain
 		return d.stepDrain(now, since, stops)
@@ -347,11 +366,13 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 		left := max(d.deadline.Sub(now), 0)
 		d.sweep = d.sweepAll(now, Config{Spread: min(d.cfg().Spread, left), Deadline: left, Timeout: d.cfg().Timeout})
 	}
+
 	if stops {
 		d.stopListening(now)
 	}
 	d.sweep.step(now, func(c Conn) bool { return d.sweepOne(now, c) })
 	d.limit.sweeps(d.sweep, d.deadline)
+
 	left := d.deps.Remaining()
 	late := now.Sub(d.deadline) > d.cfg().Wait+lastRequests
 	allClosed := d.sweep.over() && left == 0
@@ -362,10 +383,12 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 			return forever
 		}
 	}
+
 	if now.Sub(d.noted) >= time.Second {
 		d.noted = now
 		pace := d.Pace(now)
-		d.deps.Log.Info("draining", "connections", left, "calls", d.work(), "limit", pace.Limit.String(), "handler", pace.Handler)
+		d.deps.Log.Info("draining", "connections", left, "calls", d.work(),
+			"limit", pace.Limit.String(), "handler", pace.Handler)
 	}
 	return tick
 }
@@ -377,6 +400,7 @@ func (d *Drain) sweepOne(now time.Time, c Conn) bool {
 		d.limit.met(now, byHandler, handler)
 		return false
 	}
+
 	if !ok {
 		d.limit.met(now, byDeadline, handler)
 	}
@@ -389,6 +413,7 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 	for c := range d.deps.Conns {
 		all = append(all, c)
 	}
+
 	s := newSweep(all, cfg, now)
 	if d.solo != nil && !cfg.Even {
 		s.first, s.eager = 0, true
@@ -400,6 +425,7 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 func (d *Drain) finish(left int) {
 	d.empty = true
 	d.deps.Log.Info("drained", "connections", left)
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.drain == d.drains { // not if it was cancelled and started again in the meantime

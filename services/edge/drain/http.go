@@ -56,6 +56,7 @@ func (d *Drain) await(r *http.Request) {
 	d.mu.Lock()
 	ended := d.ended
 	d.mu.Unlock()
+
 	late := time.NewTimer(d.budget())
 	defer late.Stop()
 	select {
@@ -67,6 +68,7 @@ func (d *Drain) await(r *http.Request) {
 
 func (d *Drain) response() response {
 	a := response{Connections: d.deps.Remaining(), Causes: []string{}}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	a.Draining = d.draining()
@@ -84,6 +86,7 @@ func write(w http.ResponseWriter, status int, a response) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

@@ -56,6 +56,7 @@ func (l *limit) met(now time.Time, by Limit, handler string) {
 	if handler == "" { // the routers have not responded yet
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refusal, l.refused = Pace{Limit: by, Handler: handler}, now
@@ -64,6 +65,7 @@ func (l *limit) met(now time.Time, by Limit, handler string) {
 func (l *limit) sweeps(s *sweep, deadline time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.deadline = deadline
 	switch {
 	case len(s.todo) > 0:
@@ -78,6 +80,7 @@ func (l *limit) sweeps(s *sweep, deadline time.Time) {
 func (l *limit) pace(now time.Time, draining bool) (p Pace) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	switch {
 	case now.Sub(l.refused) < limitLasts:
 		p = l.refusal

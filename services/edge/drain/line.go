@@ -29,17 +29,19 @@ type line struct {
 	walked  time.Time // time of the last search
 }
 
-// step closes up to most connections that may allows, at the given rate. It returns the
+// step closes up to limit connections that may allows, at the given rate. It returns the
 // time until the next step.
 func (l *line) step(now time.Time, limit uint64, rate float64, may func(transport.Info) bool) time.Duration {
 	for limit > 0 {
 		if wait := l.pace.wait(now, rate); wait > 0 {
 			return wait
 		}
+
 		c := l.first(now, limit, may)
 		if c == nil {
 			return l.pause
 		}
+
 		if l.admit != nil {
 			admitted := l.admit(now, c)
 			if !admitted {
@@ -63,6 +65,7 @@ func (l *line) first(now time.Time, limit uint64, may func(transport.Info) bool)
 	if now.Sub(l.walked) > walkKeeps {
 		l.waiting = nil
 	}
+
 	for {
 		for len(l.waiting) > 0 {
 			if c := l.waiting[0]; c.Info().NoPending {
@@ -70,6 +73,7 @@ func (l *line) first(now time.Time, limit uint64, may func(transport.Info) bool)
 			}
 			take(&l.waiting)
 		}
+
 		if now.Sub(l.walked) < l.pause {
 			return nil
 		}

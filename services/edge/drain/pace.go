@@ -20,6 +20,7 @@ func (p *pace) wait(now time.Time, rate float64) time.Duration {
 	for len(p.recent) > 0 && now.Sub(p.recent[0]) >= time.Second {
 		p.recent = p.recent[1:]
 	}
+
 	due := p.last.Add(seconds(p.spread / rate))
 	if n, limit := len(p.recent), max(int(rate), 1); n >= limit {
 		if full := p.recent[n-limit].Add(time.Second); full.After(due) {

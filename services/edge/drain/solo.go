@@ -14,6 +14,7 @@ func (d *Drain) Prepare(process *solo.Process) {
 	d.prepared = process
 	d.mu.Unlock()
 	d.Set(Stop, true)
+
 	_, since := d.Draining()
 	<-time.After(d.cfg().Delay - time.Since(since))
 	d.awaitCalls(process.Patience)
@@ -29,6 +30,7 @@ func (d *Drain) awaitCalls(patience time.Duration) {
 			info := c.Info()
 			return info.NoPending || info.Closing
 		})
+
 		spent := time.Since(began)
 		requestsOver := len(busy) == 0 || spent >= limit
 		if spent >= patience && requestsOver {

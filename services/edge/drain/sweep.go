@@ -41,6 +41,7 @@ func newSweep(conns []Conn, cfg Config, now time.Time) *sweep {
 	if !cfg.Even {
 		s.first = min(s.first, time.Duration(len(conns))*tick)
 	}
+
 	closing := (min(cfg.Spread, max(s.first*4/3, busyTime)) - s.first) / 2
 	// A call that has just begun gets its timeout, so that its client receives the reply.
 	s.middle = max(s.first+closing, min(cfg.Timeout, cfg.Spread-closing))
@@ -61,6 +62,7 @@ func (s *sweep) step(now time.Time, end func(Conn) bool) {
 		s.slack -= waited
 		s.waiting = time.Time{}
 	}
+
 	spent := now.Sub(s.began) + tick
 	ok := s.closeIdle(spent, end)
 	if ok && len(s.todo) == 0 {
@@ -77,6 +79,7 @@ func (s *sweep) closeIdle(spent time.Duration, end func(Conn) bool) bool {
 	if len(s.todo) == s.count { // a single client does not wait for the end of a long spread
 		n = max(n, min(s.count, 1))
 	}
+
 	for range n {
 		info := s.todo[0].Info()
 		if info.NoPending {
@@ -85,6 +88,7 @@ func (s *sweep) closeIdle(spent time.Duration, end func(Conn) bool) bool {
 				return false
 			}
 		}
+
 		c := take(&s.todo)
 		if !info.NoPending && !info.Closing {
 			s.busy = append(s.busy, c)
@@ -102,6 +106,7 @@ func (s *sweep) closeBusy(spent time.Duration, end func(Conn) bool) bool {
 		_, ok := s.checkAgain(1+int(int64(len(s.busy))*int64(tick)/int64(s.middle-spent)), end)
 		return ok
 	}
+
 	if s.stuck == 0 {
 		s.stuck = len(s.busy)
 	}
@@ -123,6 +128,7 @@ func (s *sweep) checkAgain(limit int, end func(Conn) bool) (closed int, ok bool)
 		if closed == limit {
 			break
 		}
+
 		info := s.busy[0].Info()
 		if info.NoPending {
 			ended := end(s.busy[0])
@@ -130,6 +136,7 @@ func (s *sweep) checkAgain(limit int, end func(Conn) bool) (closed int, ok bool)
 				return closed, false
 			}
 		}
+
 		c := take(&s.busy)
 		if info.NoPending || info.Closing {
 			closed++

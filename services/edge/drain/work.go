@@ -15,6 +15,7 @@ func (d *Drain) stopListening(now time.Time) {
 	if needed && now.Sub(d.swept) < maxListen {
 		return
 	}
+
 	d.closed = true
 	d.deps.StopListening()
 }
