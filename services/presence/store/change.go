@@ -68,7 +68,13 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 		}
 	}
 	for _, ref := range c.GetMoving() {
-		if r := t.refs[ref]; r != nil && r.edge == s.edge && !l.keepMoving(t, r, now) {
+		r := t.refs[ref]
+		if r == nil || r.edge != s.edge {
+			continue
+		}
+
+		held := l.keepMoving(t, r, now)
+		if !held {
 			// The edge has already removed this presence, so it must receive the removal,
 			// too.
 			d.freed = append(d.freed, r)

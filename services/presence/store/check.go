@@ -64,16 +64,29 @@ func (l *Store) refuse(t *topic, s *share, p *presencev1.Presence) Refused {
 
 func valid(p *presencev1.Presence) bool {
 	key, meta := p.GetKey(), p.GetMeta()
-	return key != "" && len(key) <= MaxKeyLen && utf8.ValidString(key) &&
-		validRef(p.GetRef()) && (p.GetRefPrev() == "" || validRef(p.GetRefPrev())) &&
-		len(meta) >= len("{}") && len(meta) <= MaxMetaLen && meta[0] == '{' && json.Valid([]byte(meta))
+	return validKey(key) && validRefs(p) && validMeta(meta)
+}
+
+func validKey(key string) bool { return key != "" && len(key) <= MaxKeyLen && utf8.ValidString(key) }
+
+func validRefs(p *presencev1.Presence) bool {
+	if !validRef(p.GetRef()) {
+		return false
+	}
+	return p.GetRefPrev() == "" || validRef(p.GetRefPrev())
+}
+
+func validMeta(meta string) bool {
+	return len(meta) >= len("{}") && len(meta) <= MaxMetaLen && meta[0] == '{' && json.Valid([]byte(meta))
 }
 
 // validRef reports whether ref is base64url, which needs no escaping in JSON.
 func validRef(ref string) bool {
 	for i := range len(ref) {
 		c := ref[i]
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '_' {
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		digit := c >= '0' && c <= '9'
+		if !letter && !digit && c != '-' && c != '_' {
 			return false
 		}
 	}

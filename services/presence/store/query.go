@@ -53,7 +53,10 @@ func (l *Store) Stats() Stats {
 // known returns a synced topic, or nil if it has no presences.
 func (l *Store) known(name string, now time.Time) (*topic, error) {
 	t := l.topics[name]
-	if t == nil && l.learning(now) || t != nil && !t.synced {
+	if t == nil && l.learning(now) {
+		return nil, ErrNotSynced
+	}
+	if t != nil && !t.synced {
 		return nil, ErrNotSynced
 	}
 	return t, nil

@@ -22,8 +22,10 @@ func (l *Store) changed(t *topic, d *delta, now time.Time) {
 	}
 	l.sendToSinks(t, d)
 	l.sendToSites(t, d)
+
+	sent := l.relist(t, now)
 	switch {
-	case l.relist(t, now):
+	case sent:
 	case t.counts:
 		l.counting[t] = struct{}{}
 	default:

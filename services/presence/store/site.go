@@ -79,8 +79,10 @@ func (l *Store) sendToSites(t *topic, d *delta) {
 
 // sendSiteState sends all presences of this site in a synced topic.
 func (l *Store) sendSiteState(t *topic) {
-	if l.remote == nil || len(t.refs) == t.sites.entries && !t.sites.written {
-		return // there is nothing to replace
+	onlyOtherSites := len(t.refs) == t.sites.entries
+	nothingToReplace := onlyOtherSites && !t.sites.written
+	if l.remote == nil || nothingToReplace {
+		return
 	}
 	var entries []*entry
 	for _, r := range t.entries(nil) {
@@ -149,7 +151,8 @@ func (l *Store) Doubt(topic, writer, to string) {
 		return
 	}
 	for e, s := range t.shares {
-		if e.site && (writer == "" || s.writer == writer) {
+		selected := writer == "" || s.writer == writer
+		if e.site && selected {
 			s.writer = to
 		}
 	}

@@ -86,5 +86,6 @@ func (l *Store) Waits() bool {
 
 // learning reports whether some edges may not have reported all their presences yet.
 func (l *Store) learning(now time.Time) bool {
-	return now.Before(l.fresh) || !l.agreed && now.Sub(l.differs) < SyncTimeout
+	recentlyDiffers := !l.agreed && now.Sub(l.differs) < SyncTimeout
+	return now.Before(l.fresh) || recentlyDiffers
 }

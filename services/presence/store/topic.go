@@ -89,12 +89,15 @@ func (l *Store) add(t *topic, s *share, p *presencev1.Presence) *entry {
 func (l *Store) drop(t *topic, r *entry) {
 	delete(t.refs, r.GetRef())
 	key := r.GetKey()
-	if same := slices.DeleteFunc(t.keys[key], func(o *entry) bool { return o == r }); len(same) > 0 {
+	same := slices.DeleteFunc(t.keys[key], func(o *entry) bool { return o == r })
+	if len(same) > 0 {
 		t.keys[key] = same
 	} else {
 		delete(t.keys, key)
 	}
-	if l.keys[key]--; l.keys[key] == 0 {
+
+	l.keys[key]--
+	if l.keys[key] == 0 {
 		delete(l.keys, key)
 	}
 	if r.edge != nil {
