@@ -17,16 +17,19 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		l.stats.Refused[RefusedMalformed]++
 		return
 	}
+
 	if c.GetRelease() {
 		if t := l.topics[c.GetTopic()]; t != nil && t.shares[e] != nil {
 			l.release(t, t.shares[e], now)
 		}
 		return
 	}
+
 	ends := c.GetWatch() == 0 && len(c.GetPut()) == 0
 	if ends && l.topics[c.GetTopic()] == nil {
 		return // the topic has already ended
 	}
+
 	t := l.at(c.GetTopic())
 	s := t.shares[e]
 	switch {
@@ -48,6 +51,7 @@ func (l *Store) Change(e *Edge, c *meshv1.TrackChange, now time.Time) {
 		}
 	}
 	s.round = e.round
+
 	d := delta{by: e}
 	l.take(t, s, c, &d, now)
 	if c.GetUnwatch() {
@@ -67,6 +71,7 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 			l.drop(t, r)
 		}
 	}
+
 	for _, ref := range c.GetMoving() {
 		r := t.refs[ref]
 		if r == nil || r.edge != s.edge {
@@ -81,6 +86,7 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 			l.drop(t, r)
 		}
 	}
+
 	for _, p := range c.GetPut() {
 		l.put(t, s, p, d)
 	}
@@ -99,10 +105,12 @@ func (l *Store) put(t *topic, s *share, p *presencev1.Presence, d *delta) {
 		}
 		return
 	}
+
 	if reason := l.refuse(t, s, p); reason != accepted {
 		l.stats.Refused[reason]++
 		return
 	}
+
 	if waiting := t.movingOf(p.GetKey()); waiting != nil {
 		if p.GetRefPrev() == "" {
 			p = proto.CloneOf(p)
@@ -111,6 +119,7 @@ func (l *Store) put(t *topic, s *share, p *presencev1.Presence, d *delta) {
 		d.freed = append(d.freed, waiting)
 		l.drop(t, waiting)
 	}
+
 	d.joins = append(d.joins, l.add(t, s, p))
 }
 
@@ -133,6 +142,7 @@ func (l *Store) watch(t *topic, s *share, c *meshv1.TrackChange, now time.Time) 
 func (l *Store) release(t *topic, s *share, now time.Time) {
 	l.dropOf(t, s, allRounds)
 	l.leave(t, s)
+
 	if len(t.shares) == t.sites.shares { // also remove the held presences of moving clients
 		for _, r := range t.refs {
 			if r.edge == nil {
@@ -141,6 +151,7 @@ func (l *Store) release(t *topic, s *share, now time.Time) {
 		}
 		l.releaseSites(t)
 	}
+
 	l.startSync(t, now, ReleaseTime)
 	l.clean(t)
 }

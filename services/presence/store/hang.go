@@ -27,12 +27,14 @@ func (l *Store) Awake(now time.Time) bool {
 	if len(l.edges) == 0 || now.Sub(last) < l.timeout.Extend(HangTime) {
 		return true
 	}
+
 	stats, topics, remote := l.stats, l.topics, l.remote
 	timeout := l.timeout
 	*l = *New(l.limits, now)
 	l.timeout = timeout
 	l.stats, l.remote = stats, remote
 	l.stats.Presences, l.stats.Moving = 0, 0
+
 	for name, old := range topics {
 		if old.sites.open {
 			l.remote.Close(name)
@@ -40,6 +42,7 @@ func (l *Store) Awake(now time.Time) bool {
 		if len(old.sinks) == 0 {
 			continue
 		}
+
 		t := l.at(name)
 		l.begin(t, now)
 		for s := range old.sinks {

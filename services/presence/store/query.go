@@ -70,6 +70,7 @@ func (l *Store) List(name, after string, limit int, now time.Time) (page []*pres
 	if t == nil {
 		return nil, false, err
 	}
+
 	keys := make([]string, 0, len(t.keys))
 	for key := range t.keys {
 		if key > after {
@@ -77,6 +78,7 @@ func (l *Store) List(name, after string, limit int, now time.Time) (page []*pres
 		}
 	}
 	slices.Sort(keys)
+
 	size := 0
 	for _, key := range keys {
 		if len(page) >= limit || size >= pageBytes {
@@ -106,6 +108,7 @@ func (l *Store) Online(keys []string, now time.Time) ([]string, error) {
 	if l.learning(now) {
 		return nil, ErrNotSynced
 	}
+
 	var online []string
 	for _, key := range keys {
 		if l.keys[key] > 0 {
@@ -122,6 +125,7 @@ func (l *Store) Subscribe(name string, sink Sink, now time.Time) *Subscription {
 	if len(t.shares)+len(t.sinks) == t.sites.shares {
 		l.begin(t, now)
 	}
+
 	s := &Subscription{t, sink}
 	t.sinks[s] = struct{}{}
 	if t.synced {
@@ -166,6 +170,7 @@ func changes(joins, leaves []*presencev1.Presence) []*presencev1.WatchResponse {
 			all, size = append(all, &presencev1.WatchResponse{}), 0
 		}
 		size += len(p.GetKey()) + len(p.GetRef()) + len(p.GetMeta())
+
 		r := all[len(all)-1]
 		if i < len(joins) {
 			r.Joins = append(r.Joins, p)

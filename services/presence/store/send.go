@@ -20,6 +20,7 @@ func (l *Store) changed(t *topic, d *delta, now time.Time) {
 	if d.empty() || !t.synced {
 		return // the change is part of the state that follows
 	}
+
 	l.sendToSinks(t, d)
 	l.sendToSites(t, d)
 
@@ -39,6 +40,7 @@ func (l *Store) sendToEdges(t *topic, d *delta) {
 	put := presences(d.joins)
 	freed := refs(d.freed)
 	gone := append(refs(d.leaves), freed...)
+
 	for e, s := range t.shares {
 		switch {
 		case !s.current:
@@ -60,11 +62,13 @@ func (l *Store) sendState(t *topic, s *share) {
 	if s.edge.port == nil || s.watch == 0 {
 		return
 	}
+
 	s.current = true
 	if t.counts {
 		l.sendCount(t, s)
 		return
 	}
+
 	entries := t.entries(s.edge)
 	for first := true; first || len(entries) > 0; first = false {
 		var part []*presencev1.Presence

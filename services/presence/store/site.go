@@ -64,10 +64,12 @@ func (l *Store) sendToSites(t *topic, d *delta) {
 	if l.remote == nil {
 		return
 	}
+
 	p := &meshv1.SitePresences{Topic: t.name, Gone: refs(d.freed)}
 	if d.by == nil || !d.by.site {
 		p.Put, p.Gone = presences(d.joins), append(p.Gone, refs(d.leaves)...)
 	}
+
 	switch {
 	case len(p.GetPut())+len(p.GetGone()) == 0:
 	case t.sites.written:
@@ -84,12 +86,14 @@ func (l *Store) sendSiteState(t *topic) {
 	if l.remote == nil || nothingToReplace {
 		return
 	}
+
 	var entries []*entry
 	for _, r := range t.entries(nil) {
 		if r.edge == nil || !r.edge.site {
 			entries = append(entries, r)
 		}
 	}
+
 	t.sites.written = true
 	for first := true; first || len(entries) > 0; first = false {
 		var part []*presencev1.Presence
@@ -118,6 +122,7 @@ func (l *Store) FromSite(site, writer string, p *meshv1.SitePresences, now time.
 		}
 		return
 	}
+
 	e := l.sites[site]
 	if e == nil {
 		e = &Edge{id: site, site: true, shares: map[*topic]*share{}}
@@ -129,11 +134,13 @@ func (l *Store) FromSite(site, writer string, p *meshv1.SitePresences, now time.
 		t.shares[e], e.shares[t] = s, s
 		t.sites.shares++
 	}
+
 	if p.GetReset_() {
 		e.round++
 		s.round = e.round
 	}
 	s.writer = writer
+
 	d := delta{by: e}
 	l.take(t, s, &meshv1.TrackChange{Put: p.GetPut(), Gone: p.GetGone()}, &d, now)
 	if p.GetComplete() {
@@ -150,6 +157,7 @@ func (l *Store) Doubt(topic, writer, to string) {
 	if t == nil {
 		return
 	}
+
 	for e, s := range t.shares {
 		selected := writer == "" || s.writer == writer
 		if e.site && selected {

@@ -44,6 +44,9 @@ var (
 )
 
 // Store contains the online users in the topics of one instance.
+//
+// The map keys counts the entries of all topics, so only [Store.add] and [Store.drop] add and remove an entry.
+// Everything that waits for a timeout is in detached, unsynced, counting or moving, so a tick needs no other search.
 type Store struct {
 	limits   Limits
 	timeout  *failure.Timeout
@@ -64,7 +67,9 @@ type Store struct {
 	stats    Stats
 }
 
-// Edge is one process of an edge that attached.
+// Edge is one process of an edge that attached. It is attached while it has a port, and otherwise detached until it
+// returns or [ReturnTime] has passed. Each stream is a new round, which distinguishes the presences that the edge
+// has reported again from those that have ended meanwhile.
 type Edge struct {
 	id          string
 	site        bool // it is another site
@@ -78,7 +83,7 @@ type Edge struct {
 	shares      map[*topic]*share // by topic
 }
 
-// share is the state of an edge in a topic with its presences or its watch.
+// share is the state of an edge in a topic with its presences or its watch. The topic and the edge both refer to it.
 type share struct {
 	edge    *Edge
 	round   uint64 // stream number of the last change
@@ -91,7 +96,8 @@ type share struct {
 // New returns an empty store.
 func New(limits Limits, now time.Time) *Store {
 	return &Store{
-		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{}, keys: map[string]int{},
+		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{},
+		keys:     map[string]int{},
 		detached: map[*Edge]struct{}{}, unsynced: map[*topic]struct{}{}, counting: map[*topic]struct{}{},
 		agreed: true, fresh: now.Add(SyncTimeout), called: now,
 	}
@@ -107,6 +113,7 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 	if cluster.CheckID(id) != nil || incarnation == 0 {
 		return nil, nil, ErrNoEdge
 	}
+
 	e = l.edges[id]
 	switch {
 	case e == nil && len(l.edges) >= MaxEdges:
@@ -118,6 +125,7 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 		l.remove(e, now)
 		e = nil
 	}
+
 	if len(l.edges) == len(l.detached) { // the first edge of all: other edges will attach soon
 		l.fresh = now.Add(SyncTimeout)
 	}
@@ -128,6 +136,7 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 		replaced = e.port
 		e.endWatches()
 	}
+
 	delete(l.detached, e)
 	e.port, e.complete = port, false
 	e.round++
@@ -140,6 +149,7 @@ func (l *Store) Detach(e *Edge, port Port, now time.Time) {
 	if e.port != port || l.edges[e.id] != e {
 		return
 	}
+
 	e.port, e.since, e.complete = nil, now, false
 	e.endWatches()
 	l.detached[e] = struct{}{}
@@ -174,6 +184,7 @@ func (l *Store) Announced(e *Edge, view uint64, now time.Time) {
 			l.sweep(t, s, now)
 		}
 	}
+
 	e.complete, e.view = true, view
 	l.agree(now)
 }
@@ -220,6 +231,7 @@ func (l *Store) agree(now time.Time) {
 		}
 		agreed = agreed && e.complete && e.view == first.view
 	}
+
 	if l.agreed && !agreed {
 		l.differs = now
 	}

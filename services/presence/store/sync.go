@@ -10,6 +10,7 @@ func (l *Store) begin(t *topic, now time.Time) {
 	if t.synced && all {
 		return
 	}
+
 	l.startSync(t, now, SyncTimeout)
 	if all {
 		l.markSynced(t, now)
@@ -21,6 +22,7 @@ func (l *Store) startSync(t *topic, now time.Time, timeout time.Duration) {
 	if !t.synced && !t.deadline.IsZero() {
 		return // already waiting
 	}
+
 	t.synced, t.since, t.deadline = false, now, now.Add(timeout)
 	l.unsynced[t] = struct{}{}
 	delete(l.counting, t)
@@ -32,6 +34,7 @@ func (l *Store) markSynced(t *topic, now time.Time) {
 	delete(l.unsynced, t)
 	l.stats.Synced++
 	l.stats.SyncTime += now.Sub(t.since)
+
 	l.relist(t, now)
 	l.sendStates(t)
 	for s := range t.sinks {
@@ -58,6 +61,7 @@ func (l *Store) Tick(now time.Time) (waits bool) {
 			l.remove(e, now)
 		}
 	}
+
 	for len(l.moving) > 0 && !now.Before(l.moving[0].until) {
 		r := l.moving[0]
 		l.moving[0] = nil
@@ -70,12 +74,14 @@ func (l *Store) Tick(now time.Time) (waits bool) {
 	if len(l.moving) == 0 {
 		l.moving = nil
 	}
+
 	l.syncAll(now)
 	for t := range l.counting {
 		if now.Sub(t.counted) >= CountInterval {
 			l.sendCounts(t, now)
 		}
 	}
+
 	return l.Waits()
 }
 

@@ -76,6 +76,7 @@ func (l *Store) add(t *topic, s *share, p *presencev1.Presence) *entry {
 	t.refs[p.GetRef()] = r
 	t.keys[p.GetKey()] = append(t.keys[p.GetKey()], r)
 	l.keys[p.GetKey()]++
+
 	if s.edge.site {
 		t.sites.entries++
 	}
@@ -100,6 +101,7 @@ func (l *Store) drop(t *topic, r *entry) {
 	if l.keys[key] == 0 {
 		delete(l.keys, key)
 	}
+
 	if r.edge != nil {
 		l.disown(t, r)
 	} else {
@@ -113,6 +115,7 @@ func (l *Store) dropOf(t *topic, s *share, round uint64) (dropped []*entry) {
 	if s.entries == 0 {
 		return nil
 	}
+
 	for _, r := range t.refs {
 		if r.edge == s.edge && r.round < round {
 			dropped = append(dropped, r)
@@ -143,6 +146,7 @@ func (l *Store) keepMoving(t *topic, r *entry, now time.Time) bool {
 			return false
 		}
 	}
+
 	l.disown(t, r)
 	r.edge, r.until = nil, now.Add(MoveTime)
 	l.moving = append(l.moving, r)
@@ -168,6 +172,7 @@ func (t *topic) entries(without *Edge) []*entry {
 			entries = append(entries, r)
 		}
 	}
+
 	slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.came, b.came) })
 	return entries
 }
