@@ -59,7 +59,9 @@ func (l *Reports) Vanished(now time.Time) []Vanished {
 		}
 	}
 	for _, r := range l.entries { // the planner waits for the end of the lease
-		if !r.left && !r.broken.IsZero() && now.Sub(r.broken) >= reconnectTime && r.edge.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING {
+		broken := !r.left && !r.broken.IsZero()
+		overdue := broken && now.Sub(r.broken) >= reconnectTime
+		if overdue && r.edge.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING {
 			all = append(all, r.vanished())
 		}
 	}
