@@ -68,6 +68,7 @@ func (l *Reports) Report(stream uint64, e *fleetv1.Edge, now time.Time) error {
 	if known == nil && len(l.entries) >= MaxEdges {
 		l.Expire(now) // only here, because checking all entries for each report is expensive
 	}
+
 	switch {
 	case known == nil && len(l.entries) >= MaxEdges:
 		return ErrFull
@@ -77,6 +78,7 @@ func (l *Reports) Report(stream uint64, e *fleetv1.Edge, now time.Time) error {
 	case known.edge.GetIncarnation() == e.GetIncarnation() && known.stream > stream:
 		return ErrReplaced
 	}
+
 	if known == nil || known.left || !same(known.edge, e) {
 		l.version++
 	}
@@ -118,6 +120,7 @@ func (l *Reports) Expire(now time.Time) time.Time {
 			}
 			continue
 		}
+
 		if next.IsZero() || r.expires.Before(next) {
 			next = r.expires
 		}

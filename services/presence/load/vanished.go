@@ -38,6 +38,7 @@ func (l *Reports) noteVanished(r *entry) {
 	if r.edge.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING {
 		return
 	}
+
 	if l.vanished == nil {
 		l.vanished = map[string]Vanished{}
 	}
@@ -58,6 +59,7 @@ func (l *Reports) Vanished(now time.Time) []Vanished {
 			all = append(all, v)
 		}
 	}
+
 	for _, r := range l.entries { // the planner waits for the end of the lease
 		broken := !r.left && !r.broken.IsZero()
 		overdue := broken && now.Sub(r.broken) >= reconnectTime
@@ -65,6 +67,7 @@ func (l *Reports) Vanished(now time.Time) []Vanished {
 			all = append(all, r.vanished())
 		}
 	}
+
 	slices.SortFunc(all, func(a, b Vanished) int { return strings.Compare(a.ID, b.ID) })
 	return all
 }
