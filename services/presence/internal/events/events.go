@@ -92,16 +92,22 @@ func (s *Sender) Run(ctx context.Context) error {
 // Flush sends the events that no other process would. Clients are waiting for the next process, so a
 // backend that fails gets less time than a slow one.
 func (s *Sender) Flush(ctx context.Context) {
-	for began := time.Now(); wait.Sleep(ctx, flushInterval); wait.Wake(s.ticked) {
+	began := time.Now()
+	for wait.Sleep(ctx, flushInterval) {
 		var done bool
 		s.Do(func(c *census.Census, now time.Time) { done = c.Conclude(now) })
 		if done {
 			return
 		}
-		if stats, spent := s.stats(), time.Since(began); spent > flushTime || stats.Failed > 0 && spent > lingerTime {
-			s.deps.Log.WarnContext(ctx, "stopping before the backend has acknowledged all events; check events-handler", "events", stats.Queued)
+		stats, spent := s.stats(), time.Since(began)
+		failing := stats.Failed > 0 && spent > lingerTime
+		if spent > flushTime || failing {
+			s.deps.Log.WarnContext(ctx,
+				"stopping before the backend has acknowledged all events; check events-handler", "events", stats.Queued)
 			return
 		}
+
+		wait.Wake(s.ticked)
 	}
 }
 
@@ -181,8 +187,9 @@ func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) 
 
 func resultOf(err error) census.Result {
 	s := status.Convert(err)
-	result := census.Result{Acknowledged: err == nil, Unavailable: s.Code() != codes.Internal && s.Code() != codes.DeadlineExceeded}
-	result.TimedOut = s.Code() == codes.DeadlineExceeded
+	timedOut := s.Code() == codes.DeadlineExceeded
+	unavailable := s.Code() != codes.Internal && !timedOut
+	result := census.Result{Acknowledged: err == nil, Unavailable: unavailable, TimedOut: timedOut}
 	for _, detail := range s.Details() {
 		if info, ok := detail.(*errdetails.RetryInfo); ok {
 			result.RetryAfter = info.GetRetryDelay().AsDuration()
