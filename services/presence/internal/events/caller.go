@@ -30,10 +30,12 @@ func (c *caller) Invoke(ctx context.Context, method string, args, reply any, opt
 	if len(ready) == 0 {
 		return errors.New("no router is ready")
 	}
+
 	turn := c.turn.Load()
 	router := ready[turn%int64(len(ready))]
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+
 	conn, err := c.deps.Conn(router)
 	if err == nil {
 		err = conn.Invoke(ctx, method, args, reply, opts...)

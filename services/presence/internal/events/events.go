@@ -83,6 +83,7 @@ func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
 // Run creates and sends events until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
+
 	if s.deps.Alone {
 		return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send))
 	}
@@ -99,6 +100,7 @@ func (s *Sender) Flush(ctx context.Context) {
 		if done {
 			return
 		}
+
 		stats, spent := s.stats(), time.Since(began)
 		failing := stats.Failed > 0 && spent > lingerTime
 		if spent > flushTime || failing {
@@ -138,6 +140,7 @@ func (s *Sender) decide(ctx context.Context) error {
 				err = nil
 			}
 		})
+
 		s.deciding.record(ctx, s.deps.Log, err)
 		wait.Wake(s.ticked)
 		wait.Sleep(ctx, tickInterval)
@@ -153,10 +156,12 @@ func (s *Sender) send(ctx context.Context) error {
 	for wait.For(ctx, s.ticked) {
 		var requests []census.Request
 		s.Do(func(c *census.Census, now time.Time) { requests = c.Next(now) })
+
 		if s.stats().Failed == 0 {
 			s.sending.record(ctx, s.deps.Log, nil)
 		}
 		s.sending.age(ctx, s.deps.Log)
+
 		for _, r := range requests {
 			inFlight.Go(func() { s.deliver(ctx, router, r) })
 		}
@@ -167,14 +172,17 @@ func (s *Sender) send(ctx context.Context) error {
 // deliver makes one request.
 func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) {
 	wait.Sleep(ctx, untilStored(r.Events))
+
 	timeout := sendTimeout
 	if r.Patient() {
 		timeout = patientTime
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(limited, request(r.Events))
 	s.Do(func(c *census.Census, now time.Time) { c.Sent(r, resultOf(err), now) })
+
 	if err != nil {
 		e := r.Events[0]
 		if len(r.Events) == 1 {
@@ -190,6 +198,7 @@ func resultOf(err error) census.Result {
 	timedOut := s.Code() == codes.DeadlineExceeded
 	unavailable := s.Code() != codes.Internal && !timedOut
 	result := census.Result{Acknowledged: err == nil, Unavailable: unavailable, TimedOut: timedOut}
+
 	for _, detail := range s.Details() {
 		if info, ok := detail.(*errdetails.RetryInfo); ok {
 			result.RetryAfter = info.GetRetryDelay().AsDuration()
@@ -216,6 +225,7 @@ func request(events []census.Event) *handlerv1.HandleEventsRequest {
 		if e.Key.IsTopic {
 			m.Subject = &handlerv1.OccupancyEvent_Topic{Topic: e.Key.Name}
 		}
+
 		// Every instance computes the same id for an event that the edges store.
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", m.GetType(), e.Time, e.Key.Name))
 		m.Id = fmt.Sprintf("evt_%x", sum[:16])

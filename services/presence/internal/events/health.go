@@ -34,6 +34,7 @@ func (d *delay) record(ctx context.Context, log *slog.Logger, err error) {
 	}
 	d.latest = err
 	d.mu.Unlock()
+
 	d.age(ctx, log)
 }
 
@@ -46,6 +47,7 @@ func (d *delay) age(ctx context.Context, log *slog.Logger) {
 	}
 	d.problem = err
 	d.mu.Unlock()
+
 	if before == nil && err != nil {
 		log.WarnContext(ctx, "events are delayed", "error", err)
 	}
@@ -65,7 +67,8 @@ func (s *Sender) Findings() []*adminv1.Finding {
 	}
 	return checks.EventsDelayed.Findings(checks.Details{
 		Subject: s.deps.Self.ID,
-		Text:    fmt.Sprintf("presence instance %s cannot deliver some events, %d are queued: %v", s.deps.Self.ID, s.stats().Queued, err),
+		Text: fmt.Sprintf("presence instance %s cannot deliver some events, %d are queued: %v",
+			s.deps.Self.ID, s.stats().Queued, err),
 		Meaning: "The backend learns later which users are online and which topics are occupied. Clients are not affected.",
 		Advice:  "Check the option events-handler, and that the backend responds to every event with success within 10 s.",
 	})
@@ -87,6 +90,7 @@ func (s *Sender) observe() error {
 	queued := all.Gauge("skein.presence.events.queued", "", "Events that the backend has not acknowledged yet.")
 	delivered := all.Counter("skein.presence.events.delivered", "", "Events that the backend has acknowledged.")
 	skipped := all.Counter("skein.presence.events.skipped", "", "Changes of users and topics that have no events because of a limit, by reason.")
+
 	return all.Observe(func(o metric.Observer) {
 		stats := s.stats()
 		metrics.Int(o, queued, stats.Queued)
