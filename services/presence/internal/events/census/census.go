@@ -75,7 +75,8 @@ func (c *Census) Stats() Stats {
 
 // Adopt sets the ready presence instances.
 func (c *Census) Adopt(view ring.Ring) {
-	if c.fleet.adopt(view) {
+	changed := c.fleet.adopt(view)
+	if changed {
 		for _, k := range c.keys {
 			c.changed[k] = struct{}{}
 		}
@@ -196,7 +197,11 @@ func (c *Census) Tick(now time.Time) {
 func (c *Census) Conclude(now time.Time) bool {
 	c.final = true
 	c.Tick(now)
-	return len(c.keys) == 0 || c.Complete(now) == nil && c.queue.events == 0
+
+	if len(c.keys) == 0 {
+		return true
+	}
+	return c.Complete(now) == nil && c.queue.events == 0
 }
 
 // update processes a changed key. The key stays changed while it waits for the end of its grace
@@ -213,7 +218,8 @@ func (c *Census) update(k *entry, now time.Time) {
 		c.forget(k)
 		return
 	}
-	if k.distribute(c.fleet.keepers) && !due {
+	stored := k.distribute(c.fleet.keepers)
+	if stored && !due {
 		delete(c.changed, k)
 	}
 	c.setEnded(k, !due && !present && k.last.Delivered)
@@ -221,8 +227,11 @@ func (c *Census) update(k *entry, now time.Time) {
 
 // decide creates the next event of a key, if one is due.
 func (c *Census) decide(k *entry, present bool, now time.Time) {
-	gone := !present && (c.final || !now.Before(k.until) && !c.fleet.recovers(now))
-	begins, ends := !k.last.Present && (present || k.visited), k.last.Present && gone
+	gone := !present && c.graceIsOver(k, now)
+	hadClient := present || k.visited
+	begins := !k.last.Present && hadClient
+	ends := k.last.Present && gone
+
 	switch {
 	case !begins && !ends:
 	case k.last == (occupancy.Last{}) && now.Sub(c.fleet.shrunk) < relayTime:
@@ -236,6 +245,14 @@ func (c *Census) decide(k *entry, present bool, now time.Time) {
 		return
 	}
 	k.visited = false
+}
+
+// graceIsOver reports whether the clients that have left a key can no longer be expected back.
+func (c *Census) graceIsOver(k *entry, now time.Time) bool {
+	if c.final {
+		return true
+	}
+	return !now.Before(k.until) && !c.fleet.recovers(now)
 }
 
 func (c *Census) setEnded(k *entry, ended bool) {
@@ -266,7 +283,11 @@ func (c *Census) forget(k *entry) {
 // the grace time.
 func (c *Census) Present(names []string, areTopics bool) (present []string) {
 	for _, name := range names {
-		if k := c.keys[occupancy.Key{Name: name, IsTopic: areTopics}]; k != nil && (k.last.Present || k.present()) {
+		k := c.keys[occupancy.Key{Name: name, IsTopic: areTopics}]
+		if k == nil {
+			continue
+		}
+		if k.last.Present || k.present() {
 			present = append(present, name)
 		}
 	}
@@ -288,11 +309,18 @@ func (c *Census) Sent(r Request, result Result, now time.Time) {
 		c.stats.Delivered += uint64(len(r.Events))
 	}
 	for _, event := range r.Events {
-		switch k := c.keys[event.Key]; {
-		case k == nil || len(k.pending) == 0 || k.pending[0] != event: // an event of another owner has replaced it
-		case !result.Acknowledged:
+		k := c.keys[event.Key]
+		replaced := k == nil || len(k.pending) == 0 || k.pending[0] != event // by an event of another owner
+		if replaced {
+			continue
+		}
+		if !result.Acknowledged {
 			c.queue.reject(k, r, result, now)
-		case c.queue.acknowledge(k):
+			continue
+		}
+
+		last := c.queue.acknowledge(k)
+		if last {
 			k.last.Delivered = true
 			k.distribute(c.fleet.keepers)
 			c.changed[k] = struct{}{}

@@ -74,7 +74,9 @@ func (k *entry) distribute(keepers []*edge) bool {
 		}
 	}
 	if !stored && len(keepers) > 0 {
-		k.store(k.shareOf(keepers[xxhash.Sum64String(k.key.Name)%uint64(len(keepers))]), k.last)
+		keeper := keepers[xxhash.Sum64String(k.key.Name)%uint64(len(keepers))]
+		s := k.shareOf(keeper)
+		k.store(s, k.last)
 	}
 	return len(keepers) > 0
 }

@@ -43,7 +43,10 @@ type edge struct {
 }
 
 // register begins a registration, which outdates all earlier reports.
-func (e *edge) register() { e.round, e.registered = e.round+1, false }
+func (e *edge) register() {
+	e.round++
+	e.registered = false
+}
 
 // fleet decides which edges exist, and whether all of them have reported. A router is the
 // witness for both: without one, an instance that is cut off would report every user as offline.
@@ -104,7 +107,8 @@ func (f *fleet) detach(port Port, now time.Time) *edge {
 	}
 	delete(f.streams, port)
 	f.keepers = slices.DeleteFunc(f.keepers, func(other *edge) bool { return other == e })
-	e.port, e.alive, f.detached[e] = nil, now, struct{}{}
+	e.port, e.alive = nil, now
+	f.detached[e] = struct{}{}
 	if len(e.keys) == 0 {
 		f.remove(e)
 	}
@@ -130,7 +134,8 @@ func (f *fleet) list(ids []string, now time.Time) {
 			e.alive = now
 		}
 		until, known := before[id]
-		if !known || e != nil && e.port != nil {
+		attached := e != nil && e.port != nil
+		if !known || attached {
 			until = now.Add(attachTime)
 		}
 		f.listed[id] = until

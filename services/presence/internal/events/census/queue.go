@@ -140,12 +140,12 @@ func (q *queue) failed() int {
 func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []Request) {
 	for i := range q.stages {
 		s := &q.stages[i]
-		n := len(s.requests)
-		serial := q.slow || i == overdue
-		if now.Before(s.resumes) || n > 0 && (serial || n >= maxRequests || now.Sub(s.requests[n-1]) < slowTime) {
+		if now.Before(s.resumes) || q.waitsForResponse(i, now) {
 			continue
 		}
-		if events := q.take(s, owned, now); len(events) > 0 {
+
+		events := q.take(s, owned, now)
+		if len(events) > 0 {
 			s.requests = append(s.requests, now)
 			requests = append(requests, Request{events, i, now})
 		}
@@ -153,16 +153,32 @@ func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []
 	return requests
 }
 
+// waitsForResponse reports whether the requests in flight delay the next one of a stage.
+func (q *queue) waitsForResponse(stage int, now time.Time) bool {
+	inFlight := q.stages[stage].requests
+	n := len(inFlight)
+	if n == 0 {
+		return false
+	}
+
+	serial := q.slow || stage == overdue
+	return serial || n >= maxRequests || now.Sub(inFlight[n-1]) < slowTime
+}
+
 // take returns the oldest event of each key whose turn it is.
 func (q *queue) take(s *stage, owned func(occupancy.Key) bool, now time.Time) (events []Event) {
-	for e, size, limit := s.keys.Front(), 0, s.batch; e != nil && len(events) < limit && size < maxBatchNames; e = e.Next() {
+	size, limit := 0, s.batch
+	for e := s.keys.Front(); e != nil && len(events) < limit && size < maxBatchNames; e = e.Next() {
 		k := entryOf(e)
 		if _, busy := q.sending[k.key]; busy || k.due > now.UnixMilli() || !owned(k.key) {
 			continue
 		}
-		if limit = min(limit, cmp.Or(int(k.limit), limit)); len(events) < limit {
+
+		limit = min(limit, cmp.Or(int(k.limit), limit))
+		if len(events) < limit {
 			q.sending[k.key] = struct{}{}
-			events, size = append(events, k.pending[0]), size+len(k.key.Name)
+			events = append(events, k.pending[0])
+			size += len(k.key.Name)
 		}
 	}
 	return events
@@ -180,7 +196,8 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		q.endHang(now)
 		q.streak = 0
 		if r.stage != overdue { // its duration says nothing about other events
-			s.batch, q.slow = min(2*s.batch, maxBatch), now.Sub(r.began) >= slowTime
+			s.batch = min(2*s.batch, maxBatch)
+			q.slow = now.Sub(r.began) >= slowTime
 		}
 		return
 	}
@@ -197,14 +214,16 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 	if r.stage < failing {
 		q.streak++
 	}
+	failedAlone := r.stage >= failing
+	seemsDown := failedAlone || q.streak > quickOutages
 	switch {
-	case result.Unavailable && (r.stage >= failing || q.streak > quickOutages):
+	case result.Unavailable && seemsDown:
 		s.pause(now.Add(outagePause))
-	case r.stage >= failing || q.streak > quickFailures:
+	case failedAlone || q.streak > quickFailures:
 		s.pause(now.Add(shortPause))
 	}
 	// A backend that accepts other events asks for a pause only because of this one.
-	own := r.stage >= failing && q.streak == 0
+	own := failedAlone && q.streak == 0
 	for i := range q.stages {
 		if !own || i == r.stage {
 			q.stages[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
