@@ -97,6 +97,7 @@ func (c *Census) Detach(port Port, now time.Time) {
 	if e == nil || !c.fleet.serves() {
 		return
 	}
+
 	for k := range e.keys {
 		c.changed[k] = struct{}{}
 		k.distribute(c.fleet.keepers)
@@ -109,6 +110,7 @@ func (c *Census) Step(port Port, step *meshv1.TrackStep, now time.Time) {
 	if e == nil {
 		return
 	}
+
 	switch step := step.GetStep().(type) {
 	case *meshv1.TrackStep_Announcing:
 		e.register()
@@ -133,6 +135,7 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 		k = &entry{key: key}
 		c.keys[key] = k
 	}
+
 	c.changed[k] = struct{}{}
 	if last.Replaces(k.last) { // of another owner
 		k.last = last
@@ -141,9 +144,11 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 			c.queue.add(k)
 		}
 	}
+
 	if until := now.Add(time.Duration(m.GetWaitMs()) * time.Millisecond); until.After(k.until) {
 		k.until = until
 	}
+
 	s := k.shareOf(e)
 	s.round, s.present, s.stored = e.round, m.GetPresent(), last
 	k.visited = k.visited || s.present
@@ -173,16 +178,19 @@ func (c *Census) Tick(now time.Time) {
 	if c.Complete(now) != nil {
 		return
 	}
+
 	for _, e := range c.fleet.expire(now) {
 		e.register()
 		c.sweep(e)
 	}
+
 	for k := range c.changed {
 		c.update(k, now)
 	}
 	if len(c.changed) == 0 {
 		c.changed = map[*entry]struct{}{} // a map does not shrink, and each tick iterates over it
 	}
+
 	for c.ended.Len() > 0 {
 		k := entryOf(c.ended.Front())
 		if c.ended.Len() <= c.limits.Ended && now.Sub(time.UnixMilli(k.last.Time)) < rememberTime {
@@ -211,6 +219,7 @@ func (c *Census) update(k *entry, now time.Time) {
 		c.forget(k)
 		return
 	}
+
 	present := k.present()
 	c.decide(k, present, now)
 	due := present != k.last.Present || k.visited
@@ -218,6 +227,7 @@ func (c *Census) update(k *entry, now time.Time) {
 		c.forget(k)
 		return
 	}
+
 	stored := k.distribute(c.fleet.keepers)
 	if stored && !due {
 		delete(c.changed, k)
@@ -244,6 +254,7 @@ func (c *Census) decide(k *entry, present bool, now time.Time) {
 	default:
 		return
 	}
+
 	k.visited = false
 }
 
@@ -273,6 +284,7 @@ func (c *Census) forget(k *entry) {
 		}
 		k.drop(k.shares[0])
 	}
+
 	c.queue.remove(k)
 	c.setEnded(k, false)
 	delete(c.changed, k)
@@ -308,6 +320,7 @@ func (c *Census) Sent(r Request, result Result, now time.Time) {
 	if result.Acknowledged {
 		c.stats.Delivered += uint64(len(r.Events))
 	}
+
 	for _, event := range r.Events {
 		k := c.keys[event.Key]
 		replaced := k == nil || len(k.pending) == 0 || k.pending[0] != event // by an event of another owner

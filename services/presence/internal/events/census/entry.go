@@ -73,6 +73,7 @@ func (k *entry) distribute(keepers []*edge) bool {
 			k.drop(s)
 		}
 	}
+
 	if !stored && len(keepers) > 0 {
 		keeper := keepers[xxhash.Sum64String(k.key.Name)%uint64(len(keepers))]
 		s := k.shareOf(keeper)

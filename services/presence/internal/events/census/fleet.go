@@ -90,6 +90,7 @@ func (f *fleet) attach(hello *meshv1.TrackHello, port Port) {
 		}
 		f.edges[e.id] = e
 	}
+
 	if e.port == nil && hello.EventsGraceMs != nil {
 		f.keepers = append(f.keepers, e)
 	}
@@ -105,6 +106,7 @@ func (f *fleet) detach(port Port, now time.Time) *edge {
 	if e == nil {
 		return nil
 	}
+
 	delete(f.streams, port)
 	f.keepers = slices.DeleteFunc(f.keepers, func(other *edge) bool { return other == e })
 	e.port, e.alive = nil, now
@@ -127,12 +129,14 @@ func (f *fleet) list(ids []string, now time.Time) {
 	if before != nil && now.Sub(f.listedAt) > listTime {
 		before, f.recovered = nil, now
 	}
+
 	f.listed, f.listedAt = make(map[string]time.Time, len(ids)), now
 	for _, id := range ids {
 		e := f.edges[id]
 		if e != nil {
 			e.alive = now
 		}
+
 		until, known := before[id]
 		attached := e != nil && e.port != nil
 		if !known || attached {
@@ -140,6 +144,7 @@ func (f *fleet) list(ids []string, now time.Time) {
 		}
 		f.listed[id] = until
 	}
+
 	for id := range before {
 		if _, stays := f.listed[id]; !stays {
 			f.shrunk = now
@@ -162,6 +167,7 @@ func (f *fleet) complete(now time.Time) error {
 	case now.Sub(f.listedAt) > listTime:
 		return errNoRouter
 	}
+
 	for id, until := range f.listed {
 		switch e := f.edges[id]; {
 		case e == nil || e.port == nil:

@@ -192,6 +192,7 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 	for _, event := range r.Events {
 		delete(q.sending, event.Key)
 	}
+
 	if result.Acknowledged {
 		q.endHang(now)
 		q.streak = 0
@@ -201,9 +202,11 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		}
 		return
 	}
+
 	if result.TimedOut && r.stage == fresh {
 		q.timeouts++
 	}
+
 	s.batch = max(len(r.Events)/4, 1)
 	if r.stage == fresh {
 		s.batch = max(len(r.Events)/2, minFreshBatch)
@@ -211,6 +214,7 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 	if next := &q.stages[suspect]; next.keys.Len() == 0 {
 		next.batch = max(len(r.Events)/4, 1)
 	}
+
 	if r.stage < failing {
 		q.streak++
 	}
@@ -222,6 +226,7 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 	case failedAlone || q.streak > quickFailures:
 		s.pause(now.Add(shortPause))
 	}
+
 	// A backend that accepts other events asks for a pause only because of this one.
 	own := failedAlone && q.streak == 0
 	for i := range q.stages {
@@ -255,6 +260,7 @@ func (q *queue) reject(k *entry, r Request, result Result, now time.Time) {
 	if len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
 		k.limit = int16(max(len(r.Events)/16, 1)) //nolint:gosec // less than maxBatch
 	}
+
 	switch {
 	case len(r.Events) == 1:
 		q.move(k, q.stageAfter(r, result))
