@@ -166,7 +166,9 @@ func (e *events) commands(s Sample) {
 		e.add(at, "rollout", "fleet", "The rollout ended, because group "+ended.GetGone()+" has gone", "")
 	}
 	chosen := now.GetChoice().GetChosen()
-	if earlier := before.GetChoice().GetChosen(); now.GetRollout() == nil && earlier != "" && chosen != "" && chosen != earlier {
+	earlier := before.GetChoice().GetChosen()
+	replaced := earlier != "" && chosen != "" && chosen != earlier
+	if now.GetRollout() == nil && replaced {
 		e.add(at, "rollout", "fleet", "Group "+chosen+" gets the new clients, because group "+earlier+" has gone", "")
 	}
 }

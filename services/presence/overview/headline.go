@@ -141,9 +141,10 @@ func drainHelps(o *fleetv1.Overview, problems []*fleetv1.Problem) string {
 		return ""
 	}
 	id := problems[i].GetSubject()
-	if slices.ContainsFunc(o.GetEdges(), func(e *fleetv1.EdgeOverview) bool {
+	draining := slices.ContainsFunc(o.GetEdges(), func(e *fleetv1.EdgeOverview) bool {
 		return e.GetId() == id && e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING
-	}) {
+	})
+	if draining {
 		return ""
 	}
 	return id
@@ -154,7 +155,8 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	r := o.GetRebalancing()
 	h := &fleetv1.Headline{Level: fleetv1.Level_LEVEL_MOVING, Since: r.GetBegan()}
 	if rollout := r.GetOverrides().GetRollout(); rollout != nil {
-		if left := connections(o, func(e *fleetv1.EdgeOverview) bool { return e.GetGroup() == rollout.GetFrom() }); left > 0 {
+		inOldGroup := func(e *fleetv1.EdgeOverview) bool { return e.GetGroup() == rollout.GetFrom() }
+		if left := connections(o, inOldGroup); left > 0 {
 			h.Title = fmt.Sprintf("Clients move from group %s to group %s", rollout.GetFrom(), rollout.GetTo())
 			h.Detail = fmt.Sprintf("%s still in group %s.", counted(left, "client is", "clients are"), rollout.GetFrom()) + pace(o)
 			return h
@@ -204,7 +206,8 @@ func pace(o *fleetv1.Overview) string {
 func receiver(o *fleetv1.Overview) string {
 	id, highest := "", uint32(0)
 	for _, e := range o.GetEdges() {
-		if missing := e.GetTarget() - min(e.GetConnections(), e.GetTarget()); e.GetGone() == nil && missing > highest {
+		missing := e.GetTarget() - min(e.GetConnections(), e.GetTarget())
+		if e.GetGone() == nil && missing > highest {
 			id, highest = e.GetId(), missing
 		}
 	}

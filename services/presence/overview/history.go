@@ -103,7 +103,8 @@ func (l *line) combine(kind string, last int64) float32 {
 
 // set stores a value for the current second.
 func (h *history) set(name lineName, value float64) {
-	if l := h.line(name); l != nil {
+	l := h.line(name)
+	if l != nil {
 		l.recent[h.now%seconds], l.last = float32(value), h.now
 	}
 }
@@ -230,7 +231,9 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 		to := ring(l)
 		for i, v := range values {
 			at := end - int64(len(values)-1-i)
-			if slot := at % int64(len(to)); at <= now && now-at < int64(len(to)) && at > 0 && to[slot] != to[slot] { // NaN
+			slot := at % int64(len(to))
+			inRing := at <= now && now-at < int64(len(to)) && at > 0
+			if inRing && to[slot] != to[slot] { // NaN
 				to[slot] = v
 			}
 		}

@@ -62,7 +62,10 @@ type counters struct {
 // step processes the reports of a sample, and records the rates of the fleet.
 func (r *rates) step(at time.Time, edges []doctor.Edge, h *history) []*fleetv1.HandlerRate {
 	r.begin(at)
-	latest, sums, handlers := map[string]*counters{}, map[lineName]float64{{lineOpened, ""}: 0}, map[string]*fleetv1.HandlerRate{}
+
+	latest := map[string]*counters{}
+	sums := map[lineName]float64{{lineOpened, ""}: 0}
+	handlers := map[string]*fleetv1.HandlerRate{}
 	for _, e := range edges {
 		if e.Report == nil {
 			continue
@@ -170,7 +173,8 @@ func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineNam
 	}
 	for reason, n := range increases(before.GetJoinRejections(), now.GetJoinRejections()) {
 		r.rejections.add(at, "joins", reason, n)
-		if strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel") { // the token is valid
+		validToken := strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel")
+		if validToken {
 			counts[lineName{lineRejected, "forbidden"}] += n
 			counts[lineName{lineRejected, "token"}] = max(counts[lineName{lineRejected, "token"}]-n, 0)
 		}
