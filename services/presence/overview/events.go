@@ -47,11 +47,15 @@ func (e *events) step(s Sample, problems []*fleetv1.Problem, vanished map[string
 		e.began, e.overrides = s.At, s.Fleet.Status.GetOverrides()
 		e.missing = map[string]uint64{}
 	}
+
 	e.processes(s, vanished)
 	e.commands(s)
 	e.runs(s)
 	e.troubles(s.At, problems)
-	e.list = slices.DeleteFunc(e.list, func(old *fleetv1.Event) bool { return s.At.Sub(old.GetTime().AsTime()) > keepTime })
+
+	e.list = slices.DeleteFunc(e.list, func(old *fleetv1.Event) bool {
+		return s.At.Sub(old.GetTime().AsTime()) > keepTime
+	})
 	e.list = slices.Clone(e.list[max(0, len(e.list)-maxEvents):])
 	maps.DeleteFunc(e.missing, func(id string, _ uint64) bool {
 		return !slices.ContainsFunc(e.list, func(event *fleetv1.Event) bool { return event.GetSubject() == id })
@@ -94,6 +98,7 @@ func (e *events) processes(s Sample, vanished map[string]bool) {
 			now[edge.ID] = running{"edge " + edge.ID, edge.Report.GetVersion(), edge.Report.GetIncarnation()}
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		before, known := e.fleet[id]
 		incarnation, missed := e.missing[id]
@@ -109,6 +114,7 @@ func (e *events) processes(s Sample, vanished map[string]bool) {
 			e.add(s.At, "joined", id, capital(p.name)+" restarted", "")
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(e.fleet)) {
 		if _, runs := now[id]; runs {
 			continue
@@ -120,6 +126,7 @@ func (e *events) processes(s Sample, vanished map[string]bool) {
 			e.add(s.At, "left", id, capital(e.fleet[id].name)+" left", "")
 		}
 	}
+
 	e.fleet = now
 }
 
@@ -129,10 +136,12 @@ func (e *events) commands(s Sample) {
 	if s.Fleet.Status == nil || now.GetSeq() <= before.GetSeq() {
 		return
 	}
+
 	e.overrides = now
 	if before == nil && s.At.Sub(e.began) < startTime { // the overrides are older than this instance
 		return
 	}
+
 	at, by := s.At, doctor.Operator(now.GetAuthor())
 	if now.GetPaused() != before.GetPaused() {
 		text := "Rebalancing was resumed"
@@ -141,6 +150,7 @@ func (e *events) commands(s Sample) {
 		}
 		e.add(at, "pause", "fleet", text, by)
 	}
+
 	drained := func(o *fleetv1.Overrides) map[string]bool {
 		ids := map[string]bool{}
 		for _, d := range o.GetDrains() {
@@ -159,6 +169,7 @@ func (e *events) commands(s Sample) {
 			e.add(at, "drain", id, "Edge "+id+" accepts clients again", by)
 		}
 	}
+
 	if text := rolloutChange(before.GetRollout(), now.GetRollout()); text != "" {
 		e.add(at, "rollout", "fleet", text, by)
 	}
@@ -169,7 +180,8 @@ func (e *events) commands(s Sample) {
 	earlier := before.GetChoice().GetChosen()
 	replaced := earlier != "" && chosen != "" && chosen != earlier
 	if now.GetRollout() == nil && replaced {
-		e.add(at, "rollout", "fleet", "Group "+chosen+" gets the new clients, because group "+earlier+" has gone", "")
+		e.add(at, "rollout", "fleet",
+			"Group "+chosen+" gets the new clients, because group "+earlier+" has gone", "")
 	}
 }
 
@@ -196,16 +208,19 @@ func (e *events) runs(s Sample) {
 	if s.Fleet.Status == nil { // no instance plans at the moment
 		return
 	}
+
 	before, now := e.run, s.Fleet.Status.GetCurrent()
 	e.run = now
 	if before.GetBegan().AsTime().Equal(now.GetBegan().AsTime()) {
 		return
 	}
+
 	if before != nil {
 		if last := s.Fleet.Status.GetLast(); last.GetBegan().AsTime().Equal(before.GetBegan().AsTime()) {
 			before = last // contains the moves of the last second
 		}
-		e.add(s.At, "plan", "fleet", fmt.Sprintf("Rebalancing ended: %s moved", counted(before.GetMoved(), "client", "clients")), "")
+		e.add(s.At, "plan", "fleet",
+			fmt.Sprintf("Rebalancing ended: %s moved", counted(before.GetMoved(), "client", "clients")), "")
 	}
 	if now != nil {
 		e.add(now.GetBegan().AsTime(), "plan", "fleet", "Rebalancing started: "+now.GetReason(), "")
@@ -220,6 +235,7 @@ func (e *events) troubles(at time.Time, problems []*fleetv1.Problem) {
 		if p.GetLevel() != fleetv1.Level_LEVEL_TROUBLE || strings.HasPrefix(p.GetCheck(), doctor.Vanished) {
 			continue
 		}
+
 		now[k] = true
 		if !e.problems[k] {
 			e.add(at, "problem", cmp.Or(p.GetSubject(), "fleet"), capital(title(p)), "")

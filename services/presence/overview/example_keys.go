@@ -17,6 +17,7 @@ func ExcuseExampleKeys(o *fleetv1.Overview) {
 	if !slices.ContainsFunc(o.GetProblems(), isExampleKey) || slices.ContainsFunc(o.GetProblems(), exposed) {
 		return
 	}
+
 	o.Problems = slices.DeleteFunc(o.GetProblems(), isExampleKey)
 	o.Headline = headline(o, o.GetLatestEvents())
 	o.Headline.Detail += " This local demo uses public example keys."

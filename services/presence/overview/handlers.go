@@ -23,11 +23,13 @@ func handlerStates(routers []doctor.Member) []*fleetv1.HandlerState {
 			addState(byTarget[h.GetTarget()], h)
 		}
 	}
+
 	for _, h := range byTarget {
 		h.Capacity, h.Rate = rounded(h.GetCapacity(), 10), rounded(h.GetRate(), 1)
 		h.LatencyMs, h.OldestWaitMs = rounded(h.GetLatencyMs(), 10), rounded(h.GetOldestWaitMs(), 1)
 		h.BusiestTenants = busiestTenants(h.GetBusiestTenants())
 	}
+
 	return slices.SortedFunc(maps.Values(byTarget), func(a, b *fleetv1.HandlerState) int {
 		return cmp.Or(cmp.Compare(b.GetCondition(), a.GetCondition()), cmp.Compare(a.GetTarget(), b.GetTarget()))
 	})
@@ -58,11 +60,14 @@ func busiestTenants(reported []*fleetv1.BusyTenant) []*fleetv1.BusyTenant {
 		name := [2]string{t.GetTenant(), t.GetUser()}
 		byName[name] = &fleetv1.BusyTenant{
 			Tenant: t.GetTenant(), User: t.GetUser(),
-			CallsPerSecond: rounded(byName[name].GetCallsPerSecond()+t.GetCallsPerSecond(), 10), Waiting: byName[name].GetWaiting() + t.GetWaiting(),
+			CallsPerSecond: rounded(byName[name].GetCallsPerSecond()+t.GetCallsPerSecond(), 10),
+			Waiting:        byName[name].GetWaiting() + t.GetWaiting(),
 		}
 	}
+
 	all := slices.SortedFunc(maps.Values(byName), func(a, b *fleetv1.BusyTenant) int {
-		return cmp.Or(cmp.Compare(b.GetCallsPerSecond(), a.GetCallsPerSecond()), cmp.Compare(a.GetTenant(), b.GetTenant()), cmp.Compare(a.GetUser(), b.GetUser()))
+		return cmp.Or(cmp.Compare(b.GetCallsPerSecond(), a.GetCallsPerSecond()),
+			cmp.Compare(a.GetTenant(), b.GetTenant()), cmp.Compare(a.GetUser(), b.GetUser()))
 	})
 	return all[:min(len(all), maxTenants)]
 }

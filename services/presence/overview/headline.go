@@ -23,6 +23,7 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	if h := moving(o, events); h != nil {
 		return h
 	}
+
 	var serving, used, clients uint64
 	for _, e := range o.GetEdges() {
 		if e.GetGone() == nil {
@@ -37,6 +38,7 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 			Detail: "Start one with skein-edge --routers HOST:PORT. It appears here within a second.",
 		}
 	}
+
 	detail := counted(clients, "client is", "clients are") + " connected to "
 	switch {
 	case clients == 0:
@@ -55,8 +57,11 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 // what an operator checks first.
 func trouble(o *fleetv1.Overview) *fleetv1.Headline {
 	worst := o.GetProblems()[0]
-	same := slices.DeleteFunc(slices.Clone(o.GetProblems()), func(p *fleetv1.Problem) bool { return p.GetLevel() != worst.GetLevel() })
+	same := slices.DeleteFunc(slices.Clone(o.GetProblems()), func(p *fleetv1.Problem) bool {
+		return p.GetLevel() != worst.GetLevel()
+	})
 	same = withOneExampleKey(same)
+
 	h := &fleetv1.Headline{Level: worst.GetLevel(), Title: title(worst), Since: worst.GetSince(), Detail: worst.GetMeaning()}
 	switch {
 	case len(same) == 2:
@@ -65,6 +70,7 @@ func trouble(o *fleetv1.Overview) *fleetv1.Headline {
 		h.Title = h.GetTitle() + ", " + title(same[1]) + ", and " + counted(uint64(len(same)-2), "other problem", "other problems") //nolint:gosec // positive
 	}
 	h.Title = capital(h.GetTitle())
+
 	if common := sameHost(o, same); common != "" {
 		all := "Both run"
 		if len(same) > 2 {
@@ -72,6 +78,7 @@ func trouble(o *fleetv1.Overview) *fleetv1.Headline {
 		}
 		h.Detail = fmt.Sprintf("%s on %s: look at this machine first. %s", all, common, h.GetDetail())
 	}
+
 	h.DrainEdge = drainHelps(o, same)
 	return h
 }
@@ -96,6 +103,7 @@ func title(p *fleetv1.Problem) string {
 	if isExampleKey(p) {
 		return "public example keys are in use"
 	}
+
 	ends := []string{": ", ", so "}
 	if p.GetCheck() == checks.Configuration.Name() { // the text before the colon is only the name of the option
 		ends = []string{"; "}
@@ -117,6 +125,7 @@ func sameHost(o *fleetv1.Overview, problems []*fleetv1.Problem) string {
 	for _, r := range o.GetRouters() {
 		hosts[r.GetId()], distinct[r.GetHost()] = r.GetHost(), true
 	}
+
 	subjects := map[string]bool{}
 	common := hosts[problems[0].GetSubject()]
 	for _, p := range problems {
@@ -140,6 +149,7 @@ func drainHelps(o *fleetv1.Overview, problems []*fleetv1.Problem) string {
 	if i < 0 || !free {
 		return ""
 	}
+
 	id := problems[i].GetSubject()
 	draining := slices.ContainsFunc(o.GetEdges(), func(e *fleetv1.EdgeOverview) bool {
 		return e.GetId() == id && e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING
@@ -162,6 +172,7 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 			return h
 		}
 	}
+
 	var drains []string
 	draining := func(e *fleetv1.EdgeOverview) bool { return e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING }
 	for _, e := range o.GetEdges() {
@@ -169,13 +180,15 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 			drains = append(drains, e.GetId())
 		}
 	}
+
 	switch {
 	case len(drains) > 0:
 		h.Title, h.Since = "Edge "+drains[0]+" drains", since(events, "drain", drains[0])
 		if len(drains) > 1 {
 			h.Title = "Edges " + strings.Join(drains, ", ") + " drain"
 		}
-		h.Detail = counted(connections(o, draining), "client is", "clients are") + " still connected there, and will reconnect to other edges."
+		h.Detail = counted(connections(o, draining), "client is", "clients are") +
+			" still connected there, and will reconnect to other edges."
 	case r.GetBegan() != nil:
 		h.Title = "Connections are being rebalanced"
 		if id := receiver(o); id != "" {
@@ -184,7 +197,8 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 				h.Title, h.Since = "Edge "+id+" joined and receives clients", joined
 			}
 		}
-		h.Detail = fmt.Sprintf("%s of %s moved.", number(uint64(r.GetMoved())), counted(uint64(r.GetPredicted()), "client has", "clients have"))
+		h.Detail = fmt.Sprintf("%s of %s moved.",
+			number(uint64(r.GetMoved())), counted(uint64(r.GetPredicted()), "client has", "clients have"))
 	default:
 		return nil
 	}

@@ -61,6 +61,7 @@ func (h *history) advance(at time.Time) {
 	if h.lines == nil || now-h.now > tens*ratio { // nothing was recorded in the last hour
 		h.now, h.lines = now, map[lineName]*line{}
 	}
+
 	for ; h.now < now; h.now++ {
 		for name, l := range h.lines {
 			if h.now-l.last > tens*ratio {
@@ -88,12 +89,14 @@ func (l *line) combine(kind string, last int64) float32 {
 	if len(known) == 0 {
 		return nan
 	}
+
 	switch kind {
 	case lineConnections:
 		return known[len(known)-1]
 	case lineP99:
 		return slices.Max(known)
 	}
+
 	var sum float32
 	for _, v := range known {
 		sum += v
@@ -131,6 +134,7 @@ func (h *history) edges(all []doctor.Edge) {
 		if e.Report == nil {
 			continue
 		}
+
 		h.set(lineName{lineConnections, e.ID}, float64(e.Report.GetConnections()))
 		if l := h.lines[lineName{lineConnections, e.ID}]; l != nil {
 			l.group = e.Report.GetGroup()
@@ -152,6 +156,7 @@ func (h *history) routers(all []doctor.Member) {
 		}
 		sum += r.Activity.GetPublishRate()
 	}
+
 	if len(all) > 0 {
 		h.set(lineName{linePublished, ""}, sum)
 	}
@@ -208,6 +213,7 @@ func (h *history) fill(s *fleetv1.Series, values func(*line) []float32) {
 			s.RejectedJoins = append(s.RejectedJoins, &fleetv1.ReasonSeries{Reason: name.detail, Rates: values(l)})
 		}
 	}
+
 	byReason := func(a, b *fleetv1.ReasonSeries) int { return cmp.Compare(a.GetReason(), b.GetReason()) }
 	slices.SortFunc(s.GetClosed(), byReason)
 	slices.SortFunc(s.GetRejectedJoins(), byReason)
@@ -228,6 +234,7 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 		if l == nil {
 			return
 		}
+
 		to := ring(l)
 		for i, v := range values {
 			at := end - int64(len(values)-1-i)
@@ -238,6 +245,7 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 			}
 		}
 	}
+
 	for _, e := range s.GetEdges() {
 		add(lineConnections, e.GetEdge(), e.GetConnections())
 		if l := h.lines[lineName{lineConnections, e.GetEdge()}]; l != nil {
@@ -246,6 +254,7 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 		add(lineP50, e.GetEdge(), e.GetDeliveryP50Ms())
 		add(lineP99, e.GetEdge(), e.GetDeliveryP99Ms())
 	}
+
 	add(linePublished, "", s.GetPublished())
 	add(lineDelivered, "", s.GetDelivered())
 	add(lineOpened, "", s.GetOpened())

@@ -61,6 +61,7 @@ func (all problems) step(now time.Time, found []doctor.Finding) {
 		}
 		all[k].Finding, all[k].last = f, now
 	}
+
 	for k, p := range all {
 		if p.ended(now) {
 			delete(all, k)
@@ -91,6 +92,7 @@ func (all problems) list() []*fleetv1.Problem {
 			Text: p.Text, Meaning: p.Meaning, Advice: p.Do, Runbook: severity.Runbook,
 		})
 	}
+
 	slices.SortFunc(list, func(a, b *fleetv1.Problem) int {
 		return cmp.Or(cmp.Compare(b.GetLevel(), a.GetLevel()), a.GetSince().AsTime().Compare(b.GetSince().AsTime()),
 			cmp.Compare(a.GetCheck(), b.GetCheck()), cmp.Compare(a.GetSubject(), b.GetSubject()))

@@ -70,11 +70,13 @@ func (r *rates) step(at time.Time, edges []doctor.Edge, h *history) []*fleetv1.H
 		if e.Report == nil {
 			continue
 		}
+
 		c := r.counters(at, e.Report)
 		latest[e.ID] = c
 		for name, rate := range c.rates {
 			sums[name] += rate
 		}
+
 		for _, calls := range e.Report.GetActivity().GetHandlers() {
 			namespace := calls.GetNamespace()
 			if handlers[namespace] == nil {
@@ -85,9 +87,11 @@ func (r *rates) step(at time.Time, edges []doctor.Edge, h *history) []*fleetv1.H
 		}
 	}
 	r.edges = latest
+
 	for name, sum := range sums {
 		h.set(name, sum)
 	}
+
 	list := make([]*fleetv1.HandlerRate, 0, len(handlers))
 	for _, rate := range handlers {
 		rate.Failed = r.failures(rate.GetNamespace())
@@ -103,6 +107,7 @@ func (r *rates) begin(at time.Time) {
 	if r.failed == nil {
 		r.failed, r.minute = map[string]*[failedMinutes]uint64{}, now
 	}
+
 	r.minute = max(r.minute, now-failedMinutes)
 	for ; r.minute < now; r.minute++ {
 		for _, minutes := range r.failed {
@@ -116,6 +121,7 @@ func (r *rates) failures(namespace string) uint32 {
 	if minutes == nil {
 		return 0
 	}
+
 	var sum uint64
 	for _, n := range minutes {
 		sum += n
@@ -130,12 +136,14 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	if known == nil { // A rate needs two reports, and the sum of the fleet is unknown without it.
 		return &counters{report: now, rates: map[lineName]float64{{lineDelivered, ""}: math.NaN()}}
 	}
+
 	before := known.report
 	if before.GetIncarnation() != now.GetIncarnation() {
 		before = &fleetv1.Edge{} // its counters began at 0
 	} else if now.GetUptimeMs() <= before.GetUptimeMs() {
 		return known
 	}
+
 	passed := float64(now.GetUptimeMs()-before.GetUptimeMs()) / 1000
 	c := &counters{report: now, rates: map[lineName]float64{}, calls: map[string]float64{}}
 	c.rates[lineName{lineOpened, ""}] = increase(before.GetOpened(), now.GetOpened()) / passed
@@ -143,6 +151,7 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	for name, n := range r.reasons(at, before.GetActivity(), now.GetActivity()) {
 		c.rates[name] = n / passed
 	}
+
 	earlier := map[string]*fleetv1.HandlerCalls{}
 	for _, b := range before.GetActivity().GetHandlers() {
 		earlier[b.GetNamespace()] = b
@@ -171,6 +180,7 @@ func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineNam
 		counts[lineName{lineSockets, socketGroup(reason)}] += n
 		r.rejections.add(at, "sockets", reason, n)
 	}
+
 	for reason, n := range increases(before.GetJoinRejections(), now.GetJoinRejections()) {
 		r.rejections.add(at, "joins", reason, n)
 		validToken := strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel")

@@ -34,6 +34,7 @@ func (all *rejections) add(at time.Time, kind, reason string, count float64) {
 // A rejected client tries again about ten times in a minute.
 func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Finding {
 	*all = slices.DeleteFunc(*all, func(r rejection) bool { return now.Sub(r.at) >= time.Minute })
+
 	var total, clients uint64
 	counts := map[string]uint64{}
 	for _, r := range *all {
@@ -46,15 +47,20 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 	if total < max(minRejections, clients/2) {
 		return nil
 	}
-	parts := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) })
+
+	parts := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
+	})
 	parts = parts[:min(len(parts), 3)]
 	for i, what := range parts {
 		parts[i] = number(counts[what]) + " " + what
 	}
+
 	return []doctor.Finding{doctor.FindingOf(checks.ClientsRejected.Finding(checks.Details{
 		Subject: "fleet", Text: "edges reject many clients: " + strings.Join(parts, ", "),
-		Meaning: fmt.Sprintf("Skein rejected %s attempts in the last minute, while %s connected.", number(total), counted(clients, "client is", "clients are")),
-		Advice:  "The output of skein doctor ends with an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
+		Meaning: fmt.Sprintf("Skein rejected %s attempts in the last minute, while %s connected.",
+			number(total), counted(clients, "client is", "clients are")),
+		Advice: "The output of skein doctor ends with an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
 	}))}
 }
 
