@@ -62,7 +62,8 @@ func (t *Tracker) reportCounted() {
 	c, text := &t.core.counted, ""
 	changed := c.changed
 	if changed {
-		text, c.changed = c.String(), false
+		text = c.String()
+		c.changed = false
 	}
 	t.mu.Unlock()
 	if changed {

@@ -80,7 +80,8 @@ type stream struct {
 // everything again.
 func (s *stream) send(step *meshv1.TrackStep) {
 	s.pushed++
-	if s.out.Push(step) != nil {
+	err := s.out.Push(step)
+	if err != nil {
 		s.kick(queue.ErrFull)
 	}
 }
@@ -105,5 +106,6 @@ const (
 // the replica.
 func cost(step *meshv1.TrackStep) int {
 	c := step.GetChange()
-	return stepBytes + presenceBytes*(len(c.GetPut())+len(c.GetGone())+len(c.GetMoving())+len(step.GetOccupancies().GetItems()))
+	items := len(c.GetPut()) + len(c.GetGone()) + len(c.GetMoving()) + len(step.GetOccupancies().GetItems())
+	return stepBytes + presenceBytes*items
 }

@@ -38,7 +38,8 @@ func (o *occupancies) add(key occupancy.Key) {
 		return
 	}
 	k := o.at(key)
-	if k.clients++; k.clients == 1 {
+	k.clients++
+	if k.clients == 1 {
 		o.report(key)
 	}
 }
@@ -50,7 +51,8 @@ func (o *occupancies) remove(key occupancy.Key, returns bool) {
 		return
 	}
 	o.wait(k, returns)
-	if k.clients--; k.clients > 0 {
+	k.clients--
+	if k.clients > 0 {
 		return
 	}
 	o.report(key)

@@ -90,7 +90,8 @@ func (c *core) take(u *meshv1.TrackUpdate) {
 		if u.GetReset_() {
 			t.incoming = nil
 		}
-		t.incoming, t.receiving = append(t.incoming, u.GetPut()...), !u.GetComplete()
+		t.incoming = append(t.incoming, u.GetPut()...)
+		t.receiving = !u.GetComplete()
 		if u.GetComplete() {
 			c.takeState(t)
 		}

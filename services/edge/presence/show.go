@@ -83,7 +83,8 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	switch {
 	case t.counts:
 		if t.recount && !now.Before(t.counted.Add(CountInterval)) {
-			s.toAll, t.recount, t.counted = true, false, now
+			s.toAll = true
+			t.recount, t.counted = false, now
 			c.counts.counts++
 		}
 	case now.Before(t.diffed.Add(c.cfg.Interval)):
@@ -96,7 +97,8 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 		t.diffed = now
 		c.counts.states++
 	default:
-		if s.joins, s.leaves = t.takeDiff(); len(s.joins)+len(s.leaves) > 0 {
+		s.joins, s.leaves = t.takeDiff()
+		if len(s.joins)+len(s.leaves) > 0 {
 			t.diffed = now
 			c.counts.diffs++
 			c.counts.coalesced += uint64(len(s.joins) + len(s.leaves) - 1) //nolint:gosec // at least one

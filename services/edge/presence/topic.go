@@ -114,7 +114,11 @@ func (t *topic) maxBytes() int { return max(t.maxListed*listedBytes, minStateByt
 
 // relist switches clients between the list and the number of presences.
 func (t *topic) relist() {
-	above := func(n, limit int) bool { return n > limit || t.counts && n > limit-limit/10 }
+	above := func(n, limit int) bool {
+		notFarBelow := t.counts && n > limit-limit/10
+		return n > limit || notFarBelow
+	}
+
 	// Without an owner, the presences of this edge can exceed the limit, too.
 	tooMany := t.tooMany || above(t.own, t.maxListed) || above(t.bytes, t.maxBytes())
 	if tooMany == t.counts {

@@ -168,7 +168,8 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-t.wake:
 		case <-due.C:
 		}
-		if next := t.show(); !next.IsZero() {
+		next := t.show()
+		if !next.IsZero() {
 			due.Reset(time.Until(next))
 		}
 	}
