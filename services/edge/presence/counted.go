@@ -66,6 +66,7 @@ func (t *Tracker) reportCounted() {
 		c.changed = false
 	}
 	t.mu.Unlock()
+
 	if changed {
 		t.deps.Limits.Exceeds(steps.PresenceList, text)
 	}

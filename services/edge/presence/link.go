@@ -26,7 +26,8 @@ type link struct {
 func (t *Tracker) start(ctx context.Context, at target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: at, tracker: t, cancel: cancel}
-	stream := pump.Link{Name: "presences", Address: at.address, Peer: at.id, Dial: t.deps.Dial, Stream: l.attach, Log: t.deps.Log}
+	stream := pump.Link{Name: "presences", Address: at.address, Peer: at.id,
+		Dial: t.deps.Dial, Stream: l.attach, Log: t.deps.Log}
 	t.running.Go(func() { stream.Run(ctx) })
 	return l
 }
@@ -36,12 +37,14 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	t := l.tracker
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	s := &stream{target: l.target, accepted: accepted, kick: cancel, out: queue.New(t.cfg.QueueBytes, cost)}
 	s.grace = t.announcedGrace()
 	hello := &meshv1.TrackHello{Edge: t.cfg.ID, Incarnation: t.cfg.Incarnation}
 	if s.grace >= 0 {
 		hello.EventsGraceMs = new(s.grace.Milliseconds())
 	}
+
 	err := pump.Stream[*meshv1.TrackStep, meshv1.TrackRequest, meshv1.TrackResponse]{
 		First:     &meshv1.TrackRequest{Hello: hello},
 		Queue:     s.out,
@@ -50,6 +53,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Heartbeat: func() *meshv1.TrackRequest { return &meshv1.TrackRequest{} },
 		Handle:    func(m *meshv1.TrackResponse) error { return t.handle(s, m) },
 	}.Client(ctx, meshv1.NewTrackingServiceClient(conn).Track)
+
 	t.do(func(c *core) {
 		c.detach(l.id, s)
 		if errors.Is(err, queue.ErrFull) {

@@ -55,6 +55,7 @@ func compact(meta []byte) (string, bool) {
 	if len(meta) > 2*MaxMetaLen || !phx.WellFormed(meta) || bytes.TrimLeft(meta, " \t\r\n")[0] != '{' {
 		return "", false
 	}
+
 	var b bytes.Buffer
 	b.WriteByte('{')
 	for name, value := range phx.Each(meta) {

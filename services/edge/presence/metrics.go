@@ -37,10 +37,12 @@ func (t *Tracker) observe(meter metric.Meter) (unregister func(), _ error) {
 		"Changes without a separate presence_diff, by reason: together with other changes, or undone before they were sent.")
 	refusals := all.Counter("skein.edge.presences.refused", "", "Rejected presences, by invalid field.")
 	cuts := all.Counter("skein.edge.presences.slow_streams", "", "Streams to presence instances closed because their queue was full.")
+
 	return all.Start(func(o metric.Observer) {
 		t.mu.Lock()
 		n, presences, here := t.core.counts, t.core.presences, len(t.core.topics)
 		t.mu.Unlock()
+
 		metrics.Int(o, listed, presences)
 		metrics.Int(o, topics, here)
 		metrics.Int(o, sent, n.states, "event", EventState)

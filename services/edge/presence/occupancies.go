@@ -37,6 +37,7 @@ func (o *occupancies) add(key occupancy.Key) {
 	if key.Name == "" {
 		return
 	}
+
 	k := o.at(key)
 	k.clients++
 	if k.clients == 1 {
@@ -50,11 +51,13 @@ func (o *occupancies) remove(key occupancy.Key, returns bool) {
 	if k == nil {
 		return
 	}
+
 	o.wait(k, returns)
 	k.clients--
 	if k.clients > 0 {
 		return
 	}
+
 	o.report(key)
 	if k.last == (occupancy.Last{}) {
 		delete(o.keys, key)
@@ -83,6 +86,7 @@ func (o *occupancies) store(from port, m *meshv1.Occupancy) {
 		}
 		return
 	}
+
 	if k == nil {
 		k = o.at(key)
 		o.wait(k, true) // the edge of its clients may have just ended
@@ -90,6 +94,7 @@ func (o *occupancies) store(from port, m *meshv1.Occupancy) {
 	if last.Replaces(k.last) {
 		k.last = last
 	}
+
 	if !owns {
 		o.report(key)
 	}
@@ -109,6 +114,7 @@ func (o *occupancies) announce(p port) {
 			all = append(all, o.describe(key))
 		}
 	}
+
 	for part := range slices.Chunk(all, stepPresences) {
 		sendOccupancies(p, part...)
 	}

@@ -42,6 +42,7 @@ func (o occupants) Enter(who any, user, topic string) {
 		return
 	}
 	defer t.mu.Unlock()
+
 	entered := t.occupants[who]
 	if entered.user.Name == "" {
 		entered.user = t.userKey(events, cmp.Or(user, t.core.keyOf(topic, who)))
@@ -70,6 +71,7 @@ func (o occupants) SetUser(who any, user string) {
 		return
 	}
 	defer t.mu.Unlock()
+
 	key := t.userKey(events, user)
 	if old, ok := t.occupants[who]; ok && old.user != key {
 		t.occupants[who] = occupant{key, old.topic}
@@ -85,6 +87,7 @@ func (o occupants) Leave(who any, returns bool) {
 		return
 	}
 	defer t.mu.Unlock()
+
 	left := t.occupants[who]
 	delete(t.occupants, who)
 	t.core.occupancies.remove(left.user, returns)

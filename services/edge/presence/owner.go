@@ -33,9 +33,11 @@ func (c *core) adopt(view ring.Ring) {
 		return
 	}
 	c.view = view
+
 	for _, p := range c.ports {
 		p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Announcing{Announcing: true}})
 	}
+
 	for _, t := range c.topics {
 		old := before.Owner(t.name)
 		if view.Owner(t.name) == old {
@@ -48,6 +50,7 @@ func (c *core) adopt(view ring.Ring) {
 		c.announce(t)
 		c.plan(t) // without an owner, channels do not wait for its state
 	}
+
 	for _, p := range c.ports {
 		c.announced(p)
 	}
@@ -82,6 +85,7 @@ func (c *core) take(u *meshv1.TrackUpdate) {
 	if t == nil || t.watch != u.GetWatch() {
 		return // from a previous owner, or for a topic without channels
 	}
+
 	before := t.total()
 	switch {
 	case u.GetCountsOnly():
@@ -98,6 +102,7 @@ func (c *core) take(u *meshv1.TrackUpdate) {
 	default:
 		c.takeDiff(t, u)
 	}
+
 	t.recount = t.recount || t.total() != before
 	t.relist()
 	c.plan(t)
@@ -112,6 +117,7 @@ func (c *core) takeCount(t *topic, others uint64) {
 	t.incoming = nil
 	t.receiving = false
 	t.relist()
+
 	for _, r := range t.presences {
 		if !r.own {
 			t.remove(r)
@@ -130,6 +136,7 @@ func (c *core) takeState(t *topic) {
 	t.synced = true
 	t.tooMany = false
 	t.others = 0
+
 	there := make(map[string]struct{}, len(incoming))
 	for _, p := range incoming {
 		there[p.GetRef()] = struct{}{}
@@ -139,6 +146,7 @@ func (c *core) takeState(t *topic) {
 			c.exit(t, r)
 		}
 	}
+
 	for _, p := range incoming {
 		if t.presences[p.GetRef()] == nil {
 			c.add(t, p, false, noDiff)

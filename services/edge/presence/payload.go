@@ -40,6 +40,7 @@ func appendPresences(b []byte, presences []*listedPresence) []byte {
 	slices.SortFunc(presences, func(a, b *listedPresence) int {
 		return cmp.Or(strings.Compare(a.GetKey(), b.GetKey()), cmp.Compare(a.came, b.came))
 	})
+
 	b = append(b, '{')
 	for i, r := range presences {
 		if i == 0 || presences[i-1].GetKey() != r.GetKey() {

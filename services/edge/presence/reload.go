@@ -25,6 +25,7 @@ func (t *Tracker) Reloaded(interval time.Duration) {
 			clear(t.occupants)
 			clear(c.occupancies.keys)
 		}
+
 		t.endOutdatedStreams()
 	})
 }

@@ -30,6 +30,7 @@ func (c *core) when(t *topic) time.Time {
 			at = other
 		}
 	}
+
 	if len(t.newcomers) > 0 {
 		if c.converged(t, time.Time{}) {
 			sooner(past)
@@ -37,6 +38,7 @@ func (c *core) when(t *topic) time.Time {
 			sooner(t.stateDeadline)
 		}
 	}
+
 	switch {
 	case t.counts && t.recount:
 		sooner(t.counted.Add(CountInterval))
@@ -57,6 +59,7 @@ func (c *core) next(now time.Time) (s topicUpdate, later time.Time, ok bool) {
 		if now.Before(t.due) {
 			return topicUpdate{}, t.due, false
 		}
+
 		s, ok = c.show(t, now)
 		c.plan(t)
 		if ok {
@@ -70,6 +73,7 @@ func (c *core) next(now time.Time) (s topicUpdate, later time.Time, ok bool) {
 func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	c.counted.note(t)
 	s = topicUpdate{topic: t.name, counts: t.counts, total: t.total()}
+
 	if len(t.newcomers) > 0 && c.converged(t, now) {
 		for w := range t.newcomers {
 			s.newcomers = append(s.newcomers, w)
@@ -80,6 +84,7 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 		}
 		c.counts.states += uint64(len(s.newcomers))
 	}
+
 	switch {
 	case t.counts:
 		if t.recount && !now.Before(t.counted.Add(CountInterval)) {
@@ -104,5 +109,6 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 			c.counts.coalesced += uint64(len(s.joins) + len(s.leaves) - 1) //nolint:gosec // at least one
 		}
 	}
+
 	return s, s.toAll || len(s.newcomers)+len(s.joins)+len(s.leaves) > 0
 }

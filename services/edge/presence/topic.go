@@ -58,6 +58,7 @@ func (t *topic) enter(r *listedPresence, noDiff bool) {
 	if r.own {
 		t.own++
 	}
+
 	switch {
 	case t.counts:
 		t.recount = true
@@ -74,6 +75,7 @@ func (t *topic) exit(r *listedPresence) (cancelled bool) {
 		t.own--
 	}
 	r.gone = true
+
 	switch {
 	case t.counts:
 		t.recount = true
@@ -124,6 +126,7 @@ func (t *topic) relist() {
 	if tooMany == t.counts {
 		return
 	}
+
 	t.counts, t.recount, t.restate = tooMany, tooMany, !tooMany
 	t.forgetChanges()
 }
@@ -159,6 +162,7 @@ func (t *topic) takeDiff() (joins, leaves []*listedPresence) {
 			joins = append(joins, r)
 		}
 	}
+
 	leaves = slices.DeleteFunc(t.leaves, func(r *listedPresence) bool { return t.presences[r.GetRef()] != nil })
 	t.joins, t.leaves = nil, nil
 	return joins, leaves

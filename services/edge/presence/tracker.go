@@ -92,10 +92,13 @@ type Tracker struct {
 // New returns a tracker. It sends no events until Run. cfg must be valid.
 func New(cfg Config, deps Deps) (*Tracker, error) {
 	t := &Tracker{
-		cfg: cfg, deps: deps, events: live.Fixed(deps.Events), core: newCore(cfg), links: map[target]*link{}, occupants: map[any]occupant{},
+		cfg: cfg, deps: deps, events: live.Fixed(deps.Events), core: newCore(cfg),
+		links: map[target]*link{}, occupants: map[any]occupant{},
 		wake: make(chan struct{}, 1), taken: make(chan struct{}, 1),
 	}
-	t.core.occupancies = occupancies{grace: deps.Events.EventsGrace, now: time.Now, owner: t.core.ownerPort, keys: map[occupancy.Key]*occupied{}}
+	t.core.occupancies = occupancies{grace: deps.Events.EventsGrace, now: time.Now, owner: t.core.ownerPort,
+		keys: map[occupancy.Key]*occupied{}}
+
 	var err error
 	t.unregister, err = t.observe(deps.Meter)
 	return t, err
@@ -110,6 +113,7 @@ func (t *Tracker) Enter(topic string, w session.Watcher, maxListed int, p *sessi
 	if p != nil {
 		presence, reason = parse(*p)
 	}
+
 	t.do(func(c *core) {
 		c.refuse(reason)
 		c.enter(topic, w, maxListed, presence, time.Now())
@@ -152,10 +156,12 @@ func (t *Tracker) Run(ctx context.Context) error {
 	defer t.running.Wait()
 	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
+
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
+
 	t.reconcile(runCtx)
 	for {
 		select {
@@ -168,6 +174,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 		case <-t.wake:
 		case <-due.C:
 		}
+
 		next := t.show()
 		if !next.IsZero() {
 			due.Reset(time.Until(next))
@@ -197,6 +204,7 @@ func (t *Tracker) send(s topicUpdate) {
 	case s.toAll || len(s.newcomers) > 0:
 		event, payload = EventState, stateJSON(s.list)
 	}
+
 	for _, w := range s.newcomers {
 		if s.counts {
 			// phoenix.js queues diffs until it receives its first state, so it needs an
@@ -205,6 +213,7 @@ func (t *Tracker) send(s topicUpdate) {
 		}
 		w.Push(event, payload)
 	}
+
 	if s.toAll {
 		t.deps.Deliver(channel.Broadcast{Topic: s.topic, Event: event, Payload: payload})
 	}
@@ -228,10 +237,12 @@ func (t *Tracker) reconcile(ctx context.Context) {
 			ready = append(ready, ring.Member{ID: m.ID, Incarnation: m.Incarnation})
 		}
 	}
+
 	t.mu.Lock()
 	t.core.adopt(ring.New(ready...))
 	t.endOutdatedStreams()
 	t.mu.Unlock()
+
 	for at, l := range t.links {
 		if !wanted[at] {
 			l.cancel()
@@ -248,6 +259,7 @@ func (t *Tracker) flush(ctx context.Context, check <-chan time.Time) {
 		late.Reset(handOverTime)
 	}
 	defer late.Stop()
+
 	for !t.acknowledged() {
 		select {
 		case <-late.C:
@@ -280,6 +292,7 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 		s.accepted(s.id)
 		t.do(func(c *core) { c.attach(s.id, s) })
 	}
+
 	if len(m.GetUpdates())+len(m.GetStore()) > 0 {
 		t.do(func(c *core) {
 			for _, u := range m.GetUpdates() {
@@ -290,6 +303,7 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 			}
 		})
 	}
+
 	if m.GetTaken() > 0 {
 		t.mu.Lock()
 		s.taken = max(s.taken, m.GetTaken())
