@@ -72,7 +72,8 @@ func (c *Conn) Attach(h transport.Handler) { c.core.Attach(h) }
 // Send queues a frame for the next poll. If the send queue is full because the client polls
 // too slowly, Send drops the send queue and ends the session.
 func (c *Conn) Send(f wsframe.Frame) {
-	switch slow, dropped := c.core.Send(&c.server.settings().conns, f); {
+	slow, dropped := c.core.Send(&c.server.settings().conns, f)
+	switch {
 	case slow:
 		c.server.opts.Slow(c)
 	case dropped > 0:
@@ -85,7 +86,8 @@ func (c *Conn) ExpectLatest() { c.core.ExpectLatest() }
 
 // SendLatest implements [latest.Outbox].
 func (c *Conn) SendLatest(v latest.Value) {
-	if c.core.SendLatest(&c.server.settings().conns, v) {
+	slow := c.core.SendLatest(&c.server.settings().conns, v)
+	if slow {
 		c.server.opts.Slow(c)
 	}
 }
@@ -156,7 +158,12 @@ func (c *Conn) notifyClosed() {
 	c.core.Mu.Lock()
 	due := c.posts == 0 && c.core.Intake() >= duplex.Remainder
 	c.core.Mu.Unlock()
-	if due && c.core.Finish(&c.server.settings().conns) {
+	if !due {
+		return
+	}
+
+	finished := c.core.Finish(&c.server.settings().conns)
+	if finished {
 		c.server.handlerClosed(c)
 	}
 }

@@ -30,13 +30,20 @@ func (s *Server) forward(ctx context.Context, req *meshv1.PollRequest) *meshv1.P
 	s.count.forwards.Add(1)
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Limits.Window+passTime)
 	defer cancel()
-	defer s.cutting(&cancel)()
-	for began := time.Now(); ; {
+	undo := s.cutting(&cancel)
+	defer undo()
+	began := time.Now()
+	for {
 		response, err := s.pass(ctx, req)
-		switch {
-		case err == nil:
+		if err == nil {
 			return response
-		case !notForwarded(err) || time.Since(began) >= retryTime || !wait.Sleep(ctx, retryPause):
+		}
+
+		retry := notForwarded(err) && time.Since(began) < retryTime
+		if retry {
+			retry = wait.Sleep(ctx, retryPause)
+		}
+		if !retry {
 			s.opts.Log.DebugContext(ctx, "forwarding a long-poll request failed", "edge", req.GetEdge(), "error", err)
 			return status(http.StatusInternalServerError)
 		}

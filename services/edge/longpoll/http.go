@@ -108,8 +108,9 @@ func (q request) post() {
 		q.published(status(http.StatusGone))
 		return
 	}
-	if response := q.check(t); response.GetStatus() != http.StatusOK {
-		q.published(response)
+	checked := q.check(t)
+	if checked.GetStatus() != http.StatusOK {
+		q.published(checked)
 		return
 	}
 	messages, err := q.messages()
@@ -121,7 +122,9 @@ func (q request) post() {
 	case err != nil: // the client has disconnected or violated HTTP
 		q.refuse(http.StatusBadRequest)
 	default:
-		q.published(q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Publish: true, Messages: messages}))
+		req := &meshv1.PollRequest{Mount: q.mount, Publish: true, Messages: messages}
+		response := q.server.call(q.r.Context(), t, req)
+		q.published(response)
 	}
 }
 
@@ -134,10 +137,11 @@ const uncheckedBody = 16 << 10
 // routers forward them.
 func (q request) check(t token) *meshv1.PollResponse {
 	size := q.r.ContentLength
+	small := size >= 0 && size <= uncheckedBody
 	switch {
 	case q.server.isLocal(t) && q.server.session(t.secret, q.mount) == nil:
 		return status(http.StatusGone)
-	case q.server.isLocal(t), size >= 0 && size <= uncheckedBody:
+	case q.server.isLocal(t), small:
 		return status(http.StatusOK)
 	}
 	return q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Publish: true})

@@ -53,7 +53,8 @@ func (c *Conn) beginMove() {
 	for _, topic := range m.topics {
 		c.core.Out.PushLast(c.version.Error(phx.Null, phx.Text(topic), "moved"))
 	}
-	m.latest, m.timer = time.Now().Add(suspendTime), time.AfterFunc(suspendTime, c.announceEnd)
+	m.latest = time.Now().Add(suspendTime)
+	m.timer = time.AfterFunc(suspendTime, c.announceEnd)
 }
 
 // delaysEnd reports whether a poll that finds the send queue empty must wait for the end of the

@@ -46,13 +46,15 @@ func (q request) open() {
 		return
 	}
 	c := newConn(s, q.mount, hello)
-	if !s.opts.Addresses.Enter(c.addr) {
+	withinLimit := s.opts.Addresses.Enter(c.addr)
+	if !withinLimit {
 		s.opts.Addresses.Leave(c.addr)
 		q.report("address", "the address has reached sockets-per-ip")
 		q.forbid()
 		return
 	}
-	if !s.begin(c, open) {
+	begun := s.begin(c, open)
+	if !begun {
 		s.opts.Addresses.Leave(c.addr)
 		q.refuse(http.StatusServiceUnavailable)
 		return
@@ -72,7 +74,8 @@ func (q request) report(reason, detail string) {
 // accepts no sessions.
 func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) bool {
 	c.posts = 1
-	if !s.add(c) {
+	added := s.add(c)
+	if !added {
 		return false
 	}
 	defer c.endPost()
@@ -125,7 +128,8 @@ func (q request) handshake() (*handshake.Request, bool) {
 		q.report("version", "the parameter vsn is neither 1.0.0 nor 2.0.0; check the client library")
 		return nil, false
 	}
-	r.Connection, r.Transport, r.Version = q.server.opts.NextID(), handshake.LongPoll, version
+	r.Connection = q.server.opts.NextID()
+	r.Transport, r.Version = handshake.LongPoll, version
 	r.Params, r.AuthToken = q.params(r.Params), r.AllHeaders.Get(authHeader)
 	return r, true
 }

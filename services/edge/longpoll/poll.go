@@ -44,7 +44,8 @@ func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollRe
 	window := time.NewTimer(c.server.opts.Limits.Window)
 	defer window.Stop()
 	for ctx.Err() == nil {
-		if response := c.tryRespond(p); response != nil {
+		response := c.tryRespond(p)
+		if response != nil {
 			return response
 		}
 		select {
@@ -67,10 +68,15 @@ func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
 	case c.unconfirmed != nil:
 		return c.respond(p, c.unconfirmed.messages)
 	case c.core.Out.Len() > 0:
-		return c.respond(p, c.take())
-	case c.core.Phase() != duplex.Open && !c.delaysEnd():
-		return status(cmp.Or(phx.Endings[c.core.Cause()].Status, http.StatusGone))
+		messages := c.take()
+		return c.respond(p, messages)
+	case c.core.Phase() != duplex.Open:
+		delayed := c.delaysEnd()
+		if !delayed {
+			return status(cmp.Or(phx.Endings[c.core.Cause()].Status, http.StatusGone))
+		}
 	}
+
 	c.core.Drained()
 	return nil
 }
@@ -96,7 +102,8 @@ func (c *Conn) take() (messages []*meshv1.PollMessage) {
 	frames, _ := c.core.Out.Take(nil)
 	size, read := 0, 0
 	for _, f := range frames {
-		if size += len(f.Payload()); read > 0 && size > batchBytes {
+		size += len(f.Payload())
+		if read > 0 && size > batchBytes {
 			break
 		}
 		read += f.Len()

@@ -25,16 +25,20 @@ const (
 // receives the remaining messages in spite of its pause. A POST for whose wait the server has no
 // memory ends at once, with status 429 if messages remain.
 func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *meshv1.PollResponse {
-	if s := c.beginPost(); s != http.StatusOK {
-		return status(s)
+	admission := c.beginPost()
+	if admission != http.StatusOK {
+		return status(admission)
 	}
 	defer c.endPost()
 	ctx, cancel := context.WithTimeout(ctx, c.server.opts.Limits.Window)
 	defer cancel()
 	room := postRoom{all: &c.server.postBytes, bytes: sizeOfPost(messages)}
 	defer room.release()
-	if len(c.turn) > 0 && !room.take() {
-		return status(http.StatusTooManyRequests)
+	if len(c.turn) > 0 {
+		mayWait := room.take()
+		if !mayWait {
+			return status(http.StatusTooManyRequests)
+		}
 	}
 	c.turn <- struct{}{} // the windows of earlier POSTs end before this one
 	defer func() { <-c.turn }()
@@ -120,14 +124,18 @@ func (c *Conn) endPost() {
 func (c *Conn) wait(ctx context.Context, room *postRoom) int {
 	for {
 		c.core.Mu.Lock()
-		parked, refused := c.core.Park(), c.core.Intake() >= duplex.Refused
+		parked := c.core.Park()
+		refused := c.core.Intake() >= duplex.Refused
 		c.core.Mu.Unlock()
 		switch {
 		case refused:
 			return http.StatusGone
 		case !parked:
 			return http.StatusOK
-		case !room.take():
+		}
+
+		mayWait := room.take()
+		if !mayWait {
 			return http.StatusTooManyRequests
 		}
 		select {

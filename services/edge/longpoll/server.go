@@ -153,7 +153,8 @@ func (s *Server) Run(ctx context.Context) error {
 
 func (s *Server) sweep(now time.Time) {
 	for _, c := range s.snapshot() {
-		if c.stale(now) {
+		stale := c.stale(now)
+		if stale {
 			s.mu.Lock()
 			delete(s.sessions, c.secret)
 			s.mu.Unlock()
@@ -177,12 +178,14 @@ func (s *Server) drain() {
 	}
 	late := time.NewTimer(passTime)
 	defer late.Stop()
-	for s.notifyClosed(); !s.finished(); s.notifyClosed() {
+	s.notifyClosed()
+	for !s.finished() {
 		select {
 		case <-late.C:
 			s.cut()
 		case <-s.ending:
 		}
+		s.notifyClosed()
 	}
 }
 

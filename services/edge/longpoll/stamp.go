@@ -30,7 +30,8 @@ func (s *Server) newToken(key secret) token {
 // isLocal reports whether a token names this edge.
 func (s *Server) isLocal(t token) bool {
 	rest, found := strings.CutPrefix(t.edge, s.opts.Edge)
-	return found && (rest == "" || strings.HasPrefix(rest, stampSeparator))
+	endsID := rest == "" || strings.HasPrefix(rest, stampSeparator)
+	return found && endsID
 }
 
 func (s *Server) checkStamp(ctx context.Context, t token) {
