@@ -43,6 +43,7 @@ func text(m *meshv1.PollMessage) (string, error) {
 	if !m.GetBinary() {
 		return string(m.GetData()), nil
 	}
+
 	message, err := unpack(m.GetData())
 	if err != nil {
 		return "", err
@@ -57,6 +58,7 @@ func unpack(frame []byte) ([5]any, error) {
 	if len(frame) == 0 {
 		return [5]any{}, errBinary
 	}
+
 	switch frame[0] {
 	case pushKind:
 		f, payload, ok := fields(frame, 3)
@@ -77,6 +79,7 @@ func fields(frame []byte, n int) (f [4]string, payload bytesInText, ok bool) {
 	if len(frame) < 1+n {
 		return f, payload, false
 	}
+
 	rest := frame[1+n:]
 	for i := range n {
 		size := int(frame[1+i])

@@ -23,6 +23,7 @@ func parseBody(contentType string, body []byte) ([]*meshv1.PollMessage, error) {
 	if contentType != ndjson {
 		return []*meshv1.PollMessage{parseMessage(body)}, nil
 	}
+
 	var messages []*meshv1.PollMessage
 	for line := range bytes.Lines(body) {
 		line = bytes.TrimRight(line, "\r\n")

@@ -19,6 +19,9 @@ import (
 
 // Conn is the connection of one session. All methods may be called from any goroutine
 // and never block.
+//
+// At most one GET waits, because a later one replaces it. POSTs take turns, so the handler receives one message at a
+// time. Handler.Closed is called only when no POST is in progress and none is accepted any more.
 type Conn struct {
 	core duplex.Conn
 
@@ -50,7 +53,8 @@ var (
 func newConn(s *Server, mount string, r *handshake.Request) *Conn {
 	now := time.Now()
 	c := &Conn{
-		server: s, id: r.Connection, secret: newSecret(), mount: mount, version: r.Version, addr: r.Remote.Addr(), opened: now,
+		server: s, id: r.Connection, secret: newSecret(), mount: mount,
+		version: r.Version, addr: r.Remote.Addr(), opened: now,
 		turn: make(chan struct{}, 1), nudged: make(chan struct{}, 1), seen: now,
 	}
 	c.core.Init(driver{c})
@@ -108,6 +112,7 @@ func (c *Conn) Close(code wsframe.Code, reason string) bool {
 func (c *Conn) Info() transport.Info {
 	now := time.Now()
 	i := transport.Info{ID: c.id, Transport: handshake.LongPoll, Mount: c.mount, Address: c.addr, Age: now.Sub(c.opened)}
+
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
 	c.core.Describe(&i)
@@ -137,6 +142,7 @@ func (d driver) Nudge() { wait.Wake(d.nudged) }
 func (d driver) Closing(why phx.Ending, _ string) {
 	d.server.count.ends[why].Add(1)
 	d.server.count.ended.Add(1)
+
 	if why == phx.EndedRestart {
 		d.beginMove()
 	} else {
@@ -158,6 +164,7 @@ func (c *Conn) notifyClosed() {
 	c.core.Mu.Lock()
 	due := c.posts == 0 && c.core.Intake() >= duplex.Remainder
 	c.core.Mu.Unlock()
+
 	if !due {
 		return
 	}
@@ -176,6 +183,7 @@ func (c *Conn) stale(now time.Time) bool {
 	if c.poller.Load() != nil || now.Sub(c.seen) < c.server.opts.Limits.Window*3/2 {
 		return false
 	}
+
 	c.server.count.dropped[dropNotPolled].Add(int64(c.core.Out.Len()))
 	c.core.Out = backlog.Queue{}
 	c.core.BeginClose(phx.EndedIdle, "")

@@ -27,11 +27,13 @@ func (s *Server) forward(ctx context.Context, req *meshv1.PollRequest) *meshv1.P
 	if !req.GetPublish() && s.leaving() {
 		return status(http.StatusNoContent) // the next poll reaches another edge
 	}
+
 	s.count.forwards.Add(1)
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Limits.Window+passTime)
 	defer cancel()
 	undo := s.cutting(&cancel)
 	defer undo()
+
 	began := time.Now()
 	for {
 		response, err := s.pass(ctx, req)

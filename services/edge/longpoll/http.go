@@ -33,6 +33,7 @@ func (s *Server) Handler(mount string) http.Handler {
 		if s.leaving() {
 			h.Set("Connection", "close") // so that the next request can reach another edge
 		}
+
 		q := request{server: s, w: w, r: r, mount: mount}
 		switch r.Method {
 		case http.MethodGet:
@@ -80,15 +81,18 @@ func (q request) get() {
 		q.open()
 		return
 	}
+
 	response := q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Renews: true})
 	if response.GetStatus() == http.StatusGone {
 		q.open()
 		return
 	}
+
 	q.count(outcomeOf(response.GetStatus(), false))
 	if next, err := parseSecret(response.GetSession()); err == nil {
 		t.secret = next
 	}
+
 	body := pollBody{Messages: []any{}, Status: response.GetStatus(), Token: t.String()}
 	for _, m := range response.GetMessages() {
 		encoded, err := q.server.element(m)
@@ -113,6 +117,7 @@ func (q request) post() {
 		q.published(checked)
 		return
 	}
+
 	messages, err := q.messages()
 	switch {
 	case errors.Is(err, handshake.ErrBodyTooLarge), errors.Is(err, errBatch):
@@ -194,6 +199,7 @@ func (q request) writePoll(body pollBody) {
 		q.w.WriteHeader(http.StatusInternalServerError)
 		return
 	}
+
 	q.write(bytes.TrimSuffix(buf.Bytes(), []byte("\n")))
 }
 

@@ -87,6 +87,7 @@ func (c *counters) observe(meter metric.Meter) (unregister func(), _ error) {
 	requests := all.Counter("skein.longpoll.requests", "", "Requests of clients, by outcome")
 	ends := all.Counter("skein.longpoll.ends", "", "Ended sessions, by reason")
 	dropped := all.Counter("skein.longpoll.drops", "", "Messages that did not reach their client, by reason")
+
 	return all.Start(func(o metric.Observer) {
 		metrics.Int(o, open, c.open.Load())
 		metrics.Int(o, forwards, c.forwards.Load())

@@ -50,6 +50,7 @@ func (c *Conn) beginMove() {
 		time.AfterFunc(lateTime, c.endPosts)
 		return
 	}
+
 	for _, topic := range m.topics {
 		c.core.Out.PushLast(c.version.Error(phx.Null, phx.Text(topic), "moved"))
 	}

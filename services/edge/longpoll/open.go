@@ -24,11 +24,13 @@ func (q request) open() {
 		q.refuse(http.StatusServiceUnavailable)
 		return
 	}
+
 	hello, ok := q.handshake()
 	if !ok {
 		q.forbid()
 		return
 	}
+
 	open, refusal := s.opts.Admit(q.r.Context(), hello)
 	if refusal.Status != 0 {
 		s.delay(q.r.Context(), refusal.After)
@@ -45,6 +47,7 @@ func (q request) open() {
 		}
 		return
 	}
+
 	c := newConn(s, q.mount, hello)
 	withinLimit := s.opts.Addresses.Enter(c.addr)
 	if !withinLimit {
@@ -53,12 +56,14 @@ func (q request) open() {
 		q.forbid()
 		return
 	}
+
 	begun := s.begin(c, open)
 	if !begun {
 		s.opts.Addresses.Leave(c.addr)
 		q.refuse(http.StatusServiceUnavailable)
 		return
 	}
+
 	q.count(outcomeOpened)
 	q.writePoll(pollBody{Messages: []any{}, Status: http.StatusGone, Token: s.newToken(c.secret).String()})
 }
@@ -78,6 +83,7 @@ func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) boo
 	if !added {
 		return false
 	}
+
 	defer c.endPost()
 	c.core.Open(&s.settings().conns, func() transport.Handler { return open(c) })
 	return true
@@ -94,6 +100,7 @@ func (q request) forbid() {
 // reconnects after 500.
 func (q request) postpone(r handshake.Refusal) {
 	q.count(outcomeRefused)
+
 	h := q.w.Header()
 	h.Set("Retry-After", backoff.Seconds(r.RetryAfter))
 	h.Set("Access-Control-Expose-Headers", "Retry-After")
@@ -107,6 +114,7 @@ func (s *Server) delay(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return
 	}
+
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -123,11 +131,13 @@ func (q request) handshake() (*handshake.Request, bool) {
 		q.report("malformed", fmt.Sprintf("the long-poll request is invalid (%.300s)", err))
 		return nil, false
 	}
+
 	version, ok := handshake.ParamsVersion(r.Params)
 	if !ok {
 		q.report("version", "the parameter vsn is neither 1.0.0 nor 2.0.0; check the client library")
 		return nil, false
 	}
+
 	r.Connection = q.server.opts.NextID()
 	r.Transport, r.Version = handshake.LongPoll, version
 	r.Params, r.AuthToken = q.params(r.Params), r.AllHeaders.Get(authHeader)
@@ -146,6 +156,7 @@ func (q request) params(query url.Values) url.Values {
 	if len(query[tokenParam]) == 0 {
 		delete(query, tokenParam)
 	}
+
 	for segment := range strings.SplitSeq(q.mount, "/") {
 		if name, ok := strings.CutPrefix(segment, ":"); ok {
 			query.Set(name, strings.Clone(q.r.PathValue(name)))

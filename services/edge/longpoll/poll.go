@@ -41,6 +41,7 @@ func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollRe
 	}
 	c.core.Mu.Unlock()
 	defer c.leave(p)
+
 	window := time.NewTimer(c.server.opts.Limits.Window)
 	defer window.Stop()
 	for ctx.Err() == nil {
@@ -48,6 +49,7 @@ func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollRe
 		if response != nil {
 			return response
 		}
+
 		select {
 		case <-p.wake:
 		case <-window.C:
@@ -62,6 +64,7 @@ func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollRe
 func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
+
 	switch {
 	case c.poller.Load() != p:
 		return status(http.StatusNoContent)
@@ -109,6 +112,7 @@ func (c *Conn) take() (messages []*meshv1.PollMessage) {
 		read += f.Len()
 		messages = append(messages, &meshv1.PollMessage{Data: f.Payload(), Binary: f.Op() == wsframe.Binary})
 	}
+
 	c.core.Out.Progress(read)
 	c.core.Out.Written(read)
 	c.core.Out.Trim()

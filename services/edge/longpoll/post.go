@@ -30,8 +30,10 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 		return status(admission)
 	}
 	defer c.endPost()
+
 	ctx, cancel := context.WithTimeout(ctx, c.server.opts.Limits.Window)
 	defer cancel()
+
 	room := postRoom{all: &c.server.postBytes, bytes: sizeOfPost(messages)}
 	defer room.release()
 	if len(c.turn) > 0 {
@@ -40,13 +42,16 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 			return status(http.StatusTooManyRequests)
 		}
 	}
+
 	c.turn <- struct{}{} // the windows of earlier POSTs end before this one
 	defer func() { <-c.turn }()
+
 	s := c.wait(ctx, &room) // an earlier POST may have timed out during a pause
 	for _, m := range messages {
 		if s == http.StatusTooManyRequests {
 			return status(s)
 		}
+
 		op := wsframe.Text
 		if m.GetBinary() {
 			op = wsframe.Binary
@@ -57,6 +62,7 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 			return status(max(s, http.StatusRequestTimeout)) // never 200, even if the pause has just ended
 		}
 	}
+
 	if s == http.StatusTooManyRequests { // the handler has all messages
 		s = http.StatusOK
 	}
@@ -83,6 +89,7 @@ func (r *postRoom) take() bool {
 	if r.taken || r.bytes <= smallPost {
 		return true
 	}
+
 	r.taken = r.all.Add(r.bytes) <= waitingPostBytes
 	if !r.taken {
 		r.all.Add(-r.bytes)
@@ -127,6 +134,7 @@ func (c *Conn) wait(ctx context.Context, room *postRoom) int {
 		parked := c.core.Park()
 		refused := c.core.Intake() >= duplex.Refused
 		c.core.Mu.Unlock()
+
 		switch {
 		case refused:
 			return http.StatusGone
@@ -138,6 +146,7 @@ func (c *Conn) wait(ctx context.Context, room *postRoom) int {
 		if !mayWait {
 			return http.StatusTooManyRequests
 		}
+
 		select {
 		case <-c.nudged:
 		case <-ctx.Done():

@@ -136,6 +136,7 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	defer unregister()
+
 	tick := time.NewTicker(min(sweepInterval, s.opts.Limits.Window/4))
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -147,6 +148,7 @@ func (s *Server) Run(ctx context.Context) error {
 			s.sweep(now)
 		}
 	}
+
 	s.drain()
 	return nil
 }
@@ -169,6 +171,7 @@ func (s *Server) drain() {
 	s.over = true
 	s.mu.Unlock()
 	close(s.draining)
+
 	for _, c := range s.snapshot() {
 		c.core.Close(phx.EndedRestart, "")
 		if s.opts.Solo != nil { // the client has had its time to respond
@@ -176,6 +179,7 @@ func (s *Server) drain() {
 			c.endPosts()
 		}
 	}
+
 	late := time.NewTimer(passTime)
 	defer late.Stop()
 	s.notifyClosed()
@@ -204,6 +208,7 @@ func (s *Server) add(c *Conn) bool {
 	if s.over || s.refusing {
 		return false
 	}
+
 	s.sessions[c.secret] = c
 	s.count.open.Add(1)
 	s.count.opened.Add(1)
@@ -224,6 +229,7 @@ func (s *Server) notifyClosed() {
 	ended := s.ended
 	s.ended = nil
 	s.mu.Unlock()
+
 	for _, c := range ended {
 		c.notifyClosed()
 	}

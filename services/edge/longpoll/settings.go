@@ -17,7 +17,8 @@ type Settings struct {
 // NewSettings returns settings for s; see [Limits]. They have no effect yet: see [Server.Follow].
 func (s *Server) NewSettings(sendQueueBytes, bodyBytes int) *Settings {
 	now := func() int64 { return int64(time.Since(s.start)) + 1 }
-	return &Settings{duplex.Settings{Log: s.opts.Log, Backlog: backlog.Limits{Bytes: sendQueueBytes, Now: now, Scarce: s.opts.Scarce}}, bodyBytes}
+	return &Settings{duplex.Settings{Log: s.opts.Log,
+		Backlog: backlog.Limits{Bytes: sendQueueBytes, Now: now, Scarce: s.opts.Scarce}}, bodyBytes}
 }
 
 // Follow makes s read its settings from a value that can be replaced, in place of those in its

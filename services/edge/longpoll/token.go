@@ -75,6 +75,7 @@ func parseToken(text string) (token, error) {
 	if len(text) > encoding().EncodedLen(tokenHead+maxEdgeID) || strings.ContainsAny(text, "\r\n") { // base64 would skip these
 		return token{}, errToken
 	}
+
 	raw, err := encoding().DecodeString(text)
 	if err != nil || len(raw) <= tokenHead || raw[0] != tokenVersion || !utf8.Valid(raw[tokenHead:]) {
 		return token{}, errToken
