@@ -88,7 +88,7 @@ func TestTailAcrossStreams(t *testing.T) {
 		"new silence | silence":                                    {listening + failed + silent, 1},
 		"new pause message | new message":                          {listening + lost + listening, 0},
 		"new pause message | new message # --failure-timeout=15s":  {listening, 0},
-		"new | new":                                                {listening + ended, 1},
+		"new | new": {listening + ended, 1},
 	} {
 		script, flags, _ := strings.Cut(script, "#")
 		args := append([]string{"tail", "t", "--count", "1", "--router", "127.0.0.1:5000"}, strings.Fields(flags)...)
