@@ -75,8 +75,9 @@ func TestOnlyAutoscalersSetTheNumberOfEdges(t *testing.T) {
 		"{green: {enabled: false}}":                      "skein-edge 3-20",
 		"{blue: {enabled: false}, green: {}}":            "skein-edge-green 3-20",
 		"{blue: {enabled: false}, green: {replicas: 4}}": "skein-edge-green 3-20",
-		"{blue: {replicas: 4}, green: {replicas: 5}}":    "skein-edge 4-4, skein-edge-green 5-5",
-		"{green: {replicas: 5}}":                         "skein-edge 5-20, skein-edge-green 5-5",
+		"{blue: {replicas: 4}, green: {replicas: 5}}":    "skein-edge 4-20, skein-edge-green 5-20",
+		"{green: {replicas: 5}}":                         "skein-edge 5-20, skein-edge-green 5-20",
+		"{blue: {replicas: 15}, green: {replicas: 5}}":   "skein-edge 15-20, skein-edge-green 5-20",
 		"{blue: {replicas: 30}, green: {}}":              "skein-edge 30-30, skein-edge-green 30-30",
 	} {
 		f := render(t, "autoscaling: {enabled: true}\nedgeGroups: "+groups)

@@ -176,3 +176,34 @@ func TestChartRejectsHarmfulValues(t *testing.T) {
 		})
 	}
 }
+
+// TestOldReplicasRemoveNoEdge lets a group grow beyond the number in its values, and then applies them again.
+func TestOldReplicasRemoveNoEdge(t *testing.T) {
+	c := startCluster(t)
+	c.reportPodsReady(t)
+	c.copyCharts(t)
+
+	t.Run("in the next deployment of a rendered chart", func(t *testing.T) {
+		t.Parallel()
+		rendered := slices.IndexFunc(installers, func(with installer) bool { return with.rendered })
+		o := newOperator(t, c, 0, installers[rendered], origins[0])
+		o.install()
+		o.start()
+		o.move()
+		o.disableOther()
+
+		o.grow()
+		o.take("start the other group", o.start)
+	})
+
+	t.Run("while the Deployment has the field", func(t *testing.T) {
+		t.Parallel()
+		o := newOperator(t, c, 1, installers[0], origins[0])
+		o.enableAutoscalingLater()
+		o.start()
+		o.resize()
+
+		o.grow()
+		o.take("repeat the upgrade", o.apply)
+	})
+}

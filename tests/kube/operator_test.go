@@ -228,7 +228,8 @@ func (o *operator) take(name string, step func()) {
 			continue
 		}
 
-		mayShrink := o.standby == started && int(*spec.MinReplicas) < o.edges
+		held := cmp.Or(o.groups[o.serving].Replicas, o.edges) // a forgotten number is still the minimum
+		mayShrink := o.standby == started && int(*spec.MinReplicas) < held
 		if mayShrink || int(spec.MaxReplicas) < o.edges {
 			o.t.Fatalf("%s may have %d to %d edges, want %d", o.serving, *spec.MinReplicas, spec.MaxReplicas, o.edges)
 		}
@@ -354,14 +355,23 @@ func (o *operator) resize() {
 // advice matches the command in an error of the chart.
 var advice = regexp.MustCompile(`run '(kubectl [^']+)'`)
 
-// remove disables the other group, and then drops the number of the serving one, at once or in a further upgrade.
+// remove disables the other group, and may forget to drop the number of the serving one. With Helm, a further
+// upgrade drops it, because the chart would reject the next deployment.
 func (o *operator) remove() {
-	o.groups[o.other] = groupValues{}
 	unnumbered := groupValues{Enabled: true, Image: o.groups[o.serving].Image}
 	if o.random.IntN(2) == 0 {
 		o.groups[o.serving] = unnumbered
 	}
+	o.disableOther()
 
+	if o.groups[o.serving].Replicas > 0 && !o.rendered {
+		o.groups[o.serving] = unnumbered
+		o.apply()
+	}
+}
+
+func (o *operator) disableOther() {
+	o.groups[o.other] = groupValues{}
 	if o.standby == failed && !o.rendered {
 		out, _ := o.upgradeCommand().CombinedOutput() // it may succeed; checkAlone judges the result
 		if command := advice.FindSubmatch(out); command != nil {
@@ -370,11 +380,6 @@ func (o *operator) remove() {
 	}
 	o.apply()
 	o.checkAlone()
-
-	if o.groups[o.serving].Replicas > 0 {
-		o.groups[o.serving] = unnumbered
-		o.apply()
-	}
 }
 
 // checkAlone checks that the other group has gone, and that autoscaling has resumed.

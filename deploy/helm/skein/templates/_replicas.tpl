@@ -23,22 +23,22 @@ is safe only if Helm applies on the server, and the autoscaler has written the f
     {{- $scaled = or $scaled (eq (get . "subresource") "scale") }}
   {{- end }}
   {{- if not (or $removed (and $applied $scaled)) }}
-    {{- and (gt (len $contexts) 1) $given | default .spec.replicas }}
+    {{- max .spec.replicas (and (gt (len $contexts) 1) $given | default 0) }}
   {{- end }}
 {{- end }}{{ end }}
 {{- end }}
 
 {{/*
-The fields minReplicas and maxReplicas of the autoscaler. Beside another group, it holds the number of
-edges, because it would otherwise shrink the group that is about to receive all clients.
+The fields minReplicas and maxReplicas of the autoscaler. Beside another group, the minimum holds the
+number of edges, because the autoscaler would otherwise shrink the group that is about to receive all
+clients. That number is no upper limit: the group may have grown since the chart or the user counted it.
 */}}
 {{- define "skein.edge.range" -}}
 {{- $contexts := first . }}{{ $name := last . }}{{ $group := get $contexts $name }}
 {{- $min := $group.Values.autoscaling.minReplicas }}{{ $max := $group.Values.autoscaling.maxReplicas }}
 {{- if gt (len $contexts) 1 }}
   {{- $min = include "skein.edge.held" . | int }}
-  {{- /* The group may have grown since the chart counted it, so only the user's number is an upper limit. */}}
-  {{- $max = $group.Values.edge.groupReplicas | default (max $min $max) }}
+  {{- $max = max $min $max }}
 {{- end -}}
 minReplicas: {{ $min }}
 maxReplicas: {{ $max }}
