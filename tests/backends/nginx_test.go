@@ -57,7 +57,7 @@ func (c plainCaller) post(ctx context.Context, path, body string) error {
 	}
 	request.Header.Set("Authorization", "Bearer "+c.key)
 
-	response, err := c.http.Do(request) //nolint:bodyclose // the end of ctx closes it
+	response, err := c.http.Do(request) // the end of ctx closes the body
 	if err == nil && response.StatusCode != http.StatusOK {
 		return errors.New(path + ": " + response.Status)
 	}
