@@ -2,6 +2,7 @@ demo: false
 strict: true
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
+token_keys: secret.key
 connect: token
 namespaces:
   - topics: ["answer:{sub}:*", "chat:{sub}:*"] # each user can join only their own

@@ -59,7 +59,7 @@ export class App {
     const keys = path.join(this.#folder, "secret.key");
     await run("skein", ["keys", "token", "--out", keys]);
     if (store === "redis") this.#redis = await startRedis();
-    const config = `${this.#config}token_keys: ${keys}\nhistory_store: ${this.#redis?.url ?? "memory"}\n`;
+    const config = `${this.#config.replace("secret.key", keys)}history_store: ${this.#redis?.url ?? "memory"}\n`;
     this.fleet = new Fleet({ routers: 2, http: true, config, edge: ["--drain-spread", "200ms"] });
 
     const data = this.#folder;

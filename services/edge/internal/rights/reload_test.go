@@ -16,6 +16,8 @@ func eachOption(t *testing.T, options reflect.Value, visit func(name string)) {
 	t.Helper()
 	for field, value := range options.Fields() {
 		switch {
+		case !field.IsExported(): // it is no option
+			continue
 		case value.Kind() == reflect.Struct:
 			eachOption(t, value, func(name string) { visit(field.Name + "." + name) })
 			continue
