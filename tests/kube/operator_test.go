@@ -78,7 +78,8 @@ func (c *cluster) copyCharts(t *testing.T) {
 	const script = `git -C "$0" archive "$1" deploy | tar -x
 		cp -RL deploy/helm/skein released
 		cp -RL "$2" current
-		rm -r {released,current}/{templates/{check.yaml,presence.yaml,network.yaml,monitoring},files/{dashboard.json,rules.yaml}}`
+		rm -r {released,current}/templates/{check.yaml,presence.yaml,network.yaml,monitoring}
+		rm {released,current}/files/{dashboard.json,rules.yaml}`
 	c.run(t, "bash", "-eo", "pipefail", "-c", script, process.Root(), chart0120, cmp.Or(*testChart, chart()))
 }
 

@@ -95,7 +95,8 @@ edgeGroups: %s
 // upgradeCommand prepares helm upgrade with further flags.
 func (r *release) upgradeCommand(flags ...string) *exec.Cmd {
 	r.t.Helper()
-	return r.helmCommand(slices.Concat([]string{"upgrade", "--install", "--disable-openapi-validation"}, r.flags, flags)...)
+	upgrade := []string{"upgrade", "--install", "--disable-openapi-validation"}
+	return r.helmCommand(slices.Concat(upgrade, r.flags, flags)...)
 }
 
 // apply applies the values, without waiting for the pods.
