@@ -62,12 +62,13 @@ func behindHAProxy(run func(*fleet)) func(*fleet) {
 	}
 }
 
-// patiently gives the highest failure_timeout to the routers, the proxy and the drivers.
+// patiently gives the highest failure_timeout to the routers, the proxy and the drivers. The histories are in memory,
+// because no value covers a pause in the middle of a call of Redis.
 func patiently(run func(*fleet)) func(*fleet) {
 	return func(f *fleet) {
 		f.failureTimeout = 20
 		for _, r := range f.routers {
-			r.With(f.failureTimeoutVariable())
+			r.With(f.failureTimeoutVariable(), "SKEIN_HISTORY_STORE=memory")
 		}
 		run(f)
 	}
