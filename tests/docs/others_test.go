@@ -29,6 +29,8 @@ var elsewhere = []struct {
 	{ref{"docs/deploy.md", "export SKEIN_EDGE_COUNT"}, "tests/compose/blue_green_test.go", "TestScriptsRespectGroups"},
 	{ref{"docs/blue-green.md", "helm upgrade"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
 	{ref{"docs/blue-green.md", "sk rollout"}, "tests/kube/blue_green_test.go", "TestBlueGreen"},
+	{ref{"docs/blue-green.md", "edges="}, "tests/kube/bad_green_test.go", "TestBadGreen"},
+	{ref{"docs/kubernetes.md", "kubectl -n skein get deployment"}, "tests/kube/operator_test.go", "TestRandomDeployments"},
 	{ref{"docs/blue-green.md", "export COMPOSE_FILE"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "export SKEIN_GROUP=blue"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "SKEIN_EDGE_TAG=v2"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
