@@ -158,7 +158,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 		kept := overrides.Kept(given, edges)
 		switch { // edges with an older version store no overrides
 		case kept < len(edges) && !waited:
-		case kept == 0 && len(edges) > 0:
+		case kept == 0: // also if the last report has expired meanwhile
 			return nil, errNotKept
 		case len(s.peers.ready()) <= 1:
 			return &fleetv1.OverrideResponse{Overrides: given}, nil

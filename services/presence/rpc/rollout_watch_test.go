@@ -231,3 +231,16 @@ func TestRestartEndsADrain(t *testing.T) {
 		}
 	})
 }
+
+func TestCommandFailsIfItsOnlyEdgeHasJustBeenLost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := &deployment{t: t, planner: "p1", edges: map[string]*fakeEdge{}, streams: map[string]*edge{}}
+		d.startPresence()
+		defer d.stopPresence()
+
+		d.start("blue-1", 0)
+		d.kill("blue-1")
+		d.wait(2)
+		d.presence.order(paused(true), codes.Unavailable)
+	})
+}
