@@ -27,7 +27,7 @@ func commandsOfReadme(t *testing.T) (commands []string) {
 		t.Fatal(err)
 	}
 
-	blocks := regexp.MustCompile("(?s)```sh\n((?:docker |deploy/compose/|export SKEIN_EDGE).*?)\n```")
+	blocks := regexp.MustCompile("(?s)```sh\n((?:docker |deploy/compose/|export ).*?)\n```")
 	for _, found := range blocks.FindAllStringSubmatch(string(page), -1) {
 		commands = append(commands, found[1])
 	}
@@ -47,7 +47,7 @@ func TestReadme(t *testing.T) {
 	start, addEdge, trace := commands[0], commands[2], commands[4]
 	update, stop := commands[5], commands[6]
 
-	m.run(t, start)
+	m.paste(t, start)
 	m.until(t, "curl -fsS "+demoPage)
 	names := m.browse(t, twoTabs, "calm="+dashboardPage)
 	for _, want := range []string{"edge-1-", "edge-2-", "edge-3-", "router-1-", "router-3-"} {
@@ -84,7 +84,7 @@ func TestReadme(t *testing.T) {
 		t.Errorf("got the containers %q, want none", left)
 	}
 
-	m.run(t, trace) // as the first command
+	m.run(t, trace) // as the first command; the session still has the variables
 	m.chatIsTraced(t)
 }
 

@@ -32,12 +32,17 @@ func (e *engine) importValkey(t *testing.T) {
 	})
 }
 
-// filesOfReadme returns the files in the Compose command of the README.
+// filesOfReadme returns the files in the COMPOSE_FILE of the README.
 func filesOfReadme(t *testing.T) (files []string) {
 	t.Helper()
 	start := commandsOfReadme(t)[0]
-	for _, option := range regexp.MustCompile(` -f (\S+)`).FindAllStringSubmatch(start, -1) {
-		files = append(files, filepath.Join(root, option[1]))
+	exported := regexp.MustCompile(`COMPOSE_FILE=(\S+)`).FindStringSubmatch(start)
+	if exported == nil {
+		t.Fatalf("the README starts its fleet without COMPOSE_FILE: %s", start)
+	}
+
+	for file := range strings.SplitSeq(exported[1], ":") {
+		files = append(files, filepath.Join(root, file))
 	}
 	return files
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-const readmeFleet = "docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml"
+const demoFleet = "docker compose -f deploy/compose/compose.yaml -f deploy/compose/valkey.yaml"
 
 // elsewhere lists blocks that other tests run, unchanged or with other ports.
 var elsewhere = []struct {
@@ -19,10 +19,10 @@ var elsewhere = []struct {
 
 	file, test string
 }{
-	{ref{readme, "make dev"}, "tests/e2e/cli_test.go", "TestDev"},
-	{ref{readme, readmeFleet + " build"}, "tests/compose/readme_test.go", "TestReadme"},
-	{ref{readme, readmeFleet + " --profile observability up"}, "tests/compose/readme_test.go", "TestReadme"},
-	{ref{readme, readmeFleet + " run"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, "make dev\n"}, "tests/e2e/cli_test.go", "TestDev"},
+	{ref{readme, "export COMPOSE_FILE"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, "docker compose --profile observability up"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, "docker compose run"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, "export SKEIN_EDGE_COUNT"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, "docker stop"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/deploy.md", "skein()"}, "tests/compose/readme_test.go", "TestReadme"},
@@ -41,7 +41,7 @@ var elsewhere = []struct {
 	{ref{"docs/blue-green.md", "SKEIN_EDGE_TAG=v3"}, "tests/compose/blue_green_test.go", "TestBlueGreenPage"},
 	{ref{"docs/blue-green.md", "deploy/compose/scale"}, "tests/compose/blue_green_test.go", "TestScriptsRespectGroups"},
 	{ref{readme, "deploy/compose/replace"}, "tests/compose/readme_test.go", "TestReadme"},
-	{ref{readme, readmeFleet + " --profile observability down"}, "tests/compose/readme_test.go", "TestReadme"},
+	{ref{readme, "docker compose --profile observability down"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{"docs/install.md", "make -C ../skein go-client"}, "tests/deploy/install_test.go", "TestGoClientInheritsNoDependencyOfTheServices"},
 	{ref{"docs/install.md", "git config"}, "tests/deploy/install_test.go", "TestGoClientFromAGitURL"},
 	{ref{"docs/your-web-app.md", "skein keys token"}, "tests/docs/webapp_test.go", "TestWebAppSteps"},
@@ -144,8 +144,8 @@ var rehearsed = []struct {
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
 	{ref{"docs/one-server-operations.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own image"},
-	{ref{"docs/deploy.md", readmeFleet + " up"}, "it needs a registry; tests/compose starts the same file with its own images"},
-	{ref{"docs/deploy.md", readmeFleet + " --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
+	{ref{"docs/deploy.md", demoFleet + " up"}, "it needs a registry; tests/compose starts the same file with its own images"},
+	{ref{"docs/deploy.md", demoFleet + " --profile"}, "it needs a registry; tests/compose starts its Jaeger"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
 	{ref{"docs/live-tables.md", "export DATABASE_URL"}, "it needs your database; tests/outbox migrates one of its own"},

@@ -5,6 +5,7 @@ package docs
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -54,6 +55,24 @@ func mirror(t *testing.T, dir string) {
 	link(filepath.Dir(process.Built(t, "skein")), "bin")
 	for _, name := range []string{"client", "clients", "cmd", "deploy", "examples", "pkg", "proto", "services", "tests", "web"} {
 		link(filepath.Join(process.Root(), name), name)
+	}
+}
+
+// save writes a page's first block in a language to a file in the reader's folder.
+func (r *reader) save(page, language, file string) {
+	r.t.Helper()
+	text, err := os.ReadFile(filepath.Join(process.Root(), page))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+
+	code := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(text)
+	if code == nil {
+		r.t.Fatalf("%s has no block of %s", page, language)
+	}
+
+	if err := os.WriteFile(filepath.Join(r.dir, file), code[1], 0o600); err != nil {
+		r.t.Fatal(err)
 	}
 }
 

@@ -2,30 +2,13 @@
 
 package docs
 
-import (
-	"os"
-	"path/filepath"
-	"regexp"
-
-	"github.com/skein-mesh/skein/tests/process"
-	"github.com/skein-mesh/skein/tests/wsclient"
-)
+import "github.com/skein-mesh/skein/tests/wsclient"
 
 const smallBackendPage = "docs/handlers.md"
 
 // smallBackend saves the Python of that page as it is printed, and uses all its routes.
 func smallBackend(r *reader) {
-	page, err := os.ReadFile(filepath.Join(process.Root(), smallBackendPage))
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	code := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
-	if code == nil {
-		r.t.Fatal("the page has no backend")
-	}
-	if err := os.WriteFile(filepath.Join(r.dir, "app.py"), code[1], 0o600); err != nil {
-		r.t.Fatal(err)
-	}
+	r.save(smallBackendPage, "python", "app.py")
 	shell := r.open("shell")
 	r.next(shell)
 

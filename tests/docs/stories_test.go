@@ -27,6 +27,7 @@ var stories = []story{
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},
 	{"a small backend", []ref{{smallBackendPage, "flask run"}}, smallBackend},
+	{"the app of the README", blocksOf(readme, "make dev ARGS"), readmeApp},
 	{"the mesh of the README", blocksOf(readme, "make build", "grpcurl", "kill %1"), readmeMesh},
 	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},

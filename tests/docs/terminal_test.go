@@ -90,6 +90,7 @@ var endless = []struct{ command, sign string }{
 	{"bin/skein top\n", "elected"},
 	{"bin/skein verify ", "All clients have joined"},
 	{"skein dev ", "is up"},
+	{"make dev ", "is up"},
 	{"flask run ", "Running on"},
 	{"python3 -u -m http.server ", "8080"},
 }
