@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-const deployPage = "docs/deploy.md"
+const composePage = "docs/compose.md"
 
 // TestOwnApplication follows the steps for an application with Valkey. Then it adds Jaeger to the running fleet.
 func TestOwnApplication(t *testing.T) {
@@ -29,11 +29,11 @@ func TestOwnApplication(t *testing.T) {
 	m.env = append(m.env, "SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000", "SKEIN_TRACE_RATIO=1",
 		"SKEIN_ROUTER_COUNT=2", "SKEIN_EDGE_COUNT=2", "SKEIN_PRESENCE_COUNT=1")
 
-	m.run(t, block(t, deployPage, "deploy/compose/init"))
+	m.run(t, block(t, composePage, "deploy/compose/init"))
 	m.dir = filepath.Join(m.home, "my-fleet")
 	m.run(t, `sed -i 's/image: .*/image: shop:1/; s/# OTEL_/OTEL_/' app.yaml
 		sed -i "s/^#COMPOSE_FILE/COMPOSE_FILE/; /^COMPOSE_FILE/s|'$|:$ROOT/tests/compose/testdata/application.yaml'|" .env`)
-	start, check, _ := strings.Cut(block(t, deployPage, "docker compose up"), "\n")
+	start, check, _ := strings.Cut(block(t, composePage, "docker compose up"), "\n")
 	m.run(t, start)
 	m.until(t, strings.TrimSpace(check)+" | grep 'Nothing is wrong'")
 	m.until(t, say)

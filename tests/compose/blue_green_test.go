@@ -115,7 +115,7 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_GROUP=green replace edge", true, "add --all-groups", blue},
 		{"SKEIN_GROUP= replace --all-groups edge", false, "now up to date: edge", "1 local"},
 		{"scale --add green", true, "needs edges with a group", "1 local"},
-		{"unset SKEIN_GROUP\n" + block(t, deployPage, "export SKEIN_EDGE_COUNT"), true, "mine.yaml", "1 local"},
+		{"unset SKEIN_GROUP\n" + block(t, updatePage, "export SKEIN_EDGE_COUNT"), true, "mine.yaml", "1 local"},
 	} {
 		out, err := m.attempt(t.Context(), step.script)
 		if (err != nil) != step.fails || !regexp.MustCompile(step.output).MatchString(out) {

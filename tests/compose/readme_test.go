@@ -57,7 +57,7 @@ func TestReadme(t *testing.T) {
 	}
 	m.run(t, say)
 	m.doctorIsQuiet(t, start)
-	m.paste(t, block(t, deployPage, "skein()"))
+	m.paste(t, block(t, composePage, "skein()"))
 
 	m.openClients(t)
 	m.paste(t, addEdge)
