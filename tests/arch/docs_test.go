@@ -104,6 +104,7 @@ func TestReleasedLinksWork(t *testing.T) {
 		"clients.md#where-the-clients-have-run", "mobile-apps.md", "server-sent-events.md", "subscribing.md", "vue.md",
 		"reference/delivery-exceptions.md#a-repeated-push-arrives-twice",
 		"reference/stored-formats.md#the-store-of-the-javascript-client", "../CHANGELOG.md#migrate-the-outbox-table",
+		"../CHANGELOG.md#code-copied-from-0-10", "deploy.md#run-your-own-application", "deploy.md#settings",
 	} {
 		page, anchor, _ := strings.Cut(target, "#")
 		text := pageText(t, "docs/"+page)
