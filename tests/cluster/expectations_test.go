@@ -243,10 +243,10 @@ func (x *expectations) serves(group string) bool {
 	return !since.IsZero() && time.Since(since) > settling
 }
 
-// judge removes the beliefs that a sight refutes. If none is left, it returns the reasons.
-func (x *expectations) judge(seen sight) string {
+// judge removes the beliefs that a sight refutes. It returns the reasons, and whether any belief is left.
+func (x *expectations) judge(seen sight) (reasons []string, holds bool) {
 	if x == nil {
-		return ""
+		return nil, true
 	}
 	for group, g := range x.groups {
 		if len(seen.weights[group]) == 0 {
@@ -257,7 +257,6 @@ func (x *expectations) judge(seen sight) string {
 	}
 	x.pass()
 
-	var reasons []string
 	for b, since := range x.beliefs {
 		if time.Since(since) <= settling || !x.serves(b.chosen) {
 			continue
@@ -268,11 +267,8 @@ func (x *expectations) judge(seen sight) string {
 		}
 	}
 
-	if len(x.beliefs) > 0 {
-		return ""
-	}
 	slices.Sort(reasons)
-	return "no expectation holds: " + strings.Join(reasons, "; ")
+	return reasons, len(x.beliefs) > 0
 }
 
 // refutes returns why a sight contradicts a belief whose chosen group serves, or "".

@@ -185,11 +185,24 @@ func (o *operator) skein(args ...string) (string, bool) {
 	}
 
 	var out strings.Builder
-	status := cli.Main(o.t.Context(), cli.Env{
-		Args: append(args, "--presence", address), Getenv: func(string) string { return "" }, Stdout: &out, Stderr: &out,
-		Dial: []grpc.DialOption{grpc.WithContextDialer(o.network.from(operatorHost))},
-	})
-	return out.String(), status == 0
+	exited := make(chan int)
+	go func() {
+		exited <- cli.Main(o.t.Context(), cli.Env{
+			Args: append(args, "--presence", address), Getenv: func(string) string { return "" },
+			Stdout: &out, Stderr: &out,
+			Dial: []grpc.DialOption{grpc.WithContextDialer(o.network.from(operatorHost))},
+		})
+	}()
+
+	// A command can take seconds, and the load balancer does not wait for it.
+	for {
+		select {
+		case status := <-exited:
+			return out.String(), status == 0
+		case <-time.After(time.Second):
+			o.checkEdges()
+		}
+	}
 }
 
 // command gives a command that changes something, such as "rollout abort", without waiting for its moves.
@@ -264,8 +277,14 @@ func (o *operator) look() {
 	if len(seen.weights) > 0 && o.balancer.pick() == "" {
 		o.fail("edges are ready, but the load balancer has none for a new client: %v", seen.weights)
 	}
-	if problem := o.expects.judge(seen); problem != "" {
-		o.fail("%s; weights: %v", problem, seen.weights)
+
+	// The fault may have refuted the right belief long before the last one falls.
+	reasons, holds := o.expects.judge(seen)
+	for _, reason := range reasons {
+		o.note("refuted: %s; weights: %v", reason, seen.weights)
+	}
+	if !holds {
+		o.fail("no expectation holds")
 	}
 }
 
