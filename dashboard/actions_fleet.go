@@ -210,7 +210,7 @@ func changeRollout(change func(*fleetv1.Rollout)) func(context.Context, Fleet, *
 		if r.GetPaused() {
 			text = "The rollout is paused."
 		}
-		return text, override(ctx, f, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
+		return text, override(ctx, f, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}, Amend: true})
 	}
 }
 

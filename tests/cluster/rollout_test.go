@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -125,6 +126,35 @@ func TestWaitingGroupOutlastsMishaps(t *testing.T) {
 			operate(t, 1, 1, func(o *operator) {
 				mishap(o, o.deploy("blue", 15))
 				o.wait(15)
+			})
+		})
+	}
+}
+
+// The status still shows a rollout for some seconds after its target was replaced.
+func TestEndedRolloutCannotBePausedOrResumed(t *testing.T) {
+	for _, line := range []string{"rollout pause", "rollout resume"} {
+		t.Run(line, func(t *testing.T) {
+			operate(t, 1, 1, func(o *operator) {
+				o.deploy("blue", 15)
+				green := o.add("green", "")
+				o.wait(5)
+				o.command(toGreen)
+				o.wait(12)
+
+				o.crash(green)
+				o.wait(8)
+				o.add("green", "")
+				o.wait(2)
+				out, succeeded := o.skein(strings.Fields(line)...)
+				if succeeded || !strings.Contains(out, "has ended") {
+					o.fail("got %q, want an error because the rollout has ended", out)
+				}
+
+				o.wait(10)
+				if weights := o.checkEdges(); slices.Max(weights["green"]) > 1 {
+					o.fail("got the weights %v, want 1 for green", weights)
+				}
 			})
 		})
 	}

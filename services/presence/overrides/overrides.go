@@ -144,6 +144,9 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	case *fleetv1.OverrideRequest_Paused:
 		next.Paused = c.Paused
 	case *fleetv1.OverrideRequest_Rollout:
+		if req.GetAmend() && !sameGroups(c.Rollout, latest.GetRollout()) {
+			return nil, hasEnded(c.Rollout)
+		}
 		chosen, err = f.rollout(c.Rollout, choice.Of(latest), by.At)
 	case *fleetv1.OverrideRequest_Drain:
 		err = f.drain(c.Drain)

@@ -18,7 +18,7 @@ func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Tim
 	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
 		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
 	}
-	repeated := before.GetFrom() == r.GetFrom() && before.GetTo() == r.GetTo()
+	repeated := sameGroups(before, r)
 
 	// A pause or a new rate must not change the groups, even if the waiting one has stopped meanwhile.
 	next, allowed := choice.Request(current, r, repeated || f.known(current.GetWaiting()), now)
@@ -31,6 +31,16 @@ func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Tim
 	f.overrides.EndedRollout = nil
 
 	return next, f.checkGroups(r, repeated)
+}
+
+func sameGroups(a, b *fleetv1.Rollout) bool {
+	return a.GetFrom() == b.GetFrom() && a.GetTo() == b.GetTo()
+}
+
+// hasEnded returns the error for a change of a rollout that is no longer in effect.
+func hasEnded(r *fleetv1.Rollout) error {
+	return wrong(Refused, "the rollout from %[1]s to %[2]s has ended; "+
+		"to move all clients to %[2]s anyway, run: skein rollout --from %[1]s --to %[2]s", r.GetFrom(), r.GetTo())
 }
 
 // checkGroups returns an error if a rollout lacks the edges that it needs.

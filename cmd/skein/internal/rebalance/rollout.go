@@ -139,7 +139,9 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 				if !paused {
 					text = fmt.Sprintf("The rollout from %s to %s continues at %s.", r.GetFrom(), r.GetTo(), perSecond(r.GetRate()))
 				}
-				return override(cmd.Context(), out, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}}, text)
+
+				req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}, Amend: true}
+				return override(cmd.Context(), out, c, req, text)
 			})
 		},
 	}

@@ -1061,7 +1061,10 @@ type OverrideRequest struct {
 	//	*OverrideRequest_Rollout
 	//	*OverrideRequest_Drain
 	//	*OverrideRequest_Undrain
-	Change        isOverrideRequest_Change `protobuf_oneof:"change"`
+	Change isOverrideRequest_Change `protobuf_oneof:"change"`
+	// Amend makes a request with a rollout fail unless that rollout is still in effect. Set it to
+	// pause or resume a rollout, which would otherwise start again if it has just ended.
+	Amend         bool `protobuf:"varint,5,opt,name=amend,proto3" json:"amend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1137,6 +1140,13 @@ func (x *OverrideRequest) GetUndrain() string {
 		}
 	}
 	return ""
+}
+
+func (x *OverrideRequest) GetAmend() bool {
+	if x != nil {
+		return x.Amend
+	}
+	return false
 }
 
 type isOverrideRequest_Change interface {
@@ -1287,12 +1297,13 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\x06status\x18\x01 \x01(\v2\x16.skein.fleet.v1.StatusR\x06status\"\x10\n" +
 	"\x0eHistoryRequest\"C\n" +
 	"\x0fHistoryResponse\x120\n" +
-	"\arecords\x18\x01 \x03(\v2\x16.skein.fleet.v1.RecordR\arecords\"\x9e\x01\n" +
+	"\arecords\x18\x01 \x03(\v2\x16.skein.fleet.v1.RecordR\arecords\"\xb4\x01\n" +
 	"\x0fOverrideRequest\x12\x18\n" +
 	"\x06paused\x18\x01 \x01(\bH\x00R\x06paused\x123\n" +
 	"\arollout\x18\x02 \x01(\v2\x17.skein.fleet.v1.RolloutH\x00R\arollout\x12\x16\n" +
 	"\x05drain\x18\x03 \x01(\tH\x00R\x05drain\x12\x1a\n" +
-	"\aundrain\x18\x04 \x01(\tH\x00R\aundrainB\b\n" +
+	"\aundrain\x18\x04 \x01(\tH\x00R\aundrain\x12\x14\n" +
+	"\x05amend\x18\x05 \x01(\bR\x05amendB\b\n" +
 	"\x06change\"K\n" +
 	"\x10OverrideResponse\x127\n" +
 	"\toverrides\x18\x01 \x01(\v2\x19.skein.fleet.v1.OverridesR\toverrides*w\n" +
