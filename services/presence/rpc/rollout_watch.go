@@ -27,6 +27,9 @@ type rolloutWatch struct {
 	listening time.Time // since when reports arrive without an interruption
 	heard     time.Time // the last report
 
+	// found has the first report of each edge that was already running when this instance began to listen, by id.
+	found map[string]*fleetv1.Edge
+
 	groups    []*watchedGroup // the target and the source; nil without a rollout
 	goneSince time.Time       // since when a group seems to have gone; zero if none does
 }
@@ -70,8 +73,13 @@ func (w *rolloutWatch) hear(e *fleetv1.Edge, now time.Time) {
 	if now.Sub(w.heard) > allHeard {
 		w.listening = now
 		w.goneSince = time.Time{}
+		w.found = map[string]*fleetv1.Edge{}
 	}
 	w.heard = now
+
+	if w.found[e.GetId()] == nil && w.startedUnseen(e, now) {
+		w.found[e.GetId()] = e
+	}
 
 	for _, g := range w.groups {
 		if g.continuedBy(e, now) {
@@ -129,17 +137,20 @@ func (w *rolloutWatch) hasGone(g *watchedGroup, f choice.Fleet, now time.Time) b
 
 // restartedUnseen reports whether a group seems to have had a rolling restart before this instance
 // was listening. Only the clients show that: a group that had stopped has lost them to the other one.
+// Later reports do not count, because their clients follow the weights that this answer has caused.
 func (w *rolloutWatch) restartedUnseen(g *watchedGroup, edges []*fleetv1.Edge, now time.Time) bool {
+	unseen := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return g.servedBy(e) && w.startedUnseen(e, now) })
+
 	clients := map[string]int{}
-	unseen := false
-	for _, e := range edges {
+	for _, e := range w.found {
 		clients[e.GetGroup()] += int(e.GetConnections()) //nolint:gosec // bounded where it is received
-		if g.servedBy(e) && startOf(e, now).Before(w.listening) {
-			unseen = true
-		}
 	}
 
 	return unseen && !choice.Unused(clients[g.name], clients[g.other])
+}
+
+func (w *rolloutWatch) startedUnseen(e *fleetv1.Edge, now time.Time) bool {
+	return startOf(e, now).Before(w.listening)
 }
 
 // bridgeGaps accepts the edges of unseen restarts as members, once the clients of all edges are known.

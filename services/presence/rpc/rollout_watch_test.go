@@ -125,6 +125,16 @@ var afterRollout = []struct {
 		d.wait(5)
 		d.startPresence()
 	}},
+	{"testers reach a green that was replaced while presence was down", "green", func(d *deployment) {
+		d.stopPresence()
+		d.stop("green-1")
+		d.edges["blue-1"].arrive(60)
+		d.start("green-2", 0)
+		d.wait(5)
+		d.startPresence()
+		d.wait(1)
+		d.edges["green-2"].arrive(10)
+	}},
 	{"presence restarts between two greens", "green", func(d *deployment) {
 		d.stopPresence()
 		d.stop("green-1")
