@@ -77,6 +77,7 @@ func (e *Edge) looseFindings() []*adminv1.Finding {
 // describe returns what the edge reports about itself to operators.
 func (e *Edge) describe() *adminv1.NodeInfo {
 	info := e.node.Describe()
-	info.Steps = append(e.rejected.Steps(), steps.ClaimsOf(e.rejected).Steps(cmp.Or(e.current().UserClaim, grant.UserClaim))...)
+	userClaim := cmp.Or(e.current().UserClaim, grant.UserClaim)
+	info.Steps = append(e.rejected.Steps(), steps.ClaimsOf(e.rejected).Steps(userClaim)...)
 	return info
 }

@@ -44,7 +44,8 @@ func (e *Edge) costOf(r *handshake.Request) int {
 	text, fields := len(r.URL.RawQuery), len(r.Params)
 	for name, values := range r.AllHeaders {
 		for _, value := range values {
-			text, fields = text+len(name)+len(value), fields+1
+			text += len(name) + len(value)
+			fields++
 		}
 	}
 	return fixed + int(e.cfg.MaxHeader) + copies*(text+fields*field)
@@ -80,12 +81,16 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 // decide refuses a request above the memory of the lobby at once.
 func (p *mountServer) decide(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
 	kind := traits.Of(r.Transport)
-	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
+	e := p.edge
+	began := time.Now()
+	follows := r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
 	r.Params.Del(backoff.Param)
 	level := e.current().Compatibility
-	if p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0 { // nothing else makes a request wait
+	mayWait := p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0
+	if mayWait {
 		cost := e.costOf(r)
-		if !e.lobby.Enter(cost) {
+		entered := e.lobby.Enter(cost)
+		if !entered {
 			e.rejected.Add(ctx, "handshakes_waiting", "socket refused", "mount", p.path, "detail", "too many clients wait for the connect handler")
 			return session.Client{}, handshake.Refusal{
 				Status: level.Unanswered(http.StatusTooManyRequests), Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
@@ -101,9 +106,12 @@ func (p *mountServer) decide(ctx context.Context, r *handshake.Request) (session
 	if kind.OneWay && client.Grant != nil { // the other parameters become those of its joins
 		r.Params.Del(p.current().TokenParam)
 	}
-	if refusal.Status == 0 && kind.Stays && !e.users.MakeRoom(ctx, client.SocketUser()) {
-		p.recordTooMany(ctx, client.SocketUser())
-		refusal = handshake.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
+	if refusal.Status == 0 && kind.Stays {
+		hasRoom := e.users.MakeRoom(ctx, client.SocketUser())
+		if !hasRoom {
+			p.recordTooMany(ctx, client.SocketUser())
+			refusal = handshake.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
+		}
 	}
 	if refusal.RetryAfter == 0 {
 		return client, refusal

@@ -25,11 +25,11 @@ type agentStatus struct {
 // line returns the response to HAProxy's agent-check. HAProxy keeps a drain until it reads
 // "ready", even if it gives the server's slot to another edge, so every weight comes with this
 // word. During a drain, the weight is 1, because HAProxy would keep a weight of 0 afterwards.
-func (t agentStatus) line() string {
-	if t.weight == 0 || t.full {
+func (s agentStatus) line() string {
+	if s.weight == 0 || s.full {
 		return "up drain 1%\n"
 	}
-	return fmt.Sprintf("up ready %d%%\n", t.weight)
+	return fmt.Sprintf("up ready %d%%\n", s.weight)
 }
 
 // Agent responds to HAProxy's agent-check with one line for each connection. All methods
@@ -53,7 +53,8 @@ func (a *Agent) Polled() (at time.Time, ok bool) {
 
 // Run accepts connections until ctx ends.
 func (a *Agent) Run(ctx context.Context) error {
-	defer context.AfterFunc(ctx, func() { _ = a.listener.Close() })() // Accept returns an error then
+	stop := context.AfterFunc(ctx, func() { _ = a.listener.Close() }) // Accept returns an error then
+	defer stop()
 	var responses sync.WaitGroup
 	defer responses.Wait()
 	for {
@@ -79,13 +80,17 @@ func (a *Agent) Run(ctx context.Context) error {
 // because closing a connection with unread data resets it, and the line could be lost.
 func respond(conn net.Conn, line string) {
 	defer conn.Close() //nolint:errcheck // there is no data to lose
-	if conn.SetDeadline(time.Now().Add(agentTimeout)) != nil {
+	if err := conn.SetDeadline(time.Now().Add(agentTimeout)); err != nil {
 		return
 	}
 	if _, err := io.WriteString(conn, line); err != nil {
 		return
 	}
-	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+	half, ok := conn.(interface{ CloseWrite() error })
+	if !ok {
+		return
+	}
+	if err := half.CloseWrite(); err == nil {
 		_, _ = io.Copy(io.Discard, io.LimitReader(conn, 1<<10)) // ends when the peer closes, or at the deadline
 	}
 }

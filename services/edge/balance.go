@@ -69,18 +69,18 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 	if changed.After(since) {
 		since = changed
 	}
-	a := e.hints.Advice(now)
-	t := agentStatus{weight: a.Weight, since: a.Since}
+	advice := e.hints.Advice(now)
+	status := agentStatus{weight: advice.Weight, since: advice.Since}
 	unreachable, changed := e.uplink.Unreachable()
 	if len(unreachable) > 0 {
-		t.weight = max(t.weight/partlyServing, hints.MinWeight)
+		status.weight = max(status.weight/partlyServing, hints.MinWeight)
 	}
 	for _, change := range []time.Time{since, changed} {
-		if change.After(t.since) { // the previous weight was different
-			t.since = change
+		if change.After(status.since) { // the previous weight was different
+			status.since = change
 		}
 	}
-	return t
+	return status
 }
 
 // partlyServing divides the weight of an edge that cannot reach a router, because the
@@ -124,7 +124,8 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Pace:               e.pace(now),
 	}
 	if at, ok := e.weightRead(); ok {
-		edge.Polled, edge.PollAgeMs = true, millis(now.Sub(at))
+		edge.Polled = true
+		edge.PollAgeMs = millis(now.Sub(at))
 	}
 	return edge
 }

@@ -30,7 +30,8 @@ func (e calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 	case call.GetSetSampling() != nil:
 		set := &meshv1.SamplingSet{}
 		var err error
-		if set.Sampling, err = e.node.SetSampling(ctx, call.GetSetSampling().GetRequest(), call.GetSetSampling().GetBy()); err != nil {
+		set.Sampling, err = e.node.SetSampling(ctx, call.GetSetSampling().GetRequest(), call.GetSetSampling().GetBy())
+		if err != nil {
 			set.Refused = err.Error()
 		}
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_SamplingSet{SamplingSet: set}}
@@ -65,15 +66,17 @@ func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	switch {
 	case c == nil && what.GetUser() == "" && what.GetTopic() == "": // an empty request must not disconnect all clients
 		return result
-	case c != nil && (c.GetEdge() != e.cfg.ID && c.GetEdge() != cluster.OpaqueID(e.cfg.ID) || c.GetIncarnation() != 0 && c.GetIncarnation() != e.incarnation):
+	case c != nil && !e.isEdgeOf(c):
 		return result
 	}
-	if what.GetTopic() == "" && (c == nil || c.GetId() != 0) {
+	canMatch := c == nil || c.GetId() != 0
+	if what.GetTopic() == "" && canMatch {
 		e.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
 	}
 	for conn := range e.clients.conns {
 		s := conn.session()
-		if s == nil || c != nil && c.GetId() != conn.ID() {
+		otherConnection := c != nil && c.GetId() != conn.ID()
+		if s == nil || otherConnection {
 			continue
 		}
 		closed, channels := s.Disconnect(what.GetUser(), what.GetTopic(), what.GetReason())
@@ -88,4 +91,11 @@ func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 		}
 	}
 	return result
+}
+
+// isEdgeOf reports whether c names this process. A connection without an incarnation matches every one.
+func (e calls) isEdgeOf(c *meshv1.Connection) bool {
+	sameEdge := c.GetEdge() == e.cfg.ID || c.GetEdge() == cluster.OpaqueID(e.cfg.ID)
+	sameIncarnation := c.GetIncarnation() == 0 || c.GetIncarnation() == e.incarnation
+	return sameEdge && sameIncarnation
 }

@@ -217,21 +217,22 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		seen[m.Path] = true
 		errs = append(errs, m.inherit(Default().MountOptions).validate(fmt.Sprintf("mount %q: ", m.Path)))
 	}
-	if errors.Join(errs...) == nil && len(seen) == len(c.Mounts) {
+	eachValid := errors.Join(errs...) == nil && len(seen) == len(c.Mounts)
+	if eachValid {
 		errs = append(errs, checkPatterns(c.mounts()))
 	}
 	tokens := c.Sockets.Config
-	connects := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })
+	hasConnectHandler := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })
 	for _, m := range c.mounts() {
 		check(!m.CallsHandler() || c.ConnectHandler != "", "mount %q: connect-handler is empty; set it to the URL or gRPC target of the backend, such as dns:///chat:50051", m.Path)
 		check(!m.ExposesCookies(), "mount %q: connect-cookies needs an origin check, or any web page could connect as its visitor; list your origins in check-origin", m.Path)
-		check(len(m.ConnectCookies)+len(m.ConnectHeaders) == 0 || connects,
+		check(len(m.ConnectCookies)+len(m.ConnectHeaders) == 0 || hasConnectHandler,
 			"mount %q: only the connect handler receives connect-cookies and connect-headers; set connect to handler", m.Path)
 		check(m.Connect != admit.ConnectToken || tokens.Enabled(),
 			"mount %q: connect is token, but there are no keys to verify tokens; set token-keys or token-jwks", m.Path)
 	}
 	for _, n := range c.Namespaces {
-		check(n.Join != namespace.JoinToken || tokens.Enabled() || connects,
+		check(n.Join != namespace.JoinToken || tokens.Enabled() || hasConnectHandler,
 			"namespace %q: join is token, but there are no keys to verify tokens; set token-keys or token-jwks", n.Topics)
 	}
 	return errors.Join(errs...)
@@ -275,7 +276,8 @@ func (c Config) limits() socket.Limits {
 func (c Config) draining() drain.Config {
 	d := drain.Configure(c.Draining)
 	if c.Compatibility.SpreadIsMaximum() {
-		d.Even, d.Deadline = false, c.Deadline
+		d.Even = false
+		d.Deadline = c.Deadline
 	}
 	d.MaxLifetime = c.MaxLifetime
 	for _, n := range c.Namespaces {
@@ -297,8 +299,11 @@ func (c Config) callouts() callout.Config {
 // sessionLimits returns the limits for the sessions of a mount.
 func (c Config) sessionLimits(m Mount) session.Limits {
 	l := session.DefaultLimits()
-	l.Channels, l.Rate = m.MaxJoins, m.PushesPerSecond
-	l.Unanswered, l.RefusalDelay, l.Grace = c.MaxPendingPushes, c.JoinRejection, c.TokenGrace
+	l.Channels = m.MaxJoins
+	l.Rate = m.PushesPerSecond
+	l.Unanswered = c.MaxPendingPushes
+	l.RefusalDelay = c.JoinRejection
+	l.Grace = c.TokenGrace
 	return l
 }
 

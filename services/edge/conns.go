@@ -18,7 +18,8 @@ func (c conn) session() *session.Session {
 
 // Info implements [drain.Conn]. A connection without a session is still connecting.
 func (c conn) Info() transport.Info {
-	i, s := c.Conn.Info(), c.session()
+	i := c.Conn.Info()
+	s := c.session()
 	i.NoPending = i.NoPending && s != nil && s.NoPending()
 	i.AlwaysReturns = s != nil && admit.AlwaysReturns(s)
 	return i
@@ -41,7 +42,8 @@ type restartingConn struct{ conn }
 
 // Info implements [drain.Conn].
 func (c restartingConn) Info() transport.Info {
-	i, s := c.Conn.Info(), c.session()
+	i := c.Conn.Info()
+	s := c.session()
 	i.NoPending = s == nil || s.NoPending()
 	return i
 }

@@ -106,7 +106,8 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
-	mark, rules := p.edge.disconnects.Mark(), p.edge.current()
+	mark := p.edge.disconnects.Mark()
+	rules := p.edge.current()
 	left, wasMoved := takeDeparture(r.Params)
 	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
@@ -121,7 +122,8 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 		}
 		if s, ok := c.(*sse.Stream); ok {
 			s.KeepStatuses(rules.Compatibility)
-			if !s.Reserve(p.edge.requests, p.edge.uplink.Ready()) {
+			reserved := s.Reserve(p.edge.requests, p.edge.uplink.Ready())
+			if !reserved {
 				return transport.NoHandler{}
 			}
 		}
@@ -139,10 +141,12 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 		c.Close(wsframe.CodeInternal, "this transport lacks methods of traits.Conn")
 		return transport.NoHandler{}
 	}
-	if p.closeIfDisconnected(c, client, mark) {
+	disconnected := p.closeIfDisconnected(c, client, mark)
+	if disconnected {
 		return transport.NoHandler{}
 	}
-	if !p.edge.users.Enter(client.SocketUser(), c) { // another handshake has taken the last place
+	entered := p.edge.users.Enter(client.SocketUser(), c)
+	if !entered { // another handshake has taken the last place
 		p.recordTooMany(context.Background(), client.SocketUser()) //nolint:forbidigo // the request has ended
 		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
 		return transport.NoHandler{}
@@ -151,8 +155,12 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 	s := session.New(c, p.sessions, client)
 	complete.Attach(s)
 	p.closeIfDisconnected(c, client, mark)
-	if e := p.edge; (e.current() != admitted || e.tokens.Revoked(client.Grant)) && e.review.session(c, s, session.Change{Events: true}) {
-		e.review.postpone(c)
+	admissionIsStale := p.edge.current() != admitted || p.edge.tokens.Revoked(client.Grant)
+	if admissionIsStale {
+		outdated := p.edge.review.session(c, s, session.Change{Events: true})
+		if outdated {
+			p.edge.review.postpone(c)
+		}
 	}
 	return s
 }

@@ -31,13 +31,15 @@ func (c Config) namespaceWarnings() []conf.Warning {
 	}
 	for _, n := range c.Effective() {
 		w := conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics)}
-		needsLogin := n.Presence.UsesClaims() || n.Bound() || n.Sender != "" && n.Join != namespace.JoinHandler
+		senderNeedsLogin := n.Sender != "" && n.Join != namespace.JoinHandler
+		needsLogin := n.Presence.UsesClaims() || n.Bound() || senderNeedsLogin
 		switch {
 		case needsLogin && !c.Sockets.Enabled() && !logins[admit.ConnectHandler]:
 			w.Text = "its rules need the user or the claims of a token, but there are no keys to verify tokens"
 			w.Fix = "Set token-keys or token-jwks, or let a connect handler return the user and the claims."
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
-			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
+			w.Text = "join is open, so the claims topics and push of a token restrict nothing, although connect is token"
+			w.Fix = "Set join: token in the namespace."
 			if n.CallsHandler() {
 				w.Text = readableByAll
 				w.Fix = "Set join: handler in the namespace. " +

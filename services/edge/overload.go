@@ -73,7 +73,8 @@ func (o *overload) noMemory() bool {
 		if o.short {
 			bound = memoryLow
 		}
-		o.measured, o.short = now, o.used() > o.limit/100*bound
+		o.measured = now
+		o.short = o.used() > o.limit/100*bound
 	}
 	return o.short
 }
@@ -97,7 +98,8 @@ func (o *overload) status() (since time.Time, reason error) {
 	case noMemory:
 		next = errNoMemory
 	}
-	if (next == nil) != (o.reason == nil) {
+	changed := (next == nil) != (o.reason == nil)
+	if changed {
 		o.since = time.Now()
 	}
 	o.reason = next
@@ -113,8 +115,9 @@ func withoutGarbage(used uint64) uint64 {
 		{Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(samples)
-	free := samples[0].Value.Uint64() + samples[1].Value.Uint64()
-	free -= min(free, samples[2].Value.Uint64())
+	objects, unused, live := samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64()
+	free := objects + unused
+	free -= min(free, live)
 	return used - min(used, free)
 }
 

@@ -57,7 +57,8 @@ func (p pacer) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
 		if ns == nil || ns.Join != namespace.JoinHandler {
 			continue
 		}
-		if before == nil || before.Of(topic) == nil || topicrules.EffectsOf(ns, before.Of(topic)).Rejoin {
+		joinsAgain := before == nil || before.Of(topic) == nil || topicrules.EffectsOf(ns, before.Of(topic)).Rejoin
+		if joinsAgain {
 			cost = append(cost, ns.Topics)
 		}
 	}

@@ -27,7 +27,8 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	defer e.reloading.Unlock()
 	old := e.current()
 	conf.Pin(&cfg, &old.Config)
-	if !slices.EqualFunc(cfg.mounts(), e.clients.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path }) {
+	samePaths := slices.EqualFunc(cfg.mounts(), e.clients.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path })
+	if !samePaths {
 		return errors.New("mounts: a change of their paths needs a restart")
 	}
 	next, err := e.newSettings(cfg)
@@ -45,7 +46,8 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	}
 	steps.ClaimsOf(e.rejected).ForgetMisses()
 	e.review.replaced(old.names)
-	e.review.all(ctx, session.Change{Events: cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)})
+	eventsChanged := cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)
+	e.review.all(ctx, session.Change{Events: eventsChanged})
 	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces()) // last, so that the previous rules let no join through
 	return nil
 }

@@ -52,7 +52,8 @@ func (r *review) all(ctx context.Context, change session.Change) {
 	}
 	var outdated []transport.Conn
 	for i, c := range open {
-		if r.one(c, change) {
+		isOutdated := r.one(c, change)
+		if isOutdated {
 			outdated = append(outdated, c)
 		}
 		if i%64 == 0 {
@@ -93,7 +94,8 @@ func (r *review) session(c transport.Conn, s *session.Session, change session.Ch
 		s.Close(wsframe.CodeRestart, reason)
 		return false
 	}
-	return s.Reload(change) || standing == admit.Undecided
+	mustRejoin := s.Reload(change)
+	return mustRejoin || standing == admit.Undecided
 }
 
 func (r *review) postpone(outdated ...transport.Conn) {
@@ -105,7 +107,8 @@ func (r *review) postpone(outdated ...transport.Conn) {
 	}
 	for _, c := range outdated {
 		if !known[c.ID()] {
-			r.outdated, r.deadline = append(r.outdated, c), time.Now().Add(redecideTime)
+			r.outdated = append(r.outdated, c)
+			r.deadline = time.Now().Add(redecideTime)
 		}
 	}
 	wait.Wake(r.wake)
@@ -129,9 +132,14 @@ func (r *review) step() <-chan time.Time {
 	if c == nil {
 		return nil
 	}
-	if share <= redecideInterval || r.edge.pacer.admitRejoin(conn{c}, before) {
+	proceed := share <= redecideInterval
+	if !proceed {
+		proceed = r.edge.pacer.admitRejoin(conn{c}, before)
+	}
+	if proceed {
 		r.mu.Lock()
-		r.outdated[0], r.outdated = nil, r.outdated[1:]
+		r.outdated[0] = nil
+		r.outdated = r.outdated[1:]
 		r.mu.Unlock()
 		r.one(c, session.Change{Rejoin: true})
 	}

@@ -48,7 +48,8 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 	s.callouts.Incarnation = e.incarnation
 	var sockets []socket.MountConfig
 	for i, m := range cfg.mounts() {
-		p, derived := e.clients.mounts[i], mountSettings{Mount: m}
+		p := e.clients.mounts[i]
+		derived := mountSettings{Mount: m}
 		if derived.admission, err = p.authorizer.NewRules(m.Config, cfg.supabaseKeys(m)); err != nil {
 			return nil, err
 		}
@@ -58,7 +59,9 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 		if p.longPoll != nil {
 			derived.longPoll = p.longPoll.NewSettings(int(cfg.OutboxBytes), int(m.MaxMessageSize))
 		}
-		s.mounts, s.sessions, sockets = append(s.mounts, derived), append(s.sessions, p.sessions), append(sockets, m.MountConfig)
+		s.mounts = append(s.mounts, derived)
+		s.sessions = append(s.sessions, p.sessions)
+		sockets = append(sockets, m.MountConfig)
 	}
 	s.sockets = e.clients.sockets.NewSettings(cfg.limits(), sockets)
 	pages := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts

@@ -20,7 +20,8 @@ func (e *Edge) serve(ctx context.Context) error {
 		return nil
 	})
 	err := lifecycle.Run(ctx, append(components, e.drain, untilRestart)...)
-	if e.drain.AwaitWork() > 0 {
+	unfinished := e.drain.AwaitWork()
+	if unfinished > 0 {
 		e.deps.Telemetry.Log.Warn("stopping before all pushes and calls of handlers are complete; raise drain-calls",
 			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}

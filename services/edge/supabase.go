@@ -16,7 +16,8 @@ func (m Mount) forSupabase() bool { return strings.HasSuffix(m.Path, supabase.Mo
 
 // supabaseKeys returns the API keys for a mount, or nil if its clients have none.
 func (c Config) supabaseKeys(m Mount) *admit.Supabase {
-	if !m.forSupabase() || !c.Supabase && len(c.SupabaseKeys) == 0 && m.TokenParam != "apikey" {
+	noKeys := !c.Supabase && len(c.SupabaseKeys) == 0 && m.TokenParam != "apikey"
+	if !m.forSupabase() || noKeys {
 		return nil
 	}
 	return &admit.Supabase{Keys: c.SupabaseKeys}
@@ -33,7 +34,9 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 	served := map[string]bool{} // /app and /app/socket have the same path
 	for i, p := range e.clients.mounts {
 		m, path := &s.mounts[i], supabase.Path(p.path)
-		if served[path] || strings.Contains(p.path, ":") || !needed && p.requests == nil {
+		hasParameter := strings.Contains(p.path, ":")
+		neverNeeded := !needed && p.requests == nil
+		if served[path] || hasParameter || neverNeeded {
 			continue
 		}
 		served[path] = true
@@ -56,7 +59,8 @@ func (p *mountServer) serveRequests(path string, s *settings) (err error) {
 	m := &s.mounts[p.index]
 	if p.requests == nil {
 		deps := p.sessions.Deps
-		deps.Mount, deps.Occupants = path, nil
+		deps.Mount = path
+		deps.Occupants = nil
 		if p.requests, err = session.NewShared(deps, s.sessionLimits(m.Mount)); err != nil {
 			return err
 		}

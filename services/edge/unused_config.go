@@ -15,7 +15,9 @@ import (
 // unusedOptions returns the options that are set, but have no effect. A warning is minor
 // unless the operator may believe that the option keeps clients out.
 func (c Config) unusedOptions() []conf.Warning {
-	d, mounts, keys := Default(), c.mounts(), c.Sockets.Enabled()
+	defaults := Default()
+	mounts := c.mounts()
+	keys := c.Sockets.Enabled()
 	some := func(is func(Mount) bool) bool { return slices.ContainsFunc(mounts, is) }
 	handler := some(func(m Mount) bool { return m.CallsHandler() })
 	closed := some(func(m Mount) bool { return m.Connect != admit.ConnectOpen })
@@ -29,24 +31,24 @@ func (c Config) unusedOptions() []conf.Warning {
 		protects   bool
 	}{
 		{"connect-handler", c.ConnectHandler != "", handler, needsHandler, true},
-		{"connect-timeout", c.ConnectTimeout != d.ConnectTimeout, handler, needsHandler, false},
-		{"connect-info", !slices.Equal(c.ConnectInfo, d.ConnectInfo), handler, needsHandler, false},
+		{"connect-timeout", c.ConnectTimeout != defaults.ConnectTimeout, handler, needsHandler, false},
+		{"connect-info", !slices.Equal(c.ConnectInfo, defaults.ConnectInfo), handler, needsHandler, false},
 		{"explain-rejections", some(func(m Mount) bool { return m.ExplainRejections }), closed || len(c.SupabaseKeys) > 0, "connect to token or handler", false},
 		{"token-issuer", c.Issuer != "", keys, needsKeys, true},
 		{"token-audience", len(c.Audience) > 0, keys, needsKeys, true},
 		{"token-require-exp", c.RequireExpiry, keys, needsKeys, true},
-		{"token-user-claim", c.UserClaim != d.UserClaim, keys, needsKeys, false},
-		{"token-leeway", c.Leeway != d.Leeway, keys, needsKeys, false},
-		{"token-grace", c.TokenGrace != d.TokenGrace, keys, needsKeys, false},
+		{"token-user-claim", c.UserClaim != defaults.UserClaim, keys, needsKeys, false},
+		{"token-leeway", c.Leeway != defaults.Leeway, keys, needsKeys, false},
+		{"token-grace", c.TokenGrace != defaults.TokenGrace, keys, needsKeys, false},
 		{"token-volatile-claims", len(c.TokenVolatileClaims) > 0, keys, needsKeys, false},
-		{"token-max-bytes", c.MaxBytes != d.MaxBytes, keys, needsKeys, false},
-		{"token-jwks-refresh", c.Refresh != d.Refresh, c.JWKS != "", "token-jwks", false},
+		{"token-max-bytes", c.MaxBytes != defaults.MaxBytes, keys, needsKeys, false},
+		{"token-jwks-refresh", c.Refresh != defaults.Refresh, c.JWKS != "", "token-jwks", false},
 		{"supabase-keys", len(c.SupabaseKeys) > 0, some(Mount.forSupabase), "supabase", true},
-		{"proxy-protocol-from", !slices.Equal(c.From, d.From), c.Proxied, "proxy-protocol", true},
-		{"longpoll-window", c.LongPollWindow != d.LongPollWindow, some(func(m Mount) bool { return !m.WebSocketOnly }), "websocket-only to false", false},
+		{"proxy-protocol-from", !slices.Equal(c.From, defaults.From), c.Proxied, "proxy-protocol", true},
+		{"longpoll-window", c.LongPollWindow != defaults.LongPollWindow, some(func(m Mount) bool { return !m.WebSocketOnly }), "websocket-only to false", false},
 		{"longpoll-binary", c.LongPollBinary, some(func(m Mount) bool { return !m.WebSocketOnly }), "websocket-only to false", false},
-		{"writer", c.Writer != d.Writer, epoll, needsEpoll, false},
-		{"loops", c.Loops != d.Loops, epoll, needsEpoll, false},
+		{"writer", c.Writer != defaults.Writer, epoll, needsEpoll, false},
+		{"loops", c.Loops != defaults.Loops, epoll, needsEpoll, false},
 	} {
 		if o.set && !o.works {
 			all = append(all, conf.Warning{Option: o.name, Text: "has no effect", Fix: "Set " + o.needs + ", or remove it.", Minor: !o.protects})

@@ -28,7 +28,8 @@ func (c Config) validateVolatileClaims(check func(ok bool, format string, args .
 		check(!strings.Contains("."+path+".", "..") && !strings.ContainsAny(path, "{}*"),
 			"token-volatile-claims: want the name of a claim, such as fva or session.age, got %q", path)
 		for _, u := range uses {
-			if path != "" && (strings.HasPrefix(path+".", u.claim+".") || strings.HasPrefix(u.claim, path+".")) {
+			overlaps := strings.HasPrefix(path+".", u.claim+".") || strings.HasPrefix(u.claim, path+".")
+			if path != "" && overlaps {
 				check(false, "token-volatile-claims: remove %q, because the claim %s %s", path, u.claim, u.by)
 				break
 			}
