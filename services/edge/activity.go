@@ -29,6 +29,7 @@ func (all *reasonCounts) add(reason string, n uint64) {
 	if n == 0 {
 		return
 	}
+
 	for _, c := range *all {
 		if c.GetReason() == reason {
 			c.Count += n

@@ -41,6 +41,7 @@ func (e *Edge) costOf(r *handshake.Request) int {
 		copies = 4        // of its text: parsed, for the handler, and encoded
 		field  = 64       // of a parameter or a header, in maps
 	)
+
 	text, fields := len(r.URL.RawQuery), len(r.Params)
 	for name, values := range r.AllHeaders {
 		for _, value := range values {
@@ -61,15 +62,18 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 		const body = "this edge is not ready, try another one"
 		return session.Client{}, handshake.Refusal{Status: http.StatusServiceUnavailable, Body: body}
 	}
+
 	if p.edge.cfg.TraceClients {
 		ctx = monitor.ClientTrace(ctx, r)
 	}
 	within := telemetry.Bytes(ctx)
+
 	var span *monitor.ConnectSpan
 	if p.current().CallsHandler() {
 		id := channel.Connection{Edge: p.edge.cfg.ID, Incarnation: p.edge.incarnation, ID: r.Connection}
 		ctx, span = monitor.BeginConnect(ctx, p.edge.deps.Telemetry.Tracer, id)
 	}
+
 	client, refusal := p.decide(ctx, r)
 	client.Trace = within
 	if span != nil {
@@ -85,7 +89,9 @@ func (p *mountServer) decide(ctx context.Context, r *handshake.Request) (session
 	began := time.Now()
 	follows := r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
 	r.Params.Del(backoff.Param)
+
 	level := e.current().Compatibility
+	// Nothing else makes a request wait.
 	mayWait := p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0
 	if mayWait {
 		cost := e.costOf(r)
@@ -98,14 +104,17 @@ func (p *mountServer) decide(ctx context.Context, r *handshake.Request) (session
 		}
 		defer e.lobby.Leave(cost)
 	}
+
 	client, refusal := p.authorizer.Admit(ctx, r)
 	if refusal.RetryAfter > 0 { // the handler has not decided
 		refusal.Status = level.Unanswered(refusal.Status)
 	}
+
 	r.AllHeaders = nil
 	if kind.OneWay && client.Grant != nil { // the other parameters become those of its joins
 		r.Params.Del(p.current().TokenParam)
 	}
+
 	if refusal.Status == 0 && kind.Stays {
 		hasRoom := e.users.MakeRoom(ctx, client.SocketUser())
 		if !hasRoom {
@@ -116,6 +125,7 @@ func (p *mountServer) decide(ctx context.Context, r *handshake.Request) (session
 	if refusal.RetryAfter == 0 {
 		return client, refusal
 	}
+
 	if kind.Impatient && !follows {
 		return session.Client{}, e.lobby.Hold(ctx, refusal, began)
 	}
@@ -144,6 +154,7 @@ func (o countedOccupants) Leave(who any, returns bool) {
 	if s, ok := who.(*session.Session); ok {
 		o.users.Leave(s.ConnectionID())
 	}
+
 	if returns && o.clients.restarting.Load() {
 		return // Grace times end with the process, so the client would be reported as offline.
 	}

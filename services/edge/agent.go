@@ -55,6 +55,7 @@ func (a *Agent) Polled() (at time.Time, ok bool) {
 func (a *Agent) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = a.listener.Close() }) // Accept returns an error then
 	defer stop()
+
 	var responses sync.WaitGroup
 	defer responses.Wait()
 	for {
@@ -68,6 +69,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			wait.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
+
 		now := time.Now()
 		line := a.status(now).line()
 		a.polled.Store(&now)
@@ -80,12 +82,14 @@ func (a *Agent) Run(ctx context.Context) error {
 // because closing a connection with unread data resets it, and the line could be lost.
 func respond(conn net.Conn, line string) {
 	defer conn.Close() //nolint:errcheck // there is no data to lose
+
 	if err := conn.SetDeadline(time.Now().Add(agentTimeout)); err != nil {
 		return
 	}
 	if _, err := io.WriteString(conn, line); err != nil {
 		return
 	}
+
 	half, ok := conn.(interface{ CloseWrite() error })
 	if !ok {
 		return

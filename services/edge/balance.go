@@ -58,6 +58,7 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 	if e.uplink.Conflict().Held {
 		return agentStatus{since: e.startTime}
 	}
+
 	changed, full := e.overload.status()
 	if full == nil {
 		full = e.deps.Telemetry.Loops.Check() // a stuck edge accepts no clients either
@@ -69,12 +70,14 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 	if changed.After(since) {
 		since = changed
 	}
+
 	advice := e.hints.Advice(now)
 	status := agentStatus{weight: advice.Weight, since: advice.Since}
 	unreachable, changed := e.uplink.Unreachable()
 	if len(unreachable) > 0 {
 		status.weight = max(status.weight/partlyServing, hints.MinWeight)
 	}
+
 	for _, change := range []time.Time{since, changed} {
 		if change.After(status.since) { // the previous weight was different
 			status.since = change
@@ -95,6 +98,7 @@ func (e *Edge) sample() *fleetv1.Edge {
 	view, _ := e.uplink.View()
 	unreachable, _ := e.uplink.Unreachable()
 	moved := e.drain.Moved() // read before the connections, so that a concurrent move is counted
+
 	edge := &fleetv1.Edge{
 		Id:          e.cfg.ID,
 		Incarnation: e.incarnation,
@@ -173,6 +177,7 @@ func (e *Edge) observe(meter metric.Meter) error {
 	weight := all.Gauge("skein.edge.weight", "%", "Weight that the edge reports to load balancers, in percent; 0 while the edge drains.")
 	followed := all.Gauge("skein.edge.hints.followed", "", "1 while the edge follows a planner, otherwise 0.")
 	checks := all.Counter("skein.edge.agent.checks", "", "Times that load balancers read the weight on the agent port.")
+
 	return all.Observe(func(o metric.Observer) {
 		now := time.Now()
 		metrics.Int(o, weight, int64(e.agentStatus(now).weight))

@@ -69,22 +69,27 @@ func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	case c != nil && !e.isEdgeOf(c):
 		return result
 	}
+
+	// A client that is still being admitted has no session yet, so it checks this list afterwards.
 	canMatch := c == nil || c.GetId() != 0
 	if what.GetTopic() == "" && canMatch {
 		e.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
 	}
+
 	for conn := range e.clients.conns {
 		s := conn.session()
 		otherConnection := c != nil && c.GetId() != conn.ID()
 		if s == nil || otherConnection {
 			continue
 		}
+
 		closed, channels := s.Disconnect(what.GetUser(), what.GetTopic(), what.GetReason())
 		if closed {
 			result.Connections++
 		}
 		result.Channels += uint64(max(channels, 0))
 	}
+
 	for _, s := range e.finishing() {
 		if c == nil || c.GetId() == s.ConnectionID() {
 			s.Disconnect(what.GetUser(), what.GetTopic(), what.GetReason())

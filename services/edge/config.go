@@ -110,6 +110,7 @@ func Default() Config {
 	var admission admit.Config
 	admission.SetDefaults()
 	rules := namespace.DefaultSettings()
+
 	return Config{
 		Listen:            "127.0.0.1:4000",
 		Admin:             "127.0.0.1:4001",
@@ -152,6 +153,7 @@ func Default() Config {
 func (c Config) Validate() error {
 	var problems conf.Problems
 	check := problems.Check
+
 	if c.ID != "" {
 		check(cluster.CheckID(c.ID) == nil, "id: %v", cluster.CheckID(c.ID))
 	}
@@ -164,6 +166,7 @@ func (c Config) Validate() error {
 			check(err == nil, "%s: %w", a.name, err)
 		}
 	}
+
 	check(c.Group == "" || cluster.CheckID(c.Group) == nil, "group: %q must have up to %d letters, digits, '-', '.' and '_'", c.Group, cluster.MaxIDLen)
 	check(c.Revision == "" || cluster.CheckID(c.Revision) == nil, "revision: %q must have up to %d letters, digits, '-', '.' and '_'", c.Revision, cluster.MaxIDLen)
 	if c.Advertise != "" {
@@ -171,10 +174,12 @@ func (c Config) Validate() error {
 		check(err == nil, "advertise: %w", err)
 	}
 	check(c.Capacity >= 1 && c.Capacity <= maxCapacity, "capacity: must be 1 to %d, got %d", maxCapacity, c.Capacity)
+
 	check(len(c.Cluster) <= maxCluster, "cluster: the name must have at most %d bytes", maxCluster)
 	check(len(c.Routers) > 0, "routers: at least one address is required")
 	problems.Add(c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext(), failure.Check(c.Option))
 	check(c.UplinkBytes >= 1<<20, "uplink-bytes: must be at least 1MiB, got %s", c.UplinkBytes)
+
 	c.validate(check)
 	c.validateVolatileClaims(check)
 	callouts := c.callouts()
@@ -191,10 +196,12 @@ func (c Config) validatePlaintext() error {
 	if c.Insecure || c.TLS.Enabled() {
 		return nil
 	}
+
 	sources, err := c.Routers.Sources("routers", routersPort)
 	if err != nil {
 		return nil //nolint:nilerr // reported with the list itself
 	}
+
 	var errs []error
 	for _, source := range sources {
 		static, _ := source.Strategy.(seeds.Static)
@@ -217,10 +224,12 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		seen[m.Path] = true
 		errs = append(errs, m.inherit(Default().MountOptions).validate(fmt.Sprintf("mount %q: ", m.Path)))
 	}
+
 	eachValid := errors.Join(errs...) == nil && len(seen) == len(c.Mounts)
 	if eachValid {
 		errs = append(errs, checkPatterns(c.mounts()))
 	}
+
 	tokens := c.Sockets.Config
 	hasConnectHandler := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })
 	for _, m := range c.mounts() {
@@ -231,6 +240,7 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		check(m.Connect != admit.ConnectToken || tokens.Enabled(),
 			"mount %q: connect is token, but there are no keys to verify tokens; set token-keys or token-jwks", m.Path)
 	}
+
 	for _, n := range c.Namespaces {
 		check(n.Join != namespace.JoinToken || tokens.Enabled() || hasConnectHandler,
 			"namespace %q: join is token, but there are no keys to verify tokens; set token-keys or token-jwks", n.Topics)
@@ -249,6 +259,7 @@ func (s Sockets) validate(check func(ok bool, format string, args ...any)) {
 	check(s.PresenceInterval > 0, "presence-interval: must be positive, got %s", s.PresenceInterval)
 	s.ProxyProtocol.validate(check)
 	check(s.Loops >= 0, "loops: must not be negative, got %d", s.Loops)
+
 	switch socket.Engine(s.Engine) {
 	case socket.Auto, socket.Portable:
 	default:
@@ -280,6 +291,7 @@ func (c Config) draining() drain.Config {
 		d.Deadline = c.Deadline
 	}
 	d.MaxLifetime = c.MaxLifetime
+
 	for _, n := range c.Namespaces {
 		if n.Push == namespace.PushHandler {
 			d.Timeout = max(d.Timeout, callstream.Push.Patience(n.Timeout)+n.Timeout)

@@ -57,6 +57,7 @@ func (c Config) mounts() []Mount {
 			all = append(all, m)
 		}
 	}
+
 	if c.Supabase && !slices.ContainsFunc(all, Mount.forSupabase) {
 		all = append(all, Mount{Path: supabase.Mount, MountOptions: c.MountOptions})
 	}
@@ -70,6 +71,7 @@ const minWindow = time.Second
 func (m Mount) validate(prefix string) error {
 	var problems conf.Problems
 	check := func(ok bool, format string, args ...any) { problems.Check(ok, prefix+format, args...) }
+
 	if err := socket.CheckPath(m.Path); err != nil {
 		check(false, "%v", err)
 	}
@@ -78,6 +80,7 @@ func (m Mount) validate(prefix string) error {
 			check(false, "%s", problem)
 		}
 	}
+
 	check(m.LongPollWindow >= minWindow, "longpoll-window: must be at least %s, got %s", minWindow, m.LongPollWindow)
 	m.Check(check)
 	check(m.MaxJoins >= 1, "max-joins: must be at least 1, got %d", m.MaxJoins)

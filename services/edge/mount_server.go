@@ -49,6 +49,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var mounts []socket.Mount
 	for _, m := range e.cfg.mounts() {
 		p, err := e.newMountServer(m, names)
@@ -76,15 +77,18 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p := &mountServer{path: m.Path, index: len(e.clients.mounts), edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
-		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, e.uplink.Ready}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
+		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, e.uplink.Ready},
+		Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
 		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: monitor.SessionTracer(tel.Tracer), Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence,
+		Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: monitor.SessionTracer(tel.Tracer), Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID), PublicEdge: e.publicID(),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings, Steps: e.rejected,
@@ -98,6 +102,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	if err != nil {
 		return nil, err
 	}
+
 	for _, kind := range m.httpTransports() {
 		p.transports[kind.suffix] = kind.create(p, m)
 	}
@@ -113,9 +118,11 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 	if refusal.Status != 0 {
 		return nil, refusal
 	}
+
 	if wasMoved && p.edge.mayHaveMissedDisconnect(client.SocketUser(), left) {
 		client.Expected = client.Expected.WithLoginCheck()
 	}
+
 	return func(c transport.Conn) transport.Handler {
 		if client.Rejected != "" {
 			return session.NewRejected(c, client)
@@ -141,6 +148,7 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 		c.Close(wsframe.CodeInternal, "this transport lacks methods of traits.Conn")
 		return transport.NoHandler{}
 	}
+
 	disconnected := p.closeIfDisconnected(c, client, mark)
 	if disconnected {
 		return transport.NoHandler{}
@@ -151,10 +159,12 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
 		return transport.NoHandler{}
 	}
+
 	p.edge.rejected.At(steps.Connect).Worked("")
 	s := session.New(c, p.sessions, client)
 	complete.Attach(s)
 	p.closeIfDisconnected(c, client, mark)
+
 	admissionIsStale := p.edge.current() != admitted || p.edge.tokens.Revoked(client.Grant)
 	if admissionIsStale {
 		outdated := p.edge.review.session(c, s, session.Change{Events: true})
@@ -198,6 +208,7 @@ func checkPatterns(mounts []Mount) (err error) {
 			err = fmt.Errorf("mounts: long-poll cannot serve %q; its parameters must begin with a letter, and it must not overlap with another path", m.Path)
 		}
 	}()
+
 	mux := http.NewServeMux()
 	for _, m = range mounts {
 		for _, kind := range m.httpTransports() {

@@ -18,6 +18,7 @@ func takeDeparture(params url.Values) (left time.Time, wasMoved bool) {
 	if !params.Has(rights.AwayParam) {
 		return time.Time{}, false
 	}
+
 	milliseconds, err := strconv.ParseUint(params.Get(rights.AwayParam), 10, 32)
 	params.Del(rights.AwayParam)
 	if err != nil {

@@ -29,6 +29,7 @@ func (c Config) namespaceWarnings() []conf.Warning {
 	if len(c.Effective()) == 0 {
 		all = append(all, conf.Warning{Option: "namespaces", Text: "is empty, so clients can join no topic", Fix: "Add a namespace for the topics of your application."})
 	}
+
 	for _, n := range c.Effective() {
 		w := conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics)}
 		senderNeedsLogin := n.Sender != "" && n.Join != namespace.JoinHandler

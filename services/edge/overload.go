@@ -66,6 +66,7 @@ func (o *overload) noMemory() bool {
 	if o.limit == 0 {
 		return false
 	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if now := time.Now(); now.Sub(o.measured) >= measureInterval {
@@ -85,6 +86,7 @@ func (o *overload) noMemory() bool {
 func (o *overload) status() (since time.Time, reason error) {
 	open, limit := o.connections()
 	noMemory := o.noMemory()
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	enough := limit
@@ -98,6 +100,7 @@ func (o *overload) status() (since time.Time, reason error) {
 	case noMemory:
 		next = errNoMemory
 	}
+
 	changed := (next == nil) != (o.reason == nil)
 	if changed {
 		o.since = time.Now()
@@ -115,6 +118,7 @@ func withoutGarbage(used uint64) uint64 {
 		{Name: "/gc/heap/live:bytes"},
 	}
 	metrics.Read(samples)
+
 	objects, unused, live := samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64()
 	free := objects + unused
 	free -= min(free, live)

@@ -33,6 +33,7 @@ func (p pacer) admitRejoin(c conn, before *namespace.Set) bool {
 	if s == nil {
 		return true
 	}
+
 	standing, _ := p.clients.mountAt(c.Conn.Info().Mount).authorizer.Review(s)
 	if standing == admit.Undecided {
 		before = nil
@@ -48,9 +49,11 @@ func (p pacer) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
 	if s == nil || info.Closing {
 		return cost
 	}
+
 	if before == nil && p.clients.mountAt(info.Mount).current().CallsHandler() {
 		cost = append(cost, pacing.Connect)
 	}
+
 	names := p.names()
 	for _, topic := range s.Info().Topics {
 		ns := names.Of(topic)

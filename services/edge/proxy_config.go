@@ -26,6 +26,7 @@ func (p ProxyProtocol) balancers() ([]netip.Prefix, error) {
 	if !p.Proxied {
 		return nil, nil
 	}
+
 	networks := make([]netip.Prefix, 0, len(p.From))
 	for _, text := range p.From {
 		network, err := parseNetwork(text)
@@ -43,6 +44,7 @@ func parseNetwork(text string) (netip.Prefix, error) {
 		addr = addr.Unmap().WithZone("")
 		return netip.PrefixFrom(addr, addr.BitLen()), nil
 	}
+
 	network, err := netip.ParsePrefix(text)
 	if err == nil && network.Addr().Is4In6() {
 		return network, fmt.Errorf("%s: use the IPv4 notation of the network", text) // otherwise it would contain no IPv4 address

@@ -25,12 +25,14 @@ func (e *Edge) Node() *node.Node { return e.node }
 func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	e.reloading.Lock()
 	defer e.reloading.Unlock()
+
 	old := e.current()
 	conf.Pin(&cfg, &old.Config)
 	samePaths := slices.EqualFunc(cfg.mounts(), e.clients.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path })
 	if !samePaths {
 		return errors.New("mounts: a change of their paths needs a restart")
 	}
+
 	next, err := e.newSettings(cfg)
 	if err != nil {
 		return err
@@ -39,12 +41,14 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+
 	useTokens() // first, so that no new rule rejects a token for lack of its key
 	e.use(next)
 	if !slices.Equal(cfg.TokenVolatileClaims, old.TokenVolatileClaims) {
 		e.rejected.ForgetRenewals()
 	}
 	steps.ClaimsOf(e.rejected).ForgetMisses()
+
 	e.review.replaced(old.names)
 	eventsChanged := cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)
 	e.review.all(ctx, session.Change{Events: eventsChanged})
@@ -56,6 +60,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 func (e *Edge) use(s *settings) {
 	e.settings.Store(s)
 	e.hints.SetGroup(s.Group, time.Now())
+
 	e.node.Share("topics with a history", s.names.HistoryTopics())
 	e.node.Share("supabase", strconv.FormatBool(s.Supabase))
 	for _, m := range s.mounts {
@@ -64,6 +69,7 @@ func (e *Edge) use(s *settings) {
 			e.node.Share("longpoll-window of "+m.Path, m.LongPollWindow.String())
 		}
 	}
+
 	e.memory.SetReplayBytes(cmp.Or(int(s.ReplayBytes), session.DefaultReplayBytes))
 	e.presence.Reloaded(s.PresenceInterval)
 	e.addresses.SetLimit(s.SocketsPerIP, func(yield func(netip.Addr) bool) {

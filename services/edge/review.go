@@ -25,6 +25,9 @@ const (
 
 // review applies changed rules and keys to the open connections. It visits one connection at a
 // time, and holds no lock that deliveries need.
+//
+// What is no longer allowed ends at once. A connection that needs a new decision waits in outdated, and only Run
+// removes it from there.
 type review struct {
 	edge *Edge
 	wake chan struct{} // capacity one: outdated has a new element
@@ -50,6 +53,7 @@ func (r *review) all(ctx context.Context, change session.Change) {
 	for c := range r.edge.clients.conns {
 		open = append(open, c.Conn)
 	}
+
 	var outdated []transport.Conn
 	for i, c := range open {
 		isOutdated := r.one(c, change)
@@ -60,9 +64,11 @@ func (r *review) all(ctx context.Context, change session.Change) {
 			runtime.Gosched()
 		}
 	}
+
 	for _, s := range r.edge.finishing() {
 		s.Reload(session.Change{})
 	}
+
 	if len(outdated) > 0 {
 		r.edge.deps.Telemetry.Log.InfoContext(ctx, "clients join or connect again, so that the new rules decide", "sockets", len(outdated))
 		r.postpone(outdated...)
@@ -101,6 +107,7 @@ func (r *review) session(c transport.Conn, s *session.Session, change session.Ch
 func (r *review) postpone(outdated ...transport.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	known := make(map[uint64]bool, len(r.outdated))
 	for _, c := range r.outdated {
 		known[c.ID()] = true
@@ -132,6 +139,7 @@ func (r *review) step() <-chan time.Time {
 	if c == nil {
 		return nil
 	}
+
 	proceed := share <= redecideInterval
 	if !proceed {
 		proceed = r.edge.pacer.admitRejoin(conn{c}, before)

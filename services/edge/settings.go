@@ -46,6 +46,7 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 	}
 	s := &settings{Config: cfg, names: names, callouts: cfg.callouts(), draining: cfg.draining()}
 	s.callouts.Incarnation = e.incarnation
+
 	var sockets []socket.MountConfig
 	for i, m := range cfg.mounts() {
 		p := e.clients.mounts[i]
@@ -59,11 +60,13 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 		if p.longPoll != nil {
 			derived.longPoll = p.longPoll.NewSettings(int(cfg.OutboxBytes), int(m.MaxMessageSize))
 		}
+
 		s.mounts = append(s.mounts, derived)
 		s.sessions = append(s.sessions, p.sessions)
 		sockets = append(sockets, m.MountConfig)
 	}
 	s.sockets = e.clients.sockets.NewSettings(cfg.limits(), sockets)
+
 	pages := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
 	s.pages = pages
 	if e.deps.Page != nil {
@@ -81,6 +84,7 @@ func (e *Edge) followSettings() {
 	e.drain.Follow(func() *drain.Config { return &e.current().draining })
 	e.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
 	e.clients.sockets.Follow(func() *socket.Settings { return e.current().sockets })
+
 	for _, p := range e.clients.mounts {
 		p.authorizer.Follow(func() *admit.Rules { return p.current().admission })
 		p.sessions.Follow(func() *session.Rules { return p.current().sessions })

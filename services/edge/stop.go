@@ -20,11 +20,13 @@ func (e *Edge) serve(ctx context.Context) error {
 		return nil
 	})
 	err := lifecycle.Run(ctx, append(components, e.drain, untilRestart)...)
+
 	unfinished := e.drain.AwaitWork()
 	if unfinished > 0 {
 		e.deps.Telemetry.Log.Warn("stopping before all pushes and calls of handlers are complete; raise drain-calls",
 			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}
+
 	close(e.served)
 	if e.clients.restarting.Load() {
 		<-ctx.Done() // the later steps of the stop need the rest of the edge

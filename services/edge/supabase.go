@@ -30,6 +30,7 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 	} else {
 		pages.Handle(supabase.Mount+"/", supabase.Refuse("Supabase clients need the option supabase"))
 	}
+
 	needed := slices.ContainsFunc(s.names.All(), func(n *namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase })
 	served := map[string]bool{} // /app and /app/socket have the same path
 	for i, p := range e.clients.mounts {
@@ -39,6 +40,7 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 		if served[path] || hasParameter || neverNeeded {
 			continue
 		}
+
 		served[path] = true
 		if err := p.serveRequests(path, s); err != nil {
 			return err
@@ -66,6 +68,7 @@ func (p *mountServer) serveRequests(path string, s *settings) (err error) {
 		}
 		p.requests.Follow(func() *session.Rules { return p.current().requests })
 	}
+
 	s.sessions = append(s.sessions, p.requests)
 	m.requests, err = p.requests.NewRules(p.edge.sessionOptions(s.Config, m.Mount, s.names))
 	return err

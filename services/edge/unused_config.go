@@ -23,6 +23,7 @@ func (c Config) unusedOptions() []conf.Warning {
 	closed := some(func(m Mount) bool { return m.Connect != admit.ConnectOpen })
 	epoll := c.Engine != string(socket.Portable)
 	const needsKeys, needsHandler, needsEpoll = "token-keys or token-jwks", "connect to handler", "engine to auto"
+
 	var all []conf.Warning
 	for _, o := range []struct {
 		name       string
@@ -63,11 +64,13 @@ func (c Config) optionalTokens() []conf.Warning {
 	if c.Given("connect") { // An operator who writes connect: open has not forgotten it.
 		return nil
 	}
+
 	logsIn := func(m Mount) bool { return m.Connect != admit.ConnectOpen || m.forSupabase() }
 	usesClaims := func(n namespace.Namespace) bool { return rights.Rules{Namespace: &n}.UsesClaims() }
 	if !c.Sockets.Enabled() || slices.ContainsFunc(c.mounts(), logsIn) || slices.ContainsFunc(c.Effective(), usesClaims) {
 		return nil
 	}
+
 	option := "token-keys"
 	if c.JWKS != "" {
 		option = "token-jwks"
@@ -87,6 +90,7 @@ func (c Config) mountWarnings() []conf.Warning {
 	openTopics := slices.ContainsFunc(c.Effective(), isOpen)
 	keyedTopics := len(c.SupabaseKeys) > 0 && slices.ContainsFunc(mounts, Mount.forSupabase) &&
 		slices.ContainsFunc(c.Effective(), func(n namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase && isOpen(n) })
+
 	for i, m := range mounts {
 		warn := func(applies, minor bool, text, fix string) {
 			if applies {

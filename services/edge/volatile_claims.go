@@ -24,6 +24,7 @@ func (c Config) validateVolatileClaims(check func(ok bool, format string, args .
 			uses = append(uses, use{claim, "is the presence key of " + n.Topics})
 		}
 	}
+
 	for _, path := range c.TokenVolatileClaims {
 		check(!strings.Contains("."+path+".", "..") && !strings.ContainsAny(path, "{}*"),
 			"token-volatile-claims: want the name of a claim, such as fva or session.age, got %q", path)
