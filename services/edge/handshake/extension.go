@@ -100,7 +100,8 @@ func parseExtensions(lines []string) (all []extension) {
 		for _, part := range parts[1:] {
 			name, value, given := strings.Cut(part, "=")
 			p := param{trimSpace(name), unquote(trimSpace(value)), given}
-			if !isToken(p.name) || given && !isToken(p.value) {
+			badValue := given && !isToken(p.value)
+			if !isToken(p.name) || badValue {
 				return nil
 			}
 			e.params = append(e.params, p)

@@ -45,7 +45,8 @@ func FromHTTP(r *http.Request) (*Request, error) {
 
 // Bearer returns the token in the header Authorization, or "".
 func (r *Request) Bearer() string {
-	if scheme, token, _ := strings.Cut(r.AllHeaders.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+	scheme, token, _ := strings.Cut(r.AllHeaders.Get("Authorization"), " ")
+	if strings.EqualFold(scheme, "Bearer") {
 		return strings.TrimSpace(token)
 	}
 	return ""

@@ -103,7 +103,8 @@ func List(lines []string) func(yield func(string) bool) {
 	return func(yield func(string) bool) {
 		for _, line := range lines {
 			for element := range strings.SplitSeq(line, ",") {
-				if element = strings.Trim(element, " \t"); element != "" && !yield(element) {
+				element = strings.Trim(element, " \t")
+				if element != "" && !yield(element) {
 					return
 				}
 			}

@@ -163,7 +163,8 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		return
 	}
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
-	if n := len(c.page.Broadcasts); n > 0 && (!resp.GetComplete() || last.Epoch != c.page.Last.Epoch) {
+	interrupted := !resp.GetComplete() || last.Epoch != c.page.Last.Epoch
+	if len(c.page.Broadcasts) > 0 && interrupted {
 		c.page = &hub.Page{} // the beginning of the page has expired
 	}
 	c.page.Last = last
@@ -184,9 +185,12 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		c.latest = 0
 		c.next(after)
 		return
-	case c.page.Broadcasts[n-1].Position != last && c.bytes < maxPage && c.mayGrow():
-		c.next(c.page.Broadcasts[n-1].Position.Offset)
-		return
+	case c.page.Broadcasts[n-1].Position != last && c.bytes < maxPage:
+		reserved := c.mayGrow()
+		if reserved {
+			c.next(c.page.Broadcasts[n-1].Position.Offset)
+			return
+		}
 	}
 	c.end(nil)
 }
