@@ -57,6 +57,7 @@ func (e extension) acceptable() bool {
 			return false
 		}
 		seen[p.name] = true
+
 		switch p.name {
 		case "server_no_context_takeover", "client_no_context_takeover":
 			if p.given {
@@ -97,6 +98,7 @@ func parseExtensions(lines []string) (all []extension) {
 		if !isToken(e.name) || len(all) == maxOffers {
 			return nil
 		}
+
 		for _, part := range parts[1:] {
 			name, value, given := strings.Cut(part, "=")
 			p := param{trimSpace(name), unquote(trimSpace(value)), given}

@@ -19,10 +19,12 @@ func FromHTTP(r *http.Request) (*Request, error) {
 	if r.TLS != nil {
 		u.Scheme = "https"
 	}
+
 	params, err := ParseParams(u.RawQuery)
 	if err != nil {
 		return nil, err
 	}
+
 	all := make(http.Header, len(r.Header))
 	for name, values := range r.Header {
 		name = strings.Clone(name)
@@ -30,6 +32,7 @@ func FromHTTP(r *http.Request) (*Request, error) {
 			all[name] = append(all[name], strings.Clone(v))
 		}
 	}
+
 	header := VisibleHeader(all)
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // zero if the peer has no IP address
 	return &Request{
@@ -69,6 +72,7 @@ func ReadBody(r *http.Request, limit int) ([]byte, error) {
 	if r.ContentLength > int64(limit) {
 		return nil, ErrBodyTooLarge
 	}
+
 	body, err := io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
 	switch {
 	case err != nil:

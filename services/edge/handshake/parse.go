@@ -23,6 +23,7 @@ func ParamsVersion(params url.Values) (phx.Version, bool) {
 			return 0, false
 		}
 	}
+
 	given := params["vsn"]
 	if len(given) == 0 {
 		return ParseVersion("", false)
@@ -40,6 +41,7 @@ func ParseParams(query string) (url.Values, error) {
 		if pair == "" {
 			continue
 		}
+
 		encodedName, encodedValue, _ := strings.Cut(pair, "=")
 		name, err := url.QueryUnescape(encodedName)
 		if err != nil || !utf8.ValidString(name) {
@@ -137,6 +139,7 @@ func VisibleHeader(h http.Header) http.Header {
 			visible[name] = append(visible[name], strings.ToValidUTF8(v, "\ufffd"))
 		}
 	}
+
 	const protocol = "Sec-Websocket-Protocol" // in the canonical form
 	offered := visible[protocol]
 	delete(visible, protocol)

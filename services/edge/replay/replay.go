@@ -47,6 +47,8 @@ func (s untraced) ReadHistoryWithin(
 
 // Reader reads histories. It implements [hub.Histories]. All methods may be called
 // concurrently.
+//
+// A key is in batches exactly while its one call is in progress. The source and the callbacks run without the lock.
 type Reader struct {
 	// FailureTimeout extends [Timeout]. Set it before the first read.
 	FailureTimeout *failure.Timeout
@@ -110,6 +112,7 @@ func (r *Reader) add(k key, one read) {
 		r.mu.Unlock()
 		return
 	}
+
 	r.batches[k] = &batch{}
 	r.mu.Unlock()
 	r.begin(k, []read{one})
@@ -162,6 +165,7 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		time.AfterFunc(0, func() { c.end(err) }) // a source can refuse immediately, while the caller holds a lock
 		return
 	}
+
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
 	interrupted := !resp.GetComplete() || last.Epoch != c.page.Last.Epoch
 	if len(c.page.Broadcasts) > 0 && interrupted {
@@ -175,6 +179,7 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		c.page.Broadcasts = append(c.page.Broadcasts, d)
 		c.bytes += len(d.Payload)
 	}
+
 	switch n := len(c.page.Broadcasts); {
 	case n == 0:
 	case n < c.latest && c.page.Broadcasts[0].Position.Offset > 1: // the size of a response may have cut off the older ones
@@ -221,6 +226,7 @@ func (c *call) end(err error) {
 		delete(r.batches, c.key)
 	}
 	r.mu.Unlock()
+
 	if len(waiting) > 0 {
 		r.begin(c.key, waiting)
 	}
