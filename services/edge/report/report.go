@@ -143,9 +143,12 @@ func (r *Reporter) request() *meshv1.ReportRequest {
 	edge := r.deps.Sample()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	edge.Cpu, edge.Memory = r.usage.cpu, r.usage.memory
-	edge.CpuLimit, edge.MemoryLimit = r.deps.CPUs, r.deps.Memory
-	edge.Activity, edge.Taken = r.activity, timestamppb.Now()
+	edge.Cpu = r.usage.cpu
+	edge.Memory = r.usage.memory
+	edge.CpuLimit = r.deps.CPUs
+	edge.MemoryLimit = r.deps.Memory
+	edge.Activity = r.activity
+	edge.Taken = timestamppb.Now()
 	return &meshv1.ReportRequest{Edge: edge}
 }
 
