@@ -78,6 +78,7 @@ func (r *Reporter) Changed() {
 func (r *Reporter) Run(ctx context.Context) error {
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
+
 	meter := meter{read: r.deps.Usage}
 	for ctx.Err() == nil {
 		r.reconcile(ctx)
@@ -91,11 +92,13 @@ func (r *Reporter) Run(ctx context.Context) error {
 				r.deps.Log.WarnContext(ctx, "cannot read CPU and memory usage", "error", err)
 			}
 			activity := r.deps.Activity()
+
 			r.mu.Lock()
 			r.usage, r.activity = used, activity
 			r.mu.Unlock()
 		}
 	}
+
 	r.running.Wait()
 	return nil
 }
@@ -104,6 +107,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 func (r *Reporter) reconcile(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	wanted := map[target]bool{}
 	for _, m := range r.deps.Members() {
 		t := target{m.ID, m.Address}
@@ -112,6 +116,7 @@ func (r *Reporter) reconcile(ctx context.Context) {
 			r.links[t] = r.start(ctx, t)
 		}
 	}
+
 	for t, l := range r.links {
 		if !wanted[t] {
 			l.cancel()
@@ -126,6 +131,7 @@ func (r *Reporter) start(ctx context.Context, t target) *link {
 		target: t, reporter: r, cancel: cancel,
 		out: queue.New(1, func(struct{}) int { return 1 }),
 	}
+
 	stream := pump.Link{Name: "load reports", Address: t.address, Peer: t.id, Dial: r.deps.Dial, Stream: l.stream, Log: r.deps.Log}
 	r.running.Go(func() { stream.Run(ctx) })
 	return l
@@ -141,6 +147,7 @@ func (r *Reporter) nudge() {
 
 func (r *Reporter) request() *meshv1.ReportRequest {
 	edge := r.deps.Sample()
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	edge.Cpu = r.usage.cpu

@@ -18,6 +18,7 @@ func Process() (func() (cpu time.Duration, memory uint64, err error), error) {
 	if err != nil {
 		return nil, fmt.Errorf("find this process: %w", err)
 	}
+
 	return func() (time.Duration, uint64, error) {
 		times, err := self.Times()
 		if err != nil {
@@ -27,6 +28,7 @@ func Process() (func() (cpu time.Duration, memory uint64, err error), error) {
 		if err != nil {
 			return 0, 0, fmt.Errorf("read memory: %w", err)
 		}
+
 		seconds := times.User + times.System
 		return time.Duration(seconds * float64(time.Second)), memory.RSS + resources.KernelMemory(), nil
 	}, nil
@@ -46,10 +48,12 @@ func (m *meter) measure(now time.Time) (usage, error) {
 	if err != nil {
 		return usage{}, err
 	}
+
 	u := usage{memory: memory}
 	if passed := now.Sub(m.at); !m.at.IsZero() && passed > 0 {
 		u.cpu = max(0, (cpu-m.cpu).Seconds()/passed.Seconds())
 	}
+
 	m.cpu, m.at = cpu, now
 	return u, nil
 }

@@ -37,6 +37,7 @@ func (w *wire) Write(p []byte) (int, error) {
 	if _, ok := w.Conn.(detached); !ok {
 		return w.Conn.Write(p)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.out = append(w.out, p...)
