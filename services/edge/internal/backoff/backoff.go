@@ -59,7 +59,8 @@ func Temporary(status int) bool {
 // Explained returns the rejection of a login for a client that has asked for its reason. A temporary
 // status of a connect handler must not look like a logout.
 func Explained(r Refusal) Refusal {
-	r.Follows, r.Body = true, cmp.Or(r.Body, "rejected")
+	r.Follows = true
+	r.Body = cmp.Or(r.Body, "rejected")
 	if Temporary(r.Status) {
 		r.RetryAfter = Soon()
 	}

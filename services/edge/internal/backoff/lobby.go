@@ -23,7 +23,8 @@ type Lobby struct {
 
 // Enter reports whether there is room for a request. Only then must Leave follow.
 func (l *Lobby) Enter(bytes int) bool {
-	if l.used.Add(int64(bytes)) <= int64(l.Bytes) {
+	used := l.used.Add(int64(bytes))
+	if used <= int64(l.Bytes) {
 		return true
 	}
 	l.Leave(bytes)
@@ -37,7 +38,9 @@ func (l *Lobby) Leave(bytes int) { l.used.Add(-int64(bytes)) }
 // with the time that remains. Held requests leave half of the memory to those that may succeed.
 func (l *Lobby) Hold(ctx context.Context, r Refusal, began time.Time) Refusal {
 	defer l.held.Add(-1)
-	if l.held.Add(1) > maxHeld || l.used.Load() > int64(l.Bytes/2) || !l.Spare() {
+	held := l.held.Add(1)
+	crowded := held > maxHeld || l.used.Load() > int64(l.Bytes/2)
+	if crowded || !l.Spare() {
 		return r
 	}
 	from := time.Now()

@@ -43,7 +43,8 @@ func (Phoenix) Join(ns *namespace.Namespace, name string, params protocol.Payloa
 	r := protocol.JoinRequest{Topic: name, Format: socket}
 	if ns.History.Enabled() && !params.Binary {
 		r.Resume = readCursor(phx.Members(params.Data, "_skein")[0])
-		r.Resume.Latest, r.Format.Cursor = ns.Replay, r.Resume.Form.InRef()
+		r.Resume.Latest = ns.Replay
+		r.Format.Cursor = r.Resume.Form.InRef()
 	}
 	return r, nil
 }
@@ -54,11 +55,17 @@ const maxEarlier = 1024
 func readCursor(request []byte) (r protocol.Resume) {
 	switch {
 	case bytes.HasPrefix(request, []byte(`"`)):
-		r.Form, r.Since = gate.CursorInEvent, parseCursor(request, `""`)
+		r.Form = gate.CursorInEvent
+		r.Since = parseCursor(request, `""`)
 	case rights.IsObject(request):
 		values := phx.Members(request, "since", "connections")
-		r.Form, r.Since = gate.CursorInRef, parseCursor(values[0], phx.Null)
-		if list := values[1]; len(list) > 0 && len(list) <= maxEarlier && json.Unmarshal(list, &r.Earlier) == nil {
+		r.Form = gate.CursorInRef
+		r.Since = parseCursor(values[0], phx.Null)
+		list := values[1]
+		if len(list) == 0 || len(list) > maxEarlier {
+			return r
+		}
+		if err := json.Unmarshal(list, &r.Earlier); err == nil {
 			r.Form = gate.CursorVerified
 		}
 	}
@@ -127,7 +134,8 @@ func pushToEdge(event string, m phx.Message) (r protocol.PushRequest, ok bool) {
 
 // WithField implements [protocol.Dialect].
 func (Phoenix) WithField(m phx.Message, name string, value phx.Term) ([]byte, error) {
-	if m.Binary || m.Payload != nil && !rights.IsObject(m.Payload) {
+	hasFields := !m.Binary && (m.Payload == nil || rights.IsObject(m.Payload))
+	if !hasFields {
 		return nil, protocol.ErrNoFields
 	}
 	return phx.WithMember(m.Payload, name, []byte(value)), nil

@@ -43,20 +43,25 @@ var _ protocol.Dialect = Supabase{}
 // fails if the client requests a feature that Skein does not have.
 func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Payload, socket hub.Format) (protocol.JoinRequest, error) {
 	config := phx.Members(phx.Members(params.Data, "config")[0], "postgres_changes", "private", "broadcast", "presence")
+	postgresChanges, private := config[0], config[1]
 	broadcast := phx.Members(config[2], "replication_ready", "replay", "self", "ack")
+	replicationReady, replay := broadcast[0], broadcast[1]
+	self, ack := broadcast[2], broadcast[3]
 	presence := phx.Members(config[3], "enabled", "key")
+	enabled, key := presence[0], presence[1]
+
 	r := protocol.JoinRequest{Topic: name, Format: socket, OwnerWait: ownerWait, Options: protocol.Options{
-		Private: requested(config[1]), Self: string(broadcast[2]) == "true", Ack: string(broadcast[3]) == "true",
-		Watches: string(presence[0]) != "false", Key: rights.ID(presence[1]), Reconnects: true,
+		Private: requested(private), Self: string(self) == "true", Ack: string(ack) == "true",
+		Watches: string(enabled) != "false", Key: rights.ID(key), Reconnects: true,
 	}}
 	switch {
 	case strings.HasSuffix(name, channel.PrivateSuffix):
 		return r, rights.Error("the name of a channel must not end with " + channel.PrivateSuffix)
-	case requested(config[0]):
+	case requested(postgresChanges):
 		return r, rights.Error("postgres_changes is not supported")
-	case requested(broadcast[0]):
+	case requested(replicationReady):
 		return r, rights.Error("replication_ready is not supported")
-	case requested(broadcast[1]) && !ns.History.Enabled():
+	case requested(replay) && !ns.History.Enabled():
 		return r, rights.Error("replay is not supported in a namespace without a history")
 	case r.Options.Private:
 		r.Topic += channel.PrivateSuffix
@@ -69,7 +74,7 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 		r.Format.Version = phx.Supabase
 	}
 	if ns.History.Enabled() && !params.Binary {
-		r.Resume = readReplay(broadcast[1], ns.Replay)
+		r.Resume = readReplay(replay, ns.Replay)
 	}
 	if err := channel.ValidateTopic(r.Topic); err != nil {
 		return r, rights.Error(err.Error())
@@ -91,7 +96,8 @@ func readReplay(option []byte, latest int) protocol.Resume {
 	if err != nil {
 		return r
 	}
-	r.From, r.Latest = since*1000, defaultReplay
+	r.From = since * 1000
+	r.Latest = defaultReplay
 	if limit, err := strconv.Atoi(string(values[1])); err == nil {
 		r.Latest = min(max(limit, 1), maxReplay)
 	}
@@ -141,7 +147,9 @@ func (d Supabase) Push(ns *namespace.Namespace, o protocol.Options, event string
 		// meta marks a replay, and ids a table change. realtime-js throws an exception for an
 		// event that is no string.
 		values := phx.Members(m.Payload, "meta", "ids", "event")
-		if values[0] != nil || values[1] != nil || values[2] != nil && values[2][0] != '"' {
+		meta, ids, name := values[0], values[1], values[2]
+		nameIsNoString := name != nil && name[0] != '"'
+		if meta != nil || ids != nil || nameIsNoString {
 			r.Err = rights.Error("a broadcast needs a string as event, and neither meta nor ids")
 		}
 	}
@@ -150,8 +158,10 @@ func (d Supabase) Push(ns *namespace.Namespace, o protocol.Options, event string
 
 func readPresence(r *protocol.PushRequest, m phx.Message) {
 	values := phx.Members(m.Payload, "event", "payload")
-	switch event := textOf(values[0]); {
-	case m.Binary || event != "track" && event != "untrack":
+	event := textOf(values[0])
+	unknown := event != "track" && event != "untrack"
+	switch {
+	case m.Binary || unknown:
 		r.Err = rights.Error("neither track nor untrack")
 	case event == "untrack":
 		r.Kind = protocol.Untracks

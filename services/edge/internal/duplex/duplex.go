@@ -134,8 +134,11 @@ func (c *Conn) Close(why phx.Ending, reason string) bool {
 // connection that is already closing.
 func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {
 	if c.phase != Open {
-		if intakeAfter(why) == Refused && c.advance(Refused) {
-			c.driver.Nudge()
+		if intakeAfter(why) == Refused {
+			advanced := c.advance(Refused)
+			if advanced {
+				c.driver.Nudge()
+			}
 		}
 		return false
 	}
@@ -151,7 +154,12 @@ func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {
 // CloseIfStuck closes the connection if its client has stopped reading. It is needed while
 // no new frames are queued. Mu is held.
 func (c *Conn) CloseIfStuck(s *Settings) {
-	if c.phase == Open && !c.Out.Check(c.limits(s)) {
+	if c.phase != Open {
+		return
+	}
+
+	keepsReading := c.Out.Check(c.limits(s))
+	if !keepsReading {
 		c.BeginClose(phx.EndedSlow, tooSlow)
 	}
 }
@@ -159,7 +167,8 @@ func (c *Conn) CloseIfStuck(s *Settings) {
 // Lose records that the client receives nothing more, and reports whether the connection
 // was open. Mu is held.
 func (c *Conn) Lose() (wasOpen bool) {
-	wasOpen, c.phase = c.phase == Open, Gone
+	wasOpen = c.phase == Open
+	c.phase = Gone
 	c.advance(Remainder)
 	c.endValues(false)
 	return wasOpen
@@ -190,7 +199,8 @@ func (c *Conn) Cause() phx.Ending { return c.cause }
 
 // Describe sets the fields of i that do not depend on the transport. Mu is held.
 func (c *Conn) Describe(i *transport.Info) {
-	i.Closing, i.Queued = c.phase != Open, c.Out.Cost()
+	i.Closing = c.phase != Open
+	i.Queued = c.Out.Cost()
 	if c.values != nil {
 		i.Queued += c.values.Waiting()
 	}

@@ -75,7 +75,8 @@ func (c *Conn) Attach(h transport.Handler) {
 // Open creates the handler. If create panics or returns nil, it closes the connection.
 func (c *Conn) Open(s *Settings, create func() transport.Handler) {
 	defer c.guard(s)
-	if h := create(); h != nil {
+	h := create()
+	if h != nil {
 		c.Attach(h)
 	} else {
 		c.Close(phx.EndedInternal, "")
@@ -106,14 +107,17 @@ func (c *Conn) Resume() {
 // Park reports whether the reader must wait for a nudge before the next message. Mu is
 // held.
 func (c *Conn) Park() bool {
-	c.Parked = c.paused && (c.intake == Paced || c.intake == Moving && c.excess >= moveExcess)
+	excessUsedUp := c.intake == Moving && c.excess >= moveExcess
+	pauseApplies := c.intake == Paced || excessUsedUp
+	c.Parked = c.paused && pauseApplies
 	return c.Parked
 }
 
 // Deliver passes a message or another frame to the handler, also during a pause. taken is
 // false if the handler did not receive it. parked is the result of [Conn.Park] afterwards.
 func (c *Conn) Deliver(s *Settings, op wsframe.Opcode, data []byte) (taken, parked bool) {
-	if taken = c.take(s, len(data)); taken {
+	taken = c.take(s, len(data))
+	if taken {
 		c.call(s, op, data)
 	}
 	c.Mu.Lock()
@@ -124,13 +128,15 @@ func (c *Conn) Deliver(s *Settings, op wsframe.Opcode, data []byte) (taken, park
 // take reports whether the handler receives a message of the given size.
 func (c *Conn) take(s *Settings, size int) bool {
 	c.Mu.Lock()
-	refused, full := c.intake >= Refused, c.excess >= maxExcess
+	refused := c.intake >= Refused
+	full := c.excess >= maxExcess
+	countsAsExcess := c.paused || c.intake == Remainder
 	switch {
 	case refused:
 	case full && c.intake != Paced: // otherwise the client learns of the failure, and can go on
 		c.advance(Refused)
 		c.driver.Nudge()
-	case !full && (c.paused || c.intake == Remainder):
+	case !full && countsAsExcess:
 		c.excess = uint16(min(int(c.excess)+1+size/messageUnit, maxExcess)) //nolint:gosec // at most maxExcess
 	}
 	c.Mu.Unlock()
@@ -152,7 +158,8 @@ func (c *Conn) call(s *Settings, op wsframe.Opcode, data []byte) {
 // Finish calls Handler.Closed. Only the first call has an effect and returns true.
 func (c *Conn) Finish(s *Settings) (first bool) {
 	c.Mu.Lock()
-	first, c.Parked = c.advance(Finished), false
+	first = c.advance(Finished)
+	c.Parked = false
 	why := c.cause
 	c.Mu.Unlock()
 	if first {

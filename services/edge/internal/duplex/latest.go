@@ -60,7 +60,8 @@ func (c *Conn) SendLatest(s *Settings, value latest.Value) (slow bool) {
 	v.settings = s
 	v.Add(now, value, s.Backlog)
 	c.followValues()
-	slow, v.reported = v.Behind() && !v.reported, v.Behind()
+	slow = v.Behind() && !v.reported
+	v.reported = v.Behind()
 	return slow
 }
 
@@ -85,7 +86,11 @@ func (c *Conn) Pong(payload []byte) (expected bool) {
 		if v != nil {
 			v.Greeted()
 		}
-	case v != nil && v.Pong(v.settings.Backlog.Now(), payload):
+	case v != nil:
+		matched := v.Pong(v.settings.Backlog.Now(), payload)
+		if !matched {
+			return false
+		}
 		c.releaseValues()
 	default:
 		return false

@@ -63,7 +63,9 @@ func (l *List) Add(user string, e session.Ending) {
 	if user == "" || len(user) > maxUser {
 		return
 	}
-	e.Topic, e.Reason, e.Detail = shorten(e.Topic, channel.MaxTopicLen), shorten(e.Reason, maxText), shorten(e.Detail, maxText)
+	e.Topic = shorten(e.Topic, channel.MaxTopicLen)
+	e.Reason = shorten(e.Reason, maxText)
+	e.Detail = shorten(e.Detail, maxText)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	place := l.users[user]
@@ -104,22 +106,29 @@ func historyAt(place *list.Element) *history {
 }
 
 func (h *history) add(e session.Ending, now time.Time) {
-	entry, oldest, same := Entry{Ending: e, Time: now, Count: 1}, -1, 0
+	oldest, ofKind := -1, 0
 	for i, old := range slices.Backward(h.entries) {
 		if old.Kind != e.Kind {
 			continue
 		}
-		if old.Topic == e.Topic && old.Reason == e.Reason && old.Detail == e.Detail {
-			old.Connection, old.Time, old.Count = e.Connection, now, max(old.Count, old.Count+1)
+		repeats := old.Topic == e.Topic && old.Reason == e.Reason && old.Detail == e.Detail
+		if repeats {
+			old.Connection = e.Connection
+			old.Time = now
+			old.Count = max(old.Count, old.Count+1)
 			h.entries = append(slices.Delete(h.entries, i, i+1), old)
 			return
 		}
-		oldest, same = i, same+1
+		oldest = i
+		ofKind++
 	}
-	if same == perKind {
+	if ofKind == perKind {
 		h.entries = slices.Delete(h.entries, oldest, oldest+1)
 	}
-	entry.Topic, entry.Reason, entry.Detail = strings.Clone(e.Topic), strings.Clone(e.Reason), strings.Clone(e.Detail)
+	entry := Entry{Ending: e, Time: now, Count: 1}
+	entry.Topic = strings.Clone(e.Topic)
+	entry.Reason = strings.Clone(e.Reason)
+	entry.Detail = strings.Clone(e.Detail)
 	h.entries = append(h.entries, entry)
 	h.bytes = userOverhead + len(h.user) + cap(h.entries)*int(unsafe.Sizeof(entry))
 	for _, kept := range h.entries {

@@ -155,7 +155,9 @@ func (g *Gate) follow(out Outbox, d Delivery) Need {
 }
 
 func (g *Gate) lose(invalid bool) Need {
-	g.lost, g.invalid, g.replay = true, invalid, nil
+	g.lost = true
+	g.invalid = invalid
+	g.replay = nil
 	return CatchUp
 }
 
@@ -165,8 +167,9 @@ func (g *Gate) advance(out Outbox, d Delivery) Need {
 	if d.Frame.Len() > 0 {
 		out.Send(d.Frame)
 	}
+	refHasPosition := g.form.InRef() && d.Frame.Len() > 0 && d.Frame.Op() != wsframe.Binary
 	switch {
-	case g.form == NoCursor, g.form.InRef() && d.Frame.Len() > 0 && d.Frame.Op() != wsframe.Binary:
+	case g.form == NoCursor, refHasPosition:
 	case g.form != CursorInRef:
 		out.SendCursor(g.last)
 	case !g.announcing:

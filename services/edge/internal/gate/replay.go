@@ -104,7 +104,9 @@ func (g *Gate) CatchUp(out Outbox, missed Missed) Progress {
 	if g.lost {
 		p.State, p.Invalid = Lost, g.invalid
 	}
-	p.Last, p.Announcing, p.InRef = g.last, g.announcing, g.form.InRef()
+	p.Last = g.last
+	p.Announcing = g.announcing
+	p.InRef = g.form.InRef()
 	return p
 }
 

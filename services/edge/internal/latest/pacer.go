@@ -71,7 +71,8 @@ func (p *Pacer) Add(now int64, v Value, l backlog.Limits) {
 		p.since, p.released = now, now
 	}
 	limit := backlog.Burst * l.Bytes
-	if p.waiting.Cost() > l.Bytes && l.Scarce != nil && l.Scarce() {
+	memoryIsShort := p.waiting.Cost() > l.Bytes && l.Scarce != nil && l.Scarce()
+	if memoryIsShort {
 		limit = l.Bytes
 	}
 	p.waiting.Add(v, limit)
@@ -90,13 +91,19 @@ func (p *Pacer) Release(now int64, l backlog.Limits) {
 	if now-p.since >= patience {
 		p.waiting.Replace()
 	}
-	forced := 0
+	forcedBytes := 0
 	if now-p.released >= overdue && p.out.HasRoom(l) {
-		forced = minWindow
+		forcedBytes = minWindow
 	}
-	for p.waiting.Len() > 0 && (forced > 0 || p.mayPass(now, l)) {
+	for p.waiting.Len() > 0 {
+		passes := forcedBytes > 0 || p.mayPass(now, l)
+		if !passes {
+			break
+		}
+
 		v := p.waiting.Pop()
-		forced, p.released = forced-v.Frame.Len(), now
+		forcedBytes -= v.Frame.Len()
+		p.released = now
 		p.pass(now, v)
 	}
 	p.ping(now) // the window may have become smaller than what followed the last ping
@@ -138,7 +145,8 @@ func (p *Pacer) ping(now int64) {
 	if !p.window.measures(now) {
 		return
 	}
-	if f, due := p.window.nextPing(now); due {
+	f, due := p.window.nextPing(now)
+	if due {
 		p.push(f)
 	}
 }

@@ -120,7 +120,9 @@ func (q *Queue) rebuild(values []Value, replaces bool) {
 func (q *Queue) Pop() Value {
 	v := q.values[0]
 	q.values[0] = Value{}
-	q.values, q.popped, q.cost = q.values[1:], q.popped+1, q.cost-v.cost()
+	q.values = q.values[1:]
+	q.popped++
+	q.cost -= v.cost()
 	delete(q.index, v.Key)
 	if len(q.values) == 0 {
 		q.rebuild(nil, q.Replaces()) // frees the memory
@@ -130,7 +132,8 @@ func (q *Queue) Pop() Value {
 
 // Forget removes the values of a channel.
 func (q *Queue) Forget(o Owner) {
-	if kept := slices.DeleteFunc(q.values, func(v Value) bool { return v.Owner == o }); len(kept) < len(q.values) {
+	kept := slices.DeleteFunc(q.values, func(v Value) bool { return v.Owner == o })
+	if len(kept) < len(q.values) {
 		q.rebuild(kept, q.Replaces())
 	}
 }

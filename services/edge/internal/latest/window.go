@@ -87,11 +87,14 @@ func (w *window) open(now int64) bool {
 // nextPing returns a ping if one is due. A window that is not open always waits for a pong afterwards.
 func (w *window) nextPing(now int64) (wsframe.Frame, bool) {
 	fresh := w.sent - w.pinged
-	if due := w.pinged == 0 || fresh >= w.size/4 || fresh >= pingBytes && now-w.pingedAt >= pingInterval; !due || fresh == 0 {
+	dueByTime := fresh >= pingBytes && now-w.pingedAt >= pingInterval
+	due := w.pinged == 0 || fresh >= w.size/4 || dueByTime
+	if !due || fresh == 0 {
 		return wsframe.Frame{}, false
 	}
 	w.pings = append(w.pings[:min(len(w.pings), maxPings-1)], ping{at: now, sent: w.sent, unread: w.sent - w.read})
-	w.pinged, w.pingedAt = w.sent, now
+	w.pinged = w.sent
+	w.pingedAt = now
 	return wsframe.New(wsframe.Ping, pingPayload(w.sent)), true
 }
 
@@ -102,7 +105,9 @@ func (w *window) pong(now int64, payload []byte) bool {
 		return false
 	}
 	p := w.pings[i]
-	w.pings, w.read, w.answers = slices.Delete(w.pings, 0, i+1), p.sent, true
+	w.pings = slices.Delete(w.pings, 0, i+1)
+	w.read = p.sent
+	w.answers = true
 	trip := max(now-p.at, 1)
 	w.distance = min(w.distance, trip)
 	allowed := w.distance + maxDelay
