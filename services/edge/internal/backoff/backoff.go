@@ -102,6 +102,7 @@ func Close(r Refusal) wsframe.Frame {
 	if r.RetryAfter == 0 {
 		code, status = CodeRejected, strconv.AppendInt(nil, int64(r.Status), 10)
 	}
+
 	for runes := room; ; runes-- { // The reason is cut, so that the object stays complete.
 		object := phx.WithMember(Reason(fmt.Sprintf("%.*s", runes, r.Body), r.RetryAfter), "status", status)
 		if len(object) <= room {

@@ -26,6 +26,7 @@ func (c *Claim) Grow(bytes int) bool {
 	if c.Of == nil {
 		return true
 	}
+
 	c.bytes += bytes
 	used := c.Of.used.Add(int64(bytes))
 	return used <= int64(max(c.Of.Bytes, c.bytes)) || c.bytes <= smallClaim

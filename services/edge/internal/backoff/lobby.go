@@ -27,6 +27,7 @@ func (l *Lobby) Enter(bytes int) bool {
 	if used <= int64(l.Bytes) {
 		return true
 	}
+
 	l.Leave(bytes)
 	return false
 }
@@ -43,6 +44,7 @@ func (l *Lobby) Hold(ctx context.Context, r Refusal, began time.Time) Refusal {
 	if crowded || !l.Spare() {
 		return r
 	}
+
 	from := time.Now()
 	// phoenix.js connects again after 10 ms, so even a short time is held for a second.
 	wait.Sleep(ctx, Hold(max(r.RetryAfter, Least), Patience-from.Sub(began)))

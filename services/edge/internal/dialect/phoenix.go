@@ -61,6 +61,7 @@ func readCursor(request []byte) (r protocol.Resume) {
 		values := phx.Members(request, "since", "connections")
 		r.Form = gate.CursorInRef
 		r.Since = parseCursor(values[0], phx.Null)
+
 		list := values[1]
 		if len(list) == 0 || len(list) > maxEarlier {
 			return r
@@ -101,6 +102,7 @@ func (Phoenix) Push(ns *namespace.Namespace, _ protocol.Options, event string, m
 	if r, ok := pushToEdge(event, m); ok {
 		return r
 	}
+
 	r := protocol.PushRequest{Event: event, ExcludeSender: ns.Push == namespace.PushRelayOthers}
 	if channel.ServerOwns(event, false) {
 		r.Err = errServerEvent

@@ -54,6 +54,7 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 		Private: requested(private), Self: string(self) == "true", Ack: string(ack) == "true",
 		Watches: string(enabled) != "false", Key: rights.ID(key), Reconnects: true,
 	}}
+
 	switch {
 	case strings.HasSuffix(name, channel.PrivateSuffix):
 		return r, rights.Error("the name of a channel must not end with " + channel.PrivateSuffix)
@@ -66,6 +67,7 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 	case r.Options.Private:
 		r.Topic += channel.PrivateSuffix
 	}
+
 	if r.Options.Key == "" {
 		r.Options.Key = uuid.NewString()
 	}
@@ -76,6 +78,7 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 	if ns.History.Enabled() && !params.Binary {
 		r.Resume = readReplay(replay, ns.Replay)
 	}
+
 	if err := channel.ValidateTopic(r.Topic); err != nil {
 		return r, rights.Error(err.Error())
 	}
@@ -96,6 +99,7 @@ func readReplay(option []byte, latest int) protocol.Resume {
 	if err != nil {
 		return r
 	}
+
 	r.From = since * 1000
 	r.Latest = defaultReplay
 	if limit, err := strconv.Atoi(string(values[1])); err == nil {
@@ -132,10 +136,12 @@ func (d Supabase) Push(ns *namespace.Namespace, o protocol.Options, event string
 	if r, ok := pushToEdge(event, m); ok {
 		return r
 	}
+
 	r := protocol.PushRequest{Event: event, ExcludeSender: !o.Self, Quiet: event == eventBroadcast && !o.Ack}
 	if m.UserEvent != "" { // a binary broadcast has no envelope
 		r.Event, _ = m.UserEvent.Text()
 	}
+
 	switch {
 	case event == eventPresence:
 		readPresence(&r, m)

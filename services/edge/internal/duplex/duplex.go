@@ -62,6 +62,9 @@ const (
 )
 
 // Conn is the shared state of one connection. Call [Conn.Init] first.
+//
+// Its two sides end separately: [Phase] says what the client still receives, and [Intake] what the handler still
+// receives. Only the first close of an open connection sets the cause.
 type Conn struct {
 	driver Driver // static after Init
 
@@ -93,6 +96,7 @@ func (c *Conn) Send(s *Settings, f wsframe.Frame, rest ...wsframe.Frame) (slow b
 		c.Mu.Unlock()
 		return false, 0
 	}
+
 	queued := c.Out.Len()
 	fits, slow := c.Out.Push(f, c.limits(s))
 	if !fits {
@@ -104,9 +108,11 @@ func (c *Conn) Send(s *Settings, f wsframe.Frame, rest ...wsframe.Frame) (slow b
 	for _, next := range rest {
 		c.Out.PushLast(next)
 	}
+
 	wake := !c.scheduled
 	c.scheduled = true
 	c.Mu.Unlock()
+
 	if wake {
 		c.driver.Flush()
 	}
@@ -142,9 +148,11 @@ func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {
 		}
 		return false
 	}
+
 	c.phase, c.cause = Closing, why
 	c.advance(intakeAfter(why))
 	c.endValues(why == phx.EndedRestart)
+
 	c.driver.Closing(why, reason)
 	c.Schedule()
 	c.driver.Nudge()

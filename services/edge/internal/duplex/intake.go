@@ -99,6 +99,7 @@ func (c *Conn) Resume() {
 	}
 	wake := c.Parked
 	c.Mu.Unlock()
+
 	if wake {
 		c.driver.Nudge()
 	}
@@ -120,6 +121,7 @@ func (c *Conn) Deliver(s *Settings, op wsframe.Opcode, data []byte) (taken, park
 	if taken {
 		c.call(s, op, data)
 	}
+
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	return taken, c.Park()
@@ -140,6 +142,7 @@ func (c *Conn) take(s *Settings, size int) bool {
 		c.excess = uint16(min(int(c.excess)+1+size/messageUnit, maxExcess)) //nolint:gosec // at most maxExcess
 	}
 	c.Mu.Unlock()
+
 	if full && !refused {
 		s.Log.Warn("messages dropped, because the client sent much more than the edge could handle", "connection", c.driver.ID())
 	}
@@ -162,6 +165,7 @@ func (c *Conn) Finish(s *Settings) (first bool) {
 	c.Parked = false
 	why := c.cause
 	c.Mu.Unlock()
+
 	if first {
 		defer c.guard(s)
 		if h, ok := c.handler.(transport.EndHandler); ok {

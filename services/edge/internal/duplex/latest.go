@@ -49,6 +49,7 @@ func (c *Conn) SendLatest(s *Settings, value latest.Value) (slow bool) {
 	if c.phase != Open {
 		return false
 	}
+
 	now := s.Backlog.Now()
 	if c.values == nil {
 		c.values = &values{Pacer: latest.NewPacer(&c.Out)}
@@ -56,10 +57,12 @@ func (c *Conn) SendLatest(s *Settings, value latest.Value) (slow bool) {
 			c.values.Measure(now, c.greeting == answered)
 		}
 	}
+
 	v := c.values
 	v.settings = s
 	v.Add(now, value, s.Backlog)
 	c.followValues()
+
 	slow = v.Behind() && !v.reported
 	v.reported = v.Behind()
 	return slow
@@ -79,6 +82,7 @@ func (c *Conn) ForgetLatest(o latest.Owner) {
 func (c *Conn) Pong(payload []byte) (expected bool) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
+
 	v := c.values
 	switch {
 	case c.greeting == greeted && latest.AnswersGreeting(payload):
@@ -119,6 +123,7 @@ func (c *Conn) followValues() {
 	if c.Out.Len() > 0 {
 		c.Schedule()
 	}
+
 	v := c.values
 	if v.Waiting() == 0 {
 		v.reported = false
@@ -143,6 +148,7 @@ func (c *Conn) endValues(moves bool) {
 	if v == nil {
 		return
 	}
+
 	c.values = nil
 	if moves {
 		v.Finish(v.settings.Backlog)

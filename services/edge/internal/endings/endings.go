@@ -39,6 +39,8 @@ type Entry struct {
 }
 
 // List implements [session.Endings]. Its methods may be called concurrently.
+//
+// users and order have the same histories, and bytes is the sum of their sizes.
 type List struct {
 	limit int // static after construction
 
@@ -63,9 +65,11 @@ func (l *List) Add(user string, e session.Ending) {
 	if user == "" || len(user) > maxUser {
 		return
 	}
+
 	e.Topic = shorten(e.Topic, channel.MaxTopicLen)
 	e.Reason = shorten(e.Reason, maxText)
 	e.Detail = shorten(e.Detail, maxText)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	place := l.users[user]
@@ -75,10 +79,12 @@ func (l *List) Add(user string, e session.Ending) {
 		l.users[user] = place
 	}
 	l.order.MoveToFront(place)
+
 	h := historyAt(place)
 	l.bytes -= h.bytes
 	h.add(e, time.Now())
 	l.bytes += h.bytes
+
 	for l.bytes > l.limit {
 		oldest := historyAt(l.order.Back())
 		l.order.Remove(l.order.Back())
@@ -95,6 +101,7 @@ func (l *List) Of(user string) []Entry {
 	if place == nil {
 		return nil
 	}
+
 	entries := slices.Clone(historyAt(place).entries)
 	slices.Reverse(entries)
 	return entries
@@ -115,21 +122,25 @@ func (h *history) add(e session.Ending, now time.Time) {
 		if repeats {
 			old.Connection = e.Connection
 			old.Time = now
-			old.Count = max(old.Count, old.Count+1)
+			old.Count = max(old.Count, old.Count+1) // stays at the maximum instead of overflowing
 			h.entries = append(slices.Delete(h.entries, i, i+1), old)
 			return
 		}
 		oldest = i
 		ofKind++
 	}
+
 	if ofKind == perKind {
 		h.entries = slices.Delete(h.entries, oldest, oldest+1)
 	}
+
+	// A shortened text would keep the memory of the whole one.
 	entry := Entry{Ending: e, Time: now, Count: 1}
 	entry.Topic = strings.Clone(e.Topic)
 	entry.Reason = strings.Clone(e.Reason)
 	entry.Detail = strings.Clone(e.Detail)
 	h.entries = append(h.entries, entry)
+
 	h.bytes = userOverhead + len(h.user) + cap(h.entries)*int(unsafe.Sizeof(entry))
 	for _, kept := range h.entries {
 		h.bytes += len(kept.Topic) + len(kept.Reason) + len(kept.Detail)

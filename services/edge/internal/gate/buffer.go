@@ -29,6 +29,7 @@ func (b *buffer) add(d Delivery) {
 	} else {
 		b.bytes += n
 	}
+
 	b.full = b.full || b.bytes > maxBufferedBytes || len(b.deliveries) == maxBufferedFrames
 	if b.full {
 		b.deliveries = nil

@@ -62,6 +62,13 @@ const (
 )
 
 // Gate is the state of the deliveries to one channel. The zero value buffers them.
+//
+// It is in one of four states:
+//
+//   - It buffers until [Gate.Open].
+//   - It is live while it sends broadcasts as they arrive.
+//   - It replays after a gap in the positions, until the client has reached the highest known one.
+//   - It is lost if the history cannot close a gap. That state is final.
 type Gate struct {
 	last       channel.Position // everything up to it was sent, or is not for this client; zero if positions do not matter
 	buffer     *buffer          // of the join
@@ -84,11 +91,13 @@ func (g *Gate) Open(out Outbox, form Form, start channel.Position, missed Missed
 	g.form = form
 	g.last = start
 	g.buffer = nil
+
 	sent := false
 	if start.Epoch != 0 {
 		g.replay = newReplay(start)
 		sent = g.CatchUp(out, missed).Sent
 	}
+
 	if buffered != nil {
 		for _, d := range buffered.deliveries {
 			g.Receive(out, d)
@@ -97,6 +106,7 @@ func (g *Gate) Open(out Outbox, form Form, start channel.Position, missed Missed
 			out.SendLatest(buffered.values.Pop())
 		}
 	}
+
 	p := g.CatchUp(out, Missed{})
 	p.Sent = p.Sent || sent
 	return p
@@ -141,7 +151,7 @@ func (g *Gate) follow(out Outbox, d Delivery) Need {
 		return g.lose(false)
 	case otherEpoch:
 		return g.advance(out, d)
-	case d.At.Offset <= g.last.Offset:
+	case d.At.Offset <= g.last.Offset: // the client has passed this position
 	case g.replay != nil:
 		g.replay.addLive(d)
 	case d.At.Offset == g.last.Offset+1 && !d.Reached:
@@ -167,6 +177,7 @@ func (g *Gate) advance(out Outbox, d Delivery) Need {
 	if d.Frame.Len() > 0 {
 		out.Send(d.Frame)
 	}
+
 	refHasPosition := g.form.InRef() && d.Frame.Len() > 0 && d.Frame.Op() != wsframe.Binary
 	switch {
 	case g.form == NoCursor, refHasPosition:

@@ -90,6 +90,7 @@ func (g *Gate) CatchUp(out Outbox, missed Missed) Progress {
 			g.advance(out, r.pop())
 			p.Sent = true
 		}
+
 		p.Head = r.head
 		switch {
 		case g.last.Offset == r.head:
@@ -101,6 +102,7 @@ func (g *Gate) CatchUp(out Outbox, missed Missed) Progress {
 			p.State = Missing
 		}
 	}
+
 	if g.lost {
 		p.State, p.Invalid = Lost, g.invalid
 	}

@@ -22,6 +22,9 @@ const (
 )
 
 // Pacer moves the values of one client to its send queue.
+//
+// A value passes at once only if none waits. Waiting values are all kept at first, and replace each other after
+// [patience], or above their limit of bytes.
 type Pacer struct {
 	out     *backlog.Queue
 	waiting Queue
@@ -65,11 +68,13 @@ func (p *Pacer) Add(now int64, v Value, l backlog.Limits) {
 			p.pass(now, v)
 			return
 		}
+
 		if now-p.released > patience {
 			p.waiting = Queue{} // the client has kept up, so the queue stops replacing
 		}
 		p.since, p.released = now, now
 	}
+
 	limit := backlog.Burst * l.Bytes
 	memoryIsShort := p.waiting.Cost() > l.Bytes && l.Scarce != nil && l.Scarce()
 	if memoryIsShort {
@@ -85,12 +90,14 @@ func (p *Pacer) Release(now int64, l backlog.Limits) {
 	if p.waiting.Len() == 0 {
 		return
 	}
+
 	if p.window.undecided(now) { // a client that answers no pings may still be fast
 		p.since = now
 	}
 	if now-p.since >= patience {
 		p.waiting.Replace()
 	}
+
 	forcedBytes := 0
 	if now-p.released >= overdue && p.out.HasRoom(l) {
 		forcedBytes = minWindow

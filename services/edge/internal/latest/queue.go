@@ -93,6 +93,7 @@ func (q *Queue) put(v Value) {
 		*old = v
 		return
 	}
+
 	if q.index != nil {
 		q.index[v.Key] = q.popped + len(q.values)
 	}
@@ -124,6 +125,7 @@ func (q *Queue) Pop() Value {
 	q.popped++
 	q.cost -= v.cost()
 	delete(q.index, v.Key)
+
 	if len(q.values) == 0 {
 		q.rebuild(nil, q.Replaces()) // frees the memory
 	}

@@ -92,6 +92,7 @@ func (w *window) nextPing(now int64) (wsframe.Frame, bool) {
 	if !due || fresh == 0 {
 		return wsframe.Frame{}, false
 	}
+
 	w.pings = append(w.pings[:min(len(w.pings), maxPings-1)], ping{at: now, sent: w.sent, unread: w.sent - w.read})
 	w.pinged = w.sent
 	w.pingedAt = now
@@ -104,13 +105,16 @@ func (w *window) pong(now int64, payload []byte) bool {
 	if i < 0 {
 		return false
 	}
+
 	p := w.pings[i]
 	w.pings = slices.Delete(w.pings, 0, i+1)
 	w.read = p.sent
 	w.answers = true
+
 	trip := max(now-p.at, 1)
 	w.distance = min(w.distance, trip)
 	allowed := w.distance + maxDelay
+
 	// At its rate, the client reads so many bytes in the allowed time. A window grows only if it is used,
 	// because a short round trip of few bytes says little about many.
 	fits := int(min(float64(p.unread)*float64(allowed)/float64(trip), float64(growth*p.unread)))
