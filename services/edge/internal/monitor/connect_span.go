@@ -55,8 +55,9 @@ func ConnectResponded(ctx context.Context, user string, refused bool, reason str
 func (s *ConnectSpan) Finish(client session.Client, refusal handshake.Refusal) {
 	tracing.Text(s, tracing.User, client.SocketUser())
 	reason := cmp.Or(client.Rejected, refusal.Body, http.StatusText(refusal.Status))
+	accepted := refusal.Status == 0 && client.Rejected == ""
 	switch {
-	case s.failed || refusal.Status == 0 && client.Rejected == "":
+	case s.failed || accepted:
 	case refusal.RetryAfter > 0 || refusal.Status >= http.StatusInternalServerError:
 		tracing.Fail(s, "connect_failed", reason)
 	default:

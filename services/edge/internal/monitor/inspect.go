@@ -118,12 +118,12 @@ func (c inspected) describe(cs *Connections, topics bool) *adminv1.ConnectionInf
 	if c.session == nil {
 		return info
 	}
-	l := c.session.Info()
-	info.User, info.Channels = l.User, uint32(len(l.Topics)) //nolint:gosec // few
-	info.PendingPushes = uint32(max(l.Unanswered, 0))        //nolint:gosec // few
+	state := c.session.Info()
+	info.User, info.Channels = state.User, uint32(len(state.Topics)) //nolint:gosec // few
+	info.PendingPushes = uint32(max(state.Unanswered, 0))            //nolint:gosec // few
 	if topics {
-		slices.Sort(l.Topics)
-		info.Topics = l.Topics
+		slices.Sort(state.Topics)
+		info.Topics = state.Topics
 	}
 	return info
 }

@@ -51,10 +51,15 @@ func (m *Conflict) Unready() error {
 // Findings describes a conflict.
 func (m *Conflict) Findings() []*adminv1.Finding {
 	c := m.Current()
-	if c.Rule == "" || !c.Held && !m.openByOmission.Load() {
+	if c.Rule == "" {
 		return nil
 	}
-	check, meaning := checks.EdgeOpen, "Anybody who can connect to this edge can join, read and push to every topic."
+	inGrace := !c.Held && !m.openByOmission.Load()
+	if inGrace {
+		return nil
+	}
+	check := checks.EdgeOpen
+	meaning := "Anybody who can connect to this edge can join, read and push to every topic."
 	if c.Held {
 		check = checks.EdgeWithoutRules
 		meaning = "It stays unready and rejects all clients, because anybody could join every topic there."
@@ -68,17 +73,23 @@ func (m *Conflict) Findings() []*adminv1.Finding {
 // Run logs a conflict while it lasts.
 func (m *Conflict) Run(ctx context.Context) error {
 	var lines loglimit.Allowance
-	for agreed := time.Now(); wait.Sleep(ctx, conflictCheck); {
+	agreed := time.Now()
+	for wait.Sleep(ctx, conflictCheck) {
 		c, now := m.Current(), time.Now()
 		if c.Rule == "" {
-			agreed, lines = now, loglimit.Allowance{}
+			agreed = now
+			lines = loglimit.Allowance{}
 		}
 		open := !c.Held && now.Sub(agreed) >= conflictGrace
 		m.openByOmission.Store(open)
 		if c.Held {
 			m.Held()
 		}
-		if (open || c.Held) && lines.Take(now, conflictReminder, 1) {
+		if !open && !c.Held {
+			continue
+		}
+		due := lines.Take(now, conflictReminder, 1)
+		if due {
 			m.logConflict(ctx, c)
 		}
 	}

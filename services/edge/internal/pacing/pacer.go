@@ -69,7 +69,11 @@ func (p *Pacer) Admit(now time.Time, c Cost) (handler string, ok bool) {
 		return "", false
 	}
 	for _, b := range p.budgets {
-		if b.calls(c) > 0 && !b.allows(now) {
+		if b.calls(c) == 0 {
+			continue
+		}
+		allowed := b.allows(now)
+		if !allowed {
 			return b.handler, false
 		}
 	}
@@ -141,7 +145,9 @@ func (l *load) add(h *fleetv1.HandlerState) {
 	l.routers++
 	l.capacity += h.GetRate()
 	busy := h.GetInFlight()+h.GetWaitingConnects()+h.GetWaitingJoins() > 0 || h.GetCapacity() < 1
-	if rate := h.GetRate(); busy && rate > 0 && (l.slowest == 0 || rate < l.slowest) {
+	rate := h.GetRate()
+	slower := l.slowest == 0 || rate < l.slowest
+	if busy && rate > 0 && slower {
 		l.slowest = rate
 	}
 	l.queuedConnects += float64(h.GetWaitingConnects())
@@ -176,7 +182,8 @@ func (b *budget) allows(now time.Time) bool {
 	elapsed := min(now.Sub(b.updated), time.Second).Seconds()
 	share := b.share()
 	rate := min(b.ramp, share)
-	b.credit, b.updated = min(b.credit+rate*elapsed, rate*maxSaved.Seconds()), now
+	b.credit = min(b.credit+rate*elapsed, rate*maxSaved.Seconds())
+	b.updated = now
 	if b.refused && b.ramp < share {
 		b.ramp *= math.Exp2(elapsed)
 	}

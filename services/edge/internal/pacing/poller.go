@@ -72,7 +72,8 @@ func (p *Poller) pollWhileActive(ctx context.Context) {
 	defer tick.Stop()
 	for ctx.Err() == nil && p.pacer.Active(time.Now()) {
 		p.follow(routers)
-		p.pacer.Observe(p.poll(ctx, routers))
+		loads := p.poll(ctx, routers)
+		p.pacer.Observe(loads)
 		wait.For(ctx, tick.C)
 	}
 }

@@ -25,7 +25,8 @@ func NewLogin(user string, claims []byte) (*Login, error) {
 		return nil, err
 	}
 	if user != "" {
-		g.User, g.Claims = user, withUser(claims, user)
+		g.User = user
+		g.Claims = withUser(claims, user)
 	}
 	l := &Login{grant: *g, ends: g.Expires}
 	l.grant.Expires = time.Time{}

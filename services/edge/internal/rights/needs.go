@@ -43,8 +43,13 @@ func (u Use) Effect() string {
 
 // Needs yields the claims that the rules read. It allocates nothing.
 func (r Rules) Needs(yield func(Need) bool) {
-	ns, more := r.Namespace, true
-	need := func(claim string, use Use) { more = more && yield(Need{claim, use}) }
+	ns := r.Namespace
+	more := true
+	need := func(claim string, use Use) {
+		if more {
+			more = yield(Need{claim, use})
+		}
+	}
 	for _, rest, bound := strings.Cut(ns.Topics, "{"); bound; _, rest, bound = strings.Cut(rest, "{") {
 		claim, _, _ := strings.Cut(rest, "}")
 		need(claim, InTopics)
@@ -74,7 +79,10 @@ func (n Need) Check(t *Token, user string) (has, lacks bool) {
 		has = t.names(isTopics)
 		return has, !has && t.names(suggestsTopics)
 	case n.Claim == grant.UserClaim:
-		return user != "", user == "" && (n.Use != ForDisconnects || t.names(suggestsUser))
+		if user != "" {
+			return true, false
+		}
+		return false, n.Use != ForDisconnects || t.names(suggestsUser)
 	case n.Use == AsPresenceKey:
 		has = ID(t.Claim(n.Claim)) != ""
 	default:

@@ -36,18 +36,28 @@ func ValidatePresence(p *Presence) error {
 		return errNobody
 	case !fits(p.Meta):
 		return Error(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxPresenceMeta))
-	case len(p.Meta) > 0 && (!phx.WellFormed(p.Meta) || !IsObject(p.Meta)):
+	case len(p.Meta) > 0 && !isWellFormedObject(p.Meta):
 		return errors.New("presence metadata is not a JSON object")
 	}
 	return CheckPresenceKey(p.Key)
 }
 
+func isWellFormedObject(text []byte) bool { return phx.WellFormed(text) && IsObject(text) }
+
 var errNobody = errors.New("presence has no key")
 
 // fits reports whether metadata is within the limit.
 func fits(meta []byte) bool {
+	if len(meta) <= MaxPresenceMeta {
+		return true
+	}
+	if len(meta) > maxText {
+		return false
+	}
+
 	var compact bytes.Buffer
-	return len(meta) <= MaxPresenceMeta || len(meta) <= maxText && json.Compact(&compact, meta) == nil && compact.Len() <= MaxPresenceMeta
+	err := json.Compact(&compact, meta)
+	return err == nil && compact.Len() <= MaxPresenceMeta
 }
 
 // AsObject returns valid JSON text as an object, to which the edge can add members. No text, null,
@@ -55,7 +65,8 @@ func fits(meta []byte) bool {
 func AsObject(text []byte) (object []byte, ok bool) {
 	rest := bytes.TrimSpace(text)
 	inner, list := bytes.CutPrefix(rest, []byte("["))
-	if len(rest) == 0 || string(rest) == "null" || list && string(bytes.TrimSpace(inner)) == "]" {
+	emptyList := list && string(bytes.TrimSpace(inner)) == "]"
+	if len(rest) == 0 || string(rest) == "null" || emptyList {
 		return []byte("{}"), true
 	}
 	return text, IsObject(text)
@@ -90,13 +101,15 @@ func ShowsClaims(p *namespace.Presence) bool {
 // RenewPresence returns the entry after the token old was replaced by t, or nil if it stays the same. A field that
 // no longer has the value of the old claim belongs to a handler or to presence.update, and is kept.
 func RenewPresence(entry Presence, sources []string, old, t *Token) (*Presence, error) {
-	before, after := WithClaims([]byte("{}"), sources, old), WithClaims([]byte("{}"), sources, t)
+	before := WithClaims([]byte("{}"), sources, old)
+	after := WithClaims([]byte("{}"), sources, t)
 	member := func(object, name []byte) []byte { return phx.Members(object, string(name))[0] }
 	meta := entry.Meta
 	for _, fields := range [][]byte{before, after} {
 		for name := range phx.Each(fields) {
 			was, is, shown := member(before, name), member(after, name), member(meta, name)
-			if !bytes.Equal(is, shown) && (was == nil || bytes.Equal(was, shown)) {
+			followsClaim := was == nil || bytes.Equal(was, shown)
+			if !bytes.Equal(is, shown) && followsClaim {
 				meta = phx.WithMember(meta, string(name), is)
 			}
 		}
@@ -189,7 +202,8 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 	for i, source := range sources {
 		paths[i] = strings.TrimPrefix(strings.TrimSuffix(source, allMembers), namespace.KeyParams)
 	}
-	b, seen := []byte{'{'}, map[string]bool{}
+	b := []byte{'{'}
+	seen := map[string]bool{}
 	for i, value := range find(params, paths...) {
 		switch source := sources[i]; {
 		case strings.HasPrefix(source, namespace.KeyClaims):
@@ -203,7 +217,8 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 			}
 			if value != nil && !seen[string(name)] {
 				seen[string(name)] = true
-				b = append(append(append(phx.AppendText(b, string(name)), ':'), value...), ',')
+				b = append(phx.AppendText(b, string(name)), ':')
+				b = append(append(b, value...), ',')
 			}
 		}
 	}

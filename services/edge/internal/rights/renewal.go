@@ -16,7 +16,10 @@ type Volatile struct{ paths []string }
 func NewVolatile(paths []string) *Volatile { return &Volatile{slices.Clone(paths)} }
 
 func (v *Volatile) has(path string) bool {
-	return path == "exp" || path == "iat" || path == "nbf" || path == "jti" || v != nil && slices.Contains(v.paths, path)
+	if path == "exp" || path == "iat" || path == "nbf" || path == "jti" {
+		return true
+	}
+	return v != nil && slices.Contains(v.paths, path)
 }
 
 func (v *Volatile) hasInside(path string) bool {
@@ -58,7 +61,10 @@ func (v *Volatile) changed(prefix string, a, b []byte) (names []string) {
 	for name, values := range members {
 		path := prefix + name
 		same := func(a, b []byte) bool {
-			return bytes.Equal(a, b) || v.hasInside(path) && IsObject(a) && IsObject(b) && v.changed(path+".", a, b) == nil
+			if bytes.Equal(a, b) {
+				return true
+			}
+			return v.hasInside(path) && IsObject(a) && IsObject(b) && v.changed(path+".", a, b) == nil
 		}
 		if !v.has(path) && !slices.EqualFunc(values[0], values[1], same) {
 			names = append(names, name)

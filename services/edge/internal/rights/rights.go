@@ -55,8 +55,10 @@ func (r Rules) UsesClaims() bool {
 // MayJoin returns the reason if a client must not join. t is the token in the join, or else
 // that of the socket. invalid is the reason why the token in the join was not verified.
 func (r Rules) MayJoin(t *Token, invalid error, now time.Time) error {
-	switch listed := r.Namespace.Presence.UsesClaims(); {
-	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && (listed || r.Namespace.Sender != "" || r.Namespace.Push == namespace.PushHandler):
+	listed := r.Namespace.Presence.UsesClaims()
+	showsUser := listed || r.Namespace.Sender != "" || r.Namespace.Push == namespace.PushHandler
+	switch {
+	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && showsUser:
 		return grant.ErrExpired // other clients or the handler would silently stop seeing the user
 	case r.Open():
 		return nil
@@ -119,16 +121,28 @@ func (r Rules) MayStay(old, t *Token) error {
 	if err := r.mayEnter(t); err != nil {
 		return err
 	}
-	p, handled := &r.Namespace.Presence, r.Namespace.Join == namespace.JoinHandler
+	p := &r.Namespace.Presence
+	handled := r.Namespace.Join == namespace.JoinHandler
 	key, keyIsClaim := strings.CutPrefix(p.Key, namespace.KeyClaims)
 	switch {
-	case old.User() != t.User() && (p.UsesClaims() || r.User == "" && (handled || p.Key == namespace.KeyHandler)),
+	case old.User() != t.User() && r.reliesOnTokenUser(),
 		keyIsClaim && ID(old.Claim(key)) != ID(t.Claim(key)):
 		return ErrUserChanged
 	case handled && !r.Volatile.Same(old, t), r.PushOnly(old) != r.PushOnly(t):
 		return ErrDecisionExpired
 	}
 	return nil
+}
+
+// reliesOnTokenUser reports whether a presence list or a handler knows the client as the user of its token.
+func (r Rules) reliesOnTokenUser() bool {
+	p := &r.Namespace.Presence
+	if p.UsesClaims() {
+		return true
+	}
+
+	handlerDecides := r.Namespace.Join == namespace.JoinHandler || p.Key == namespace.KeyHandler
+	return r.User == "" && handlerDecides
 }
 
 // MayPush returns the reason if the client must not send events to the topic.

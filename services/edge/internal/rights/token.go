@@ -121,7 +121,8 @@ func (t *Token) claim(path string) *claim {
 	read := t.cache()
 	i := slices.IndexFunc(read.claims, func(c claim) bool { return c.path == path })
 	if i < 0 {
-		i, read.claims = len(read.claims), append(read.claims, claim{path: path, value: t.grant.Claim(path)})
+		i = len(read.claims)
+		read.claims = append(read.claims, claim{path: path, value: t.grant.Claim(path)})
 	}
 	return &read.claims[i]
 }
@@ -134,7 +135,7 @@ func (t *Token) has(path, value string) bool {
 	c := t.claim(path)
 	if c.values == nil {
 		var items []json.RawMessage
-		if json.Unmarshal(c.value, &items) != nil {
+		if err := json.Unmarshal(c.value, &items); err != nil {
 			items = []json.RawMessage{c.value}
 		}
 		c.values = make([]string, len(items))
@@ -149,9 +150,14 @@ func (t *Token) has(path, value string) bool {
 
 // ID returns the text of a JSON string or number, and otherwise "".
 func ID(value []byte) string {
-	if len(value) > 0 && (value[0] == '-' || value[0] >= '0' && value[0] <= '9') {
+	if len(value) > 0 && beginsNumber(value[0]) {
 		return string(value)
 	}
 	text, _ := phx.Term(value).Text()
 	return text
+}
+
+func beginsNumber(c byte) bool {
+	digit := c >= '0' && c <= '9'
+	return digit || c == '-'
 }

@@ -69,7 +69,8 @@ func (all topics) appendID(b []byte) []byte {
 		if t.closed {
 			b = append(b, closedTag...)
 		} else {
-			b = strconv.AppendUint(append(strconv.AppendUint(b, t.at.Epoch, base), ':'), t.at.Offset, base)
+			b = append(strconv.AppendUint(b, t.at.Epoch, base), ':')
+			b = strconv.AppendUint(b, t.at.Offset, base)
 		}
 	}
 	if len(b) == start {
@@ -92,7 +93,8 @@ func (all topics) resume(id string, reconnect bool) {
 		for i := range all {
 			if t := &all[i]; err == nil && uint64(t.key) == key {
 				t.at, _ = channel.ParsePosition("s:" + cursor)
-				t.closed, t.optional = cursor == closedTag && reconnect, cursor == closedTag && !reconnect
+				t.closed = cursor == closedTag && reconnect
+				t.optional = cursor == closedTag && !reconnect
 			}
 		}
 	}

@@ -62,8 +62,14 @@ func (s *Stream) Reserve(budget *backoff.Budget, routed bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.opening
-	o.claim.Of, o.routed = budget, routed
-	if !s.ended && !o.claim.Grow(o.size()) {
+	o.claim.Of = budget
+	o.routed = routed
+	if s.ended {
+		return false
+	}
+
+	fits := o.claim.Grow(o.size())
+	if !fits {
 		s.overloaded(phx.Null, backoff.Soon())
 	}
 	return !s.ended
@@ -97,7 +103,9 @@ func (s *Stream) begin(expires time.Time, hasToken bool) {
 	defer s.mu.Unlock()
 	if !s.ended {
 		o := s.opening
-		o.expires, o.began, o.joinParams = expires, time.Now(), o.encodeParams(hasToken)
+		o.expires = expires
+		o.began = time.Now()
+		o.joinParams = o.encodeParams(hasToken)
 		s.timer = time.AfterFunc(joinTimeout, s.timeOut)
 	}
 }
@@ -134,9 +142,12 @@ func (s *Stream) replied(t *topic, payload []byte) {
 		s.rejected(t, reasonIn(reply[1]), backoff.WaitIn(reply[1]))
 		return
 	}
-	response, resumed := reply[1], phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered")
-	complete := t.at.Epoch != 0 && string(resumed[1]) == "true"
-	if t.at = cursorOf(resumed[0]); t.at.Epoch != 0 {
+	response := reply[1]
+	resumed := phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered")
+	cursor, recovered := resumed[0], resumed[1]
+	complete := t.at.Epoch != 0 && string(recovered) == "true"
+	t.at = cursorOf(cursor)
+	if t.at.Epoch != 0 {
 		response = phx.WithMember(response, "_skein", nil)
 	}
 	if s.opening.resumes && !complete { // first, because a later id hides the gap from the next request
@@ -177,7 +188,8 @@ func (s *Stream) settled() {
 func (s *Stream) postpone(t *topic, wait time.Duration) {
 	o := s.opening
 	o.postponed++
-	if o.postponed >= s.topics.open() || time.Since(o.began)+wait > repeatTime {
+	allPostponed := o.postponed >= s.topics.open()
+	if allPostponed || time.Since(o.began)+wait > repeatTime {
 		s.overloaded(t.name, wait)
 		return
 	}

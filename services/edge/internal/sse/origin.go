@@ -29,7 +29,8 @@ func (r *Request) hidesOrigin(hello *handshake.Request) bool {
 		return strings.HasPrefix(r.headers.Get("User-Agent"), "Mozilla/") && !acceptsStream(r.headers)
 	}
 	if !strings.EqualFold(page.Host, hello.URL.Host) {
-		hello.Origin, hello.HasOrigin = page.Scheme+"://"+page.Host, true
+		hello.Origin = page.Scheme + "://" + page.Host
+		hello.HasOrigin = true
 	}
 	return false
 }

@@ -61,20 +61,25 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	bad := func(status int, format string, args ...any) handshake.Refusal {
 		return handshake.Refusal{Status: status, Body: fmt.Sprintf(format, args...)}
 	}
-	switch names := hello.Params[topicParam]; {
+	switch {
 	case method == http.MethodOptions:
 		return handshake.Refusal{Status: http.StatusNoContent}
 	case method != http.MethodGet:
 		return bad(http.StatusMethodNotAllowed, "use GET")
-	case r.hidesOrigin(hello):
+	}
+
+	hidden := r.hidesOrigin(hello)
+	names := hello.Params[topicParam]
+	switch {
+	case hidden:
 		return bad(http.StatusForbidden, handshake.ReasonOrigin)
 	case len(names) == 0:
 		return bad(http.StatusBadRequest, "the parameter topic is required")
 	case len(names) > MaxTopics:
 		return bad(http.StatusBadRequest, "a stream can have at most %d topics, got %d", MaxTopics, len(names))
 	}
-	r.topics = make(topics, 0, len(hello.Params[topicParam]))
-	for _, name := range hello.Params[topicParam] {
+	r.topics = make(topics, 0, len(names))
+	for _, name := range names {
 		if err := channel.ValidateTopic(name); err != nil {
 			return bad(http.StatusBadRequest, "%v", err)
 		}
@@ -86,7 +91,8 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	if r.topics.open() == 0 {
 		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
 	}
-	r.params, r.identifies = hello.Params, hello.Params.Has(rights.IdentifyParam)
+	r.params = hello.Params
+	r.identifies = hello.Params.Has(rights.IdentifyParam)
 	return handshake.Refusal{}
 }
 
@@ -101,7 +107,8 @@ func (r *Request) resume(params url.Values) {
 	}
 	if id := cmp.Or(r.headers.Get("Last-Event-Id"), last(reconnectParam)); id != "" {
 		r.topics.resume(id, true)
-		r.resumes, r.id = true, r.topics.appendID(nil)
+		r.resumes = true
+		r.id = r.topics.appendID(nil)
 	} else if id := last(idParam); id != "" {
 		r.topics.resume(id, false)
 		r.resumes = true
@@ -114,8 +121,10 @@ func (r *Request) encodeParams(hasToken bool) (params []byte) {
 	for name, values := range r.params {
 		isToken := name == "token" || name == "access_token"
 		isOwn := name == topicParam || name == idParam || name == reconnectParam || name == "_skein"
-		if !isOwn && (!isToken || !hasToken) {
-			params = append(phx.AppendText(append(phx.AppendText(params, name), ':'), values[len(values)-1]), ',')
+		repeatsToken := isToken && hasToken
+		if !isOwn && !repeatsToken {
+			params = append(phx.AppendText(params, name), ':')
+			params = append(phx.AppendText(params, values[len(values)-1]), ',')
 		}
 	}
 	return params
@@ -151,15 +160,17 @@ func (r *Request) size() int {
 }
 
 // Refuse returns the complete HTTP response for a refusal.
-func (r *Request) Refuse(no handshake.Refusal) []byte {
-	return r.refuse(no, phx.Null)
+func (r *Request) Refuse(refusal handshake.Refusal) []byte {
+	return r.refuse(refusal, phx.Null)
 }
 
 // refuse is Refuse for a topic. EventSource never connects again after an error status, so a
 // temporary failure is a short stream for it.
-func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
-	status, reason := no.Status, no.Body
+func (r *Request) refuse(refusal handshake.Refusal, name phx.Term) []byte {
+	status, reason := refusal.Status, refusal.Body
 	h := r.header(reason != handshake.ReasonOrigin)
+	joinRejected := status == http.StatusForbidden && name != phx.Null
+	explainable := refusal.Follows || joinRejected
 	switch {
 	case status == http.StatusNoContent:
 		h.Set("Access-Control-Allow-Headers", strings.Join(r.headers.Values("Access-Control-Request-Headers"), ", "))
@@ -171,14 +182,14 @@ func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 	case backoff.Temporary(status):
 		reason = cmp.Or(reason, channel.ErrUnavailable.Error())
 		if acceptsStream(r.headers) {
-			return r.shortStream(notice(name, eventDisconnected, backoff.Reason(reason, no.RetryAfter)), no.RetryAfter)
+			return r.shortStream(notice(name, eventDisconnected, backoff.Reason(reason, refusal.RetryAfter)), refusal.RetryAfter)
 		}
-		h.Set("Retry-After", backoff.Seconds(no.RetryAfter))
+		h.Set("Retry-After", backoff.Seconds(refusal.RetryAfter))
 		h.Set("Access-Control-Expose-Headers", "Retry-After")
-	case r.identifies && acceptsStream(r.headers) && (no.Follows || status == http.StatusForbidden && name != phx.Null):
+	case r.identifies && acceptsStream(r.headers) && explainable:
 		return r.shortStream(notice(name, eventRefused, because(cmp.Or(reason, "rejected"))), retryAfterRefusal)
 	}
-	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), no.RetryAfter)[1:])
+	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), refusal.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	return response(status, h, body)

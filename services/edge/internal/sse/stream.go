@@ -118,7 +118,8 @@ func (s *Stream) Send(f wsframe.Frame) {
 	if s.ended || t == nil || t.closed {
 		return
 	}
-	if phx.Term(e.JoinRef) != phx.Null || string(e.Event) == `"`+channel.EventReply+`"` {
+	onlyForClient := phx.Term(e.JoinRef) != phx.Null || string(e.Event) == `"`+channel.EventReply+`"`
+	if onlyForClient {
 		s.control(t, e)
 		return
 	}
@@ -218,10 +219,17 @@ func (s *Stream) send(part []byte) {
 	case s.ended:
 	case o == nil:
 		s.Conn.Send(wsframe.Raw(part))
-	case len(o.held) == maxHeld || o.bytes > limits.Request || !o.claim.Grow(len(part)):
+	case len(o.held) == maxHeld || o.bytes > limits.Request:
 		s.overloaded(phx.Null, backoff.Soon())
 	default:
-		o.held, o.bytes = append(o.held, wsframe.Raw(part)), o.bytes+len(part)
+		fits := o.claim.Grow(len(part))
+		if !fits {
+			s.overloaded(phx.Null, backoff.Soon())
+			return
+		}
+
+		o.held = append(o.held, wsframe.Raw(part))
+		o.bytes += len(part)
 	}
 }
 
@@ -266,8 +274,8 @@ func (s *Stream) last(code wsframe.Code, status int, name phx.Term, reason strin
 	case s.ended:
 	case s.opening != nil:
 		s.opening.drop()
-		no := handshake.Refusal{Status: status, Body: reason, RetryAfter: s.opening.retryAfter}
-		s.Conn.Send(wsframe.Raw(s.opening.refuse(no, name)))
+		refusal := handshake.Refusal{Status: status, Body: reason, RetryAfter: s.opening.retryAfter}
+		s.Conn.Send(wsframe.Raw(s.opening.refuse(refusal, name)))
 	case code == wsframe.CodeRestart && name == phx.Null:
 		s.write(append(retry(retryAfterMove), notice(name, eventDisconnected, because(reason))...))
 	default:

@@ -102,18 +102,18 @@ func (serve endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	f := serve(r)
-	if f == nil {
+	failed := serve(r)
+	if failed == nil {
 		w.WriteHeader(http.StatusAccepted)
 		return
 	}
 	h.Set("Content-Type", "application/json")
-	if f.retryAfter > 0 || f.status == http.StatusTooManyRequests {
-		h.Set("Retry-After", backoff.Seconds(f.retryAfter))
+	if failed.retryAfter > 0 || failed.status == http.StatusTooManyRequests {
+		h.Set("Retry-After", backoff.Seconds(failed.retryAfter))
 		h.Set("Access-Control-Expose-Headers", "Retry-After")
 	}
-	w.WriteHeader(f.status)
-	_ = json.NewEncoder(w).Encode(f) //nolint:errchkjson // fails only if the client has disconnected
+	w.WriteHeader(failed.status)
+	_ = json.NewEncoder(w).Encode(failed) //nolint:errchkjson // fails only if the client has disconnected
 }
 
 func (b *Broadcasts) serve(r *http.Request) *failure {
@@ -128,23 +128,24 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	defer cancel()
 	token := cmp.Or(hello.Bearer(), hello.AllHeaders.Get("Apikey"))
 	mark := b.Disconnects.Mark()
-	client, f := b.admit(ctx, hello)
-	if f != nil {
-		return f
+	client, failed := b.admit(ctx, hello)
+	if failed != nil {
+		return failed
 	}
 	body := &countedBody{ReadCloser: r.Body, claim: backoff.Claim{Of: b.Budget}}
 	defer body.claim.Release()
 	r.Body = body
-	messages, f := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
+	messages, failed := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
 	for i, m := range messages {
 		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
 			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
 		}
-		if err := b.Sessions.Request(ctx, hello.Connection, client, m.messages(strconv.Itoa(i+1), token)...); err != nil {
+		requests := m.messages(strconv.Itoa(i+1), token)
+		if err := b.Sessions.Request(ctx, hello.Connection, client, requests...); err != nil {
 			return &failure{status: b.statusOf(err), retryAfter: congestion.RetryAfter(err), Message: protocol.Reason(err), Published: i}
 		}
 	}
-	return f
+	return failed
 }
 
 func (b *Broadcasts) statusOf(err error) int {
@@ -164,7 +165,9 @@ func (b *Broadcasts) statusOf(err error) int {
 }
 
 func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.Client, *failure) {
-	r.Connection, r.Transport, r.Version = b.NextID(), traits.Request, phx.V2
+	r.Connection = b.NextID()
+	r.Transport = traits.Request
+	r.Version = phx.V2
 	r.URL.Path, r.URL.RawPath = b.Mount, "" // handlers receive the path as the mount
 	client, refusal := b.Admit(ctx, r)
 	if refusal.Status == 0 && client.Rejected == "" {

@@ -47,7 +47,8 @@ type countedBody struct {
 func (b *countedBody) Read(p []byte) (int, error) {
 	const copies = 4 // as read, as parsed, as a push, and for the handler
 	n, err := b.ReadCloser.Read(p)
-	if !b.claim.Grow(copies * n) {
+	fits := b.claim.Grow(copies * n)
+	if !fits {
 		return 0, channel.ErrOverloaded
 	}
 	return n, err
@@ -123,7 +124,8 @@ func parseSingle(r *http.Request, body []byte) ([]message, error) {
 		return nil, errors.New("persist.ttl is not supported; history.ttl of the namespace applies")
 	}
 	for name, to := range map[string]*bool{"private": &m.Private, "persist": &m.Persist} {
-		if *to, err = strconv.ParseBool(query.Get(name)); err != nil && query.Has(name) {
+		*to, err = strconv.ParseBool(query.Get(name))
+		if err != nil && query.Has(name) {
 			return nil, fmt.Errorf("%s: must be true or false", name)
 		}
 	}
@@ -165,7 +167,9 @@ func (m *message) messages(ref, token string) []phx.Message {
 		m.Private, phx.Text(strings.ToValidUTF8(token, "?")))
 	push := of("broadcast", m.Payload)
 	if m.binary {
-		push.Binary, push.Object, push.UserEvent = true, false, phx.Text(m.Event)
+		push.Binary = true
+		push.Object = false
+		push.UserEvent = phx.Text(m.Event)
 	} else {
 		push.Payload = fmt.Appendf(nil, `{"type":"broadcast","event":%s,"payload":%s}`, phx.Text(m.Event), m.Payload)
 	}

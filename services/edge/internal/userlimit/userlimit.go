@@ -49,9 +49,11 @@ type Table struct {
 // with their users. It is read only when a limit begins. Calls must not overlap.
 func (t *Table) SetLimit(limit int, open iter.Seq2[string, transport.Conn]) {
 	t.mu.Lock()
-	begins := t.limit.Swap(int64(limit)) == 0 && limit > 0
+	previous := t.limit.Swap(int64(limit))
+	begins := previous == 0 && limit > 0
 	if begins {
-		t.conns, t.users = map[string][]transport.Conn{}, map[uint64]string{}
+		t.conns = map[string][]transport.Conn{}
+		t.users = map[uint64]string{}
 	} else if limit == 0 {
 		t.conns, t.users = nil, nil
 	}
@@ -69,7 +71,8 @@ func (t *Table) SetLimit(limit int, open iter.Seq2[string, transport.Conn]) {
 // add ignores a connection that is closing, because its Leave may have passed. The lock is held.
 func (t *Table) add(user string, c transport.Conn) {
 	if _, known := t.users[c.ID()]; !known && user != "" && !c.Info().Closing {
-		t.conns[user], t.users[c.ID()] = append(t.conns[user], c), user
+		t.conns[user] = append(t.conns[user], c)
+		t.users[c.ID()] = user
 	}
 }
 
@@ -160,7 +163,12 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	open := t.full(user)
 	for _, c := range open {
 		info := c.Info()
-		if traits.Of(info.Transport).OneWay && info.Age >= streamTurn && c.Close(wsframe.CodePolicy, ReasonReplaced) {
+		hadItsTurn := traits.Of(info.Transport).OneWay && info.Age >= streamTurn
+		if !hadItsTurn {
+			continue
+		}
+		closed := c.Close(wsframe.CodePolicy, ReasonReplaced)
+		if closed {
 			break
 		}
 	}
