@@ -31,6 +31,7 @@ func BeginConnect(ctx context.Context, tracer telemetry.Tracer, id channel.Conne
 	if span == nil {
 		return ctx, nil
 	}
+
 	tracing.Text(span, tracing.Connection, id.Text())
 	own := &ConnectSpan{Span: span}
 	return context.WithValue(ctx, connectSpanKey{}, own), own
@@ -42,6 +43,7 @@ func ConnectResponded(ctx context.Context, user string, refused bool, reason str
 	if !traced {
 		return
 	}
+
 	tracing.Text(s, tracing.User, user)
 	s.failed = refused || err != nil
 	if refused {
@@ -54,6 +56,7 @@ func ConnectResponded(ctx context.Context, user string, refused bool, reason str
 // Finish includes the time for which the transport will delay a rejection.
 func (s *ConnectSpan) Finish(client session.Client, refusal handshake.Refusal) {
 	tracing.Text(s, tracing.User, client.SocketUser())
+
 	reason := cmp.Or(client.Rejected, refusal.Body, http.StatusText(refusal.Status))
 	accepted := refusal.Status == 0 && client.Rejected == ""
 	switch {
@@ -63,5 +66,6 @@ func (s *ConnectSpan) Finish(client session.Client, refusal handshake.Refusal) {
 	default:
 		tracing.Fail(s, "connect_refused", reason)
 	}
+
 	s.End(trace.WithTimestamp(time.Now().Add(refusal.After)))
 }

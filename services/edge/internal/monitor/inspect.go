@@ -54,10 +54,12 @@ func (cs *Connections) Inspect(what *meshv1.Inspect) *meshv1.Inspected {
 			found = append(found, i)
 		}
 	}
+
 	result := &meshv1.Inspected{Matched: uint64(len(found))}
 	if what.GetAfter() == nil {
 		result.Endings = cs.endingsOf(what.GetUser(), what.GetTopic())
 	}
+
 	slices.SortFunc(found, func(a, b inspected) int {
 		byID := cmp.Compare(a.ID, b.ID)
 		if what.GetMinQueueBytes() > 0 {
@@ -68,6 +70,7 @@ func (cs *Connections) Inspect(what *meshv1.Inspect) *meshv1.Inspected {
 	if after := what.GetAfter(); after != nil && what.GetMinQueueBytes() == 0 {
 		found = slices.DeleteFunc(found, func(c inspected) bool { return !cs.follows(c.ID, after) })
 	}
+
 	for _, c := range found[:min(len(found), int(what.GetLimit()), maxInspected)] {
 		result.Connections = append(result.Connections, c.describe(cs, what.GetTopics()))
 	}
@@ -81,6 +84,7 @@ func (cs *Connections) endingsOf(user, topic string) []*adminv1.Ending {
 		if topic != "" && entry.Topic != "" && entry.Topic != topic {
 			continue
 		}
+
 		ending := &adminv1.Ending{
 			Time: timestamppb.New(entry.Time), Kind: entry.Kind.String(), Topic: entry.Topic, Reason: entry.Reason, Detail: entry.Detail,
 			Count: entry.Count, Edge: cs.Edge,
@@ -118,6 +122,7 @@ func (c inspected) describe(cs *Connections, topics bool) *adminv1.ConnectionInf
 	if c.session == nil {
 		return info
 	}
+
 	state := c.session.Info()
 	info.User, info.Channels = state.User, uint32(len(state.Topics)) //nolint:gosec // few
 	info.PendingPushes = uint32(max(state.Unanswered, 0))            //nolint:gosec // few

@@ -58,6 +58,7 @@ func (m *Conflict) Findings() []*adminv1.Finding {
 	if inGrace {
 		return nil
 	}
+
 	check := checks.EdgeOpen
 	meaning := "Anybody who can connect to this edge can join, read and push to every topic."
 	if c.Held {
@@ -80,11 +81,13 @@ func (m *Conflict) Run(ctx context.Context) error {
 			agreed = now
 			lines = loglimit.Allowance{}
 		}
+
 		open := !c.Held && now.Sub(agreed) >= conflictGrace
 		m.openByOmission.Store(open)
 		if c.Held {
 			m.Held()
 		}
+
 		if !open && !c.Held {
 			continue
 		}

@@ -55,6 +55,7 @@ func (s *SlowClients) largest() []slowClient {
 			all = append(all, slowClient{c, i.Queued})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b slowClient) int {
 		return cmp.Or(cmp.Compare(b.queued, a.queued), cmp.Compare(a.conn.ID(), b.conn.ID()))
 	})

@@ -45,16 +45,19 @@ func (t traces) Record(
 	if !t.tracer.Records() {
 		return nil, nil
 	}
+
 	ctx := telemetry.Context(context.Background(), within) //nolint:forbidigo // there is no other context for a message
 	var sent time.Time
 	if all := wait.Unread + wait.Queued; all >= tracing.ShortestWait {
 		sent = time.Now().Add(-all)
 		ctx = tracing.Earlier(ctx, sent)
 	}
+
 	own, span := t.tracer.Begin(ctx, topic, string(name), kindOf(name))
 	if span == nil {
 		return nil, nil
 	}
+
 	tracing.Waited(own, t.tracer, "edge await read", sent, wait.Unread)
 	tracing.Waited(own, t.tracer, "edge await channel", sent.Add(wait.Unread), wait.Queued)
 	return telemetry.Bytes(own), func(r protocol.Report) {
@@ -87,12 +90,14 @@ func describe(span trace.Span, r protocol.Report) {
 	tracing.Text(span, tracing.Key, r.Key)
 	tracing.Position(span, tracing.Since, r.Since)
 	tracing.Position(span, tracing.Cursor, r.Start)
+
 	if b := r.Message; b != nil {
 		span.SetAttributes(attribute.Int("skein.payload_bytes", len(b.Payload)))
 		tracing.Text(span, tracing.Event, b.Event)
 		tracing.Position(span, tracing.MessageID, b.Position)
 		tracing.Excludes(span, b.ExceptUser, b.Except)
 	}
+
 	switch none := (channel.Position{}); {
 	case r.Err != nil:
 		tracing.Fail(span, r.Outcome.String(), r.Err.Error())

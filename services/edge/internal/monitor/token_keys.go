@@ -26,6 +26,7 @@ func TokenKeyFindings(files []token.FileProblem, optional []conf.Warning) []*adm
 			Advice: "Repair the file before a restart. Skein reads it again within a second.",
 		}))
 	}
+
 	for _, w := range optional {
 		all = append(all, checks.TokensOptional.Finding(checks.Details{
 			Subject: w.Option, Text: w.Option + ": " + w.Text, Advice: w.Fix,

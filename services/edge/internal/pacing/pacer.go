@@ -59,6 +59,7 @@ func (p *Pacer) Admit(now time.Time, c Cost) (handler string, ok bool) {
 	if len(c) == 0 {
 		return "", true
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now.Sub(p.asked) >= idleTime {
@@ -68,6 +69,7 @@ func (p *Pacer) Admit(now time.Time, c Cost) (handler string, ok bool) {
 	if !p.informed {
 		return "", false
 	}
+
 	for _, b := range p.budgets {
 		if b.calls(c) == 0 {
 			continue
@@ -77,6 +79,8 @@ func (p *Pacer) Admit(now time.Time, c Cost) (handler string, ok bool) {
 			return b.handler, false
 		}
 	}
+
+	// The charges follow all checks, because a client that one handler refuses causes no calls at the others.
 	for _, b := range p.budgets {
 		b.charge(c)
 	}
@@ -94,6 +98,7 @@ func (p *Pacer) Active(now time.Time) bool {
 // reports does not delay moves.
 func (p *Pacer) Observe(routers []*meshv1.GetHandlerLoadResponse) {
 	loads := sum(routers)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	earlier := p.budgets
@@ -142,6 +147,7 @@ func (l *load) add(h *fleetv1.HandlerState) {
 	for _, name := range h.GetUses() {
 		l.uses[name] = true
 	}
+
 	l.routers++
 	l.capacity += h.GetRate()
 	busy := h.GetInFlight()+h.GetWaitingConnects()+h.GetWaitingJoins() > 0 || h.GetCapacity() < 1
@@ -150,6 +156,7 @@ func (l *load) add(h *fleetv1.HandlerState) {
 	if busy && rate > 0 && slower {
 		l.slowest = rate
 	}
+
 	l.queuedConnects += float64(h.GetWaitingConnects())
 	l.queuedCalls += float64(h.GetWaitingPushes() + h.GetWaitingJoins() + h.GetDeferred())
 	l.oldest = max(l.oldest, h.GetOldestWaitMs()/1000)
@@ -184,6 +191,7 @@ func (b *budget) allows(now time.Time) bool {
 	rate := min(b.ramp, share)
 	b.credit = min(b.credit+rate*elapsed, rate*maxSaved.Seconds())
 	b.updated = now
+
 	if b.refused && b.ramp < share {
 		b.ramp *= math.Exp2(elapsed)
 	}
@@ -196,6 +204,7 @@ func (b *budget) share() float64 {
 	if b.broken {
 		return 0
 	}
+
 	capacity := b.capacity
 	if b.slowest > 0 { // the calls of a client spread over all routers, and it needs them all
 		capacity = min(capacity, b.slowest*b.routers)
@@ -203,6 +212,7 @@ func (b *budget) share() float64 {
 	if capacity == 0 { // the ramp has to find it
 		capacity = b.ramp * b.edges
 	}
+
 	queued := b.queuedCalls + b.queuedConnects*(1+b.joins)
 	wait := max(b.oldest, queued/capacity)
 	return capacity / b.edges * max(maxWait.Seconds()-wait, 0)
@@ -211,6 +221,7 @@ func (b *budget) share() float64 {
 func (b *budget) charge(c Cost) {
 	calls := b.calls(c)
 	b.credit -= calls
+
 	if !b.uses[Connect] || !slices.Contains(c, Connect) {
 		return
 	}

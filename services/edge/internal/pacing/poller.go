@@ -68,6 +68,7 @@ func (p *Poller) pollWhileActive(ctx context.Context) {
 			r.close()
 		}
 	}()
+
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil && p.pacer.Active(time.Now()) {
@@ -87,6 +88,7 @@ func (p *Poller) follow(routers map[string]*router) {
 			delete(routers, address)
 		}
 	}
+
 	for _, m := range members {
 		if routers[m.Address] == nil {
 			routers[m.Address] = &router{address: m.Address}
@@ -98,6 +100,7 @@ func (p *Poller) follow(routers map[string]*router) {
 func (p *Poller) poll(ctx context.Context, routers map[string]*router) (loads []*meshv1.GetHandlerLoadResponse) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
+
 	var calls sync.WaitGroup
 	for _, r := range routers {
 		calls.Go(func() {
@@ -109,6 +112,7 @@ func (p *Poller) poll(ctx context.Context, routers map[string]*router) (loads []
 		})
 	}
 	calls.Wait()
+
 	for _, r := range routers {
 		if time.Since(r.responded) < staleTime {
 			loads = append(loads, r.load)
@@ -134,6 +138,7 @@ func (r *router) poll(ctx context.Context, deps Deps) error {
 		}
 		r.conn = conn
 	}
+
 	load, err := meshv1.NewHandlerLoadServiceClient(r.conn).GetHandlerLoad(ctx, &meshv1.GetHandlerLoadRequest{Edge: deps.Edge})
 	if err == nil {
 		r.load, r.responded = load, time.Now()

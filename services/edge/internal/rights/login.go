@@ -20,6 +20,7 @@ func NewLogin(user string, claims []byte) (*Login, error) {
 	if len(claims) == 0 {
 		return nil, nil
 	}
+
 	g, err := grant.Parse(claims)
 	if err != nil {
 		return nil, err
@@ -28,6 +29,7 @@ func NewLogin(user string, claims []byte) (*Login, error) {
 		g.User = user
 		g.Claims = withUser(claims, user)
 	}
+
 	l := &Login{grant: *g, ends: g.Expires}
 	l.grant.Expires = time.Time{}
 	return l, nil
@@ -67,6 +69,7 @@ func (l *Login) Over(signed *grant.Grant) *Token {
 	if l == nil || signed == nil {
 		return NewToken(signed)
 	}
+
 	g, err := grant.ParseWithUser(merge(l.grant.Claims, signed.Claims), "") // The user is already known.
 	if err != nil {
 		return NewToken(signed.ExpiredAt(time.Unix(0, 0))) // Either set alone could allow too much.
@@ -82,6 +85,7 @@ func merge(first, second []byte) []byte {
 		merged = append(phx.AppendText(merged, string(name)), ':')
 		merged = append(append(merged, value...), ',')
 	}
+
 	for name, value := range phx.Each(first) {
 		taken[string(name)] = true
 		add(name, value)

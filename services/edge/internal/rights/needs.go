@@ -50,10 +50,12 @@ func (r Rules) Needs(yield func(Need) bool) {
 			more = yield(Need{claim, use})
 		}
 	}
+
 	for _, rest, bound := strings.Cut(ns.Topics, "{"); bound; _, rest, bound = strings.Cut(rest, "{") {
 		claim, _, _ := strings.Cut(rest, "}")
 		need(claim, InTopics)
 	}
+
 	if claim, ok := strings.CutPrefix(ns.Presence.Key, namespace.KeyClaims); ok {
 		need(claim, AsPresenceKey)
 	}
@@ -63,6 +65,7 @@ func (r Rules) Needs(yield func(Need) bool) {
 			need(strings.TrimSuffix(claim, allMembers), InPresenceMeta)
 		}
 	}
+
 	if ns.Sender != "" {
 		need(grant.UserClaim, AsSender)
 	}

@@ -84,6 +84,7 @@ func PresenceOf(p *namespace.Presence, params []byte, t *Token, now time.Time) (
 	} else {
 		key = find(params, strings.TrimPrefix(p.Key, namespace.KeyParams))[0]
 	}
+
 	entry := &Presence{Key: ID(key)}
 	if entry.Key == "" {
 		return nil, nil
@@ -104,6 +105,7 @@ func RenewPresence(entry Presence, sources []string, old, t *Token) (*Presence, 
 	before := WithClaims([]byte("{}"), sources, old)
 	after := WithClaims([]byte("{}"), sources, t)
 	member := func(object, name []byte) []byte { return phx.Members(object, string(name))[0] }
+
 	meta := entry.Meta
 	for _, fields := range [][]byte{before, after} {
 		for name := range phx.Each(fields) {
@@ -114,6 +116,7 @@ func RenewPresence(entry Presence, sources []string, old, t *Token) (*Presence, 
 			}
 		}
 	}
+
 	if bytes.Equal(meta, entry.Meta) {
 		return nil, nil
 	}
@@ -128,6 +131,7 @@ func UpdatePresence(entry Presence, allowed []string, object []byte) (*Presence,
 			return nil, Error(fmt.Sprintf("presence.update does not allow the field %.64q", field))
 		}
 	}
+
 	for i, value := range phx.Members(object, allowed...) {
 		switch phx.Term(value) {
 		case "":
@@ -161,11 +165,13 @@ func CheckPresenceKey(key string) error {
 // find returns the values at the given paths in a JSON object, with nil for missing
 // ones. A path is the name of a member, or several names separated by dots.
 func find(object []byte, paths ...string) [][]byte {
+	// A name may itself contain dots, so one pass looks for each whole path and for its first name.
 	names := slices.Clone(paths)
 	for _, path := range paths {
 		head, _, _ := strings.Cut(path, ".")
 		names = append(names, head)
 	}
+
 	values := phx.Members(object, names...)
 	found, heads := values[:len(paths)], values[len(paths):]
 	for i, path := range paths {
@@ -202,6 +208,7 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 	for i, source := range sources {
 		paths[i] = strings.TrimPrefix(strings.TrimSuffix(source, allMembers), namespace.KeyParams)
 	}
+
 	b := []byte{'{'}
 	seen := map[string]bool{}
 	for i, value := range find(params, paths...) {
@@ -211,6 +218,7 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 		case source == onlineAt:
 			value = strconv.AppendInt(nil, now.Unix(), 10)
 		}
+
 		for name, value := range fields(sources[i], value) {
 			if len(b) > maxText {
 				break
@@ -233,6 +241,7 @@ func WithClaims(meta []byte, sources []string, t *Token) []byte {
 		if !ok || len(meta) > maxText { // such metadata is rejected
 			continue
 		}
+
 		claim := t.Claims()
 		if path != "*" {
 			claim = t.Claim(strings.TrimSuffix(path, allMembers))

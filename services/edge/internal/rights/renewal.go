@@ -58,6 +58,7 @@ func (v *Volatile) changed(prefix string, a, b []byte) (names []string) {
 			members[string(name)] = values
 		}
 	}
+
 	for name, values := range members {
 		path := prefix + name
 		same := func(a, b []byte) bool {
@@ -70,6 +71,7 @@ func (v *Volatile) changed(prefix string, a, b []byte) (names []string) {
 			names = append(names, name)
 		}
 	}
+
 	slices.Sort(names)
 	return names
 }

@@ -121,9 +121,11 @@ func (r Rules) MayStay(old, t *Token) error {
 	if err := r.mayEnter(t); err != nil {
 		return err
 	}
+
 	p := &r.Namespace.Presence
 	handled := r.Namespace.Join == namespace.JoinHandler
 	key, keyIsClaim := strings.CutPrefix(p.Key, namespace.KeyClaims)
+
 	switch {
 	case old.User() != t.User() && r.reliesOnTokenUser(),
 		keyIsClaim && ID(old.Claim(key)) != ID(t.Claim(key)):

@@ -132,10 +132,11 @@ func (t *Token) has(path, value string) bool {
 	if t == nil {
 		return false
 	}
+
 	c := t.claim(path)
 	if c.values == nil {
 		var items []json.RawMessage
-		if err := json.Unmarshal(c.value, &items); err != nil {
+		if err := json.Unmarshal(c.value, &items); err != nil { // not a list
 			items = []json.RawMessage{c.value}
 		}
 		c.values = make([]string, len(items))
@@ -144,6 +145,7 @@ func (t *Token) has(path, value string) bool {
 		}
 		slices.Sort(c.values)
 	}
+
 	_, found := slices.BinarySearch(c.values, value)
 	return found
 }
@@ -153,6 +155,7 @@ func ID(value []byte) string {
 	if len(value) > 0 && beginsNumber(value[0]) {
 		return string(value)
 	}
+
 	text, _ := phx.Term(value).Text()
 	return text
 }

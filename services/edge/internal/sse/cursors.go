@@ -62,6 +62,7 @@ func (all topics) appendID(b []byte) []byte {
 		if !t.closed && t.at.Epoch == 0 {
 			continue
 		}
+
 		if len(b) > start {
 			b = append(b, ',')
 		}
@@ -73,6 +74,7 @@ func (all topics) appendID(b []byte) []byte {
 			b = strconv.AppendUint(b, t.at.Offset, base)
 		}
 	}
+
 	if len(b) == start {
 		b = append(b, noCursors...)
 	}
@@ -86,6 +88,7 @@ func (all topics) resume(id string, reconnect bool) {
 		all[0].at = at
 		return
 	}
+
 	entries := strings.SplitN(id, ",", MaxTopics+1)
 	for _, entry := range entries[:min(len(entries), MaxTopics)] {
 		text, cursor, _ := strings.Cut(entry, ":")

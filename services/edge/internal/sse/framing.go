@@ -30,6 +30,7 @@ func (f framing) seal(part []byte) []byte {
 	if !f.chunked {
 		return part[sizeRoom:]
 	}
+
 	line := append(strconv.AppendInt(make([]byte, 0, sizeRoom), int64(len(part)-sizeRoom), 16), crlf...)
 	start := sizeRoom - len(line)
 	copy(part[start:], line)
@@ -53,6 +54,7 @@ func (f framing) extend(event, fields []byte) (start, rest []byte) {
 	if !f.chunked {
 		return event[:len(event)-len("\n")], fields
 	}
+
 	// The size of the shared chunk includes the empty line, so the first byte of the fields takes its place.
 	rest = append([]byte{fields[0]}, crlf...)
 	return event[:len(event)-len("\n"+crlf)], append(rest, f.copyOf(fields[1:])...)

@@ -61,6 +61,7 @@ func (s *Stream) KeepStatuses(of compat.Level) {
 func (s *Stream) Reserve(budget *backoff.Budget, routed bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	o := s.opening
 	o.claim.Of = budget
 	o.routed = routed
@@ -91,6 +92,7 @@ func (s *Stream) Open(create func(transport.Conn) transport.Handler) {
 	if t, ok := session.(Expiring); ok {
 		expires, hasToken = t.TokenExpires()
 	}
+
 	s.Attach(session)
 	s.begin(expires, hasToken)
 	for i := range s.topics { // one at a time, because each has a copy of the parameters
@@ -122,6 +124,7 @@ func (s *Stream) join(t *topic, postponed bool) {
 	}
 	session := s.session
 	s.mu.Unlock()
+
 	if join != nil {
 		session.Message(wsframe.Text, join)
 	}
@@ -142,6 +145,7 @@ func (s *Stream) replied(t *topic, payload []byte) {
 		s.rejected(t, reasonIn(reply[1]), backoff.WaitIn(reply[1]))
 		return
 	}
+
 	response := reply[1]
 	resumed := phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered")
 	cursor, recovered := resumed[0], resumed[1]
@@ -150,6 +154,7 @@ func (s *Stream) replied(t *topic, payload []byte) {
 	if t.at.Epoch != 0 {
 		response = phx.WithMember(response, "_skein", nil)
 	}
+
 	if s.opening.resumes && !complete { // first, because a later id hides the gap from the next request
 		s.writeWithID(notice(t.name, eventGap, []byte("{}")))
 	}
@@ -163,6 +168,7 @@ func (s *Stream) rejected(t *topic, reason string, wait time.Duration) {
 	if reason == grant.ErrMissing.Error() && strings.HasPrefix(o.headers.Get("Authorization"), "Bearer ") {
 		reason = "token invalid or expired" // a mount that needs no token has ignored it
 	}
+
 	switch status := o.statusOf(reason, wait); {
 	case reason == channel.ErrOverloaded.Error():
 		s.postpone(t, cmp.Or(wait, backoff.Soon()))
@@ -201,16 +207,19 @@ func (s *Stream) respond() {
 	o := s.opening
 	s.opening = nil
 	o.claim.Release()
+
 	s.send(o.accept())
 	if s.framing.chunked {
 		s.UseChunks()
 	}
+
 	for _, f := range o.held {
 		s.Conn.Send(f)
 	}
 	for o.values.Len() > 0 {
 		s.Conn.SendLatest(o.values.Pop())
 	}
+
 	s.timer.Stop()
 	s.timer = nil
 	if !o.expires.IsZero() {

@@ -23,6 +23,7 @@ func (r *Request) hidesOrigin(hello *handshake.Request) bool {
 	case r.headers.Get("Cookie") == "":
 		return false
 	}
+
 	// Over plain HTTP, browsers send no Sec-Fetch headers.
 	page, err := url.Parse(r.headers.Get("Referer"))
 	if err != nil || page.Host == "" {

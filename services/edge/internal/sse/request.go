@@ -61,6 +61,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	bad := func(status int, format string, args ...any) handshake.Refusal {
 		return handshake.Refusal{Status: status, Body: fmt.Sprintf(format, args...)}
 	}
+
 	switch {
 	case method == http.MethodOptions:
 		return handshake.Refusal{Status: http.StatusNoContent}
@@ -78,6 +79,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	case len(names) > MaxTopics:
 		return bad(http.StatusBadRequest, "a stream can have at most %d topics, got %d", MaxTopics, len(names))
 	}
+
 	r.topics = make(topics, 0, len(names))
 	for _, name := range names {
 		if err := channel.ValidateTopic(name); err != nil {
@@ -87,6 +89,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 			r.topics = append(r.topics, t)
 		}
 	}
+
 	r.resume(hello.Params)
 	if r.topics.open() == 0 {
 		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
@@ -105,6 +108,7 @@ func (r *Request) resume(params url.Values) {
 		}
 		return id
 	}
+
 	if id := cmp.Or(r.headers.Get("Last-Event-Id"), last(reconnectParam)); id != "" {
 		r.topics.resume(id, true)
 		r.resumes = true
@@ -145,6 +149,7 @@ func (r *Request) size() int {
 		join   = 1 << 10 // without its parameters, which the session counts
 		copies = 3       // of a parameter: in the URL, parsed, and encoded for joins
 	)
+
 	bytes := join * len(r.topics)
 	for name, values := range r.params {
 		for _, value := range values {
@@ -169,6 +174,7 @@ func (r *Request) Refuse(refusal handshake.Refusal) []byte {
 func (r *Request) refuse(refusal handshake.Refusal, name phx.Term) []byte {
 	status, reason := refusal.Status, refusal.Body
 	h := r.header(reason != handshake.ReasonOrigin)
+
 	joinRejected := status == http.StatusForbidden && name != phx.Null
 	explainable := refusal.Follows || joinRejected
 	switch {
@@ -189,6 +195,7 @@ func (r *Request) refuse(refusal handshake.Refusal, name phx.Term) []byte {
 	case r.identifies && acceptsStream(r.headers) && explainable:
 		return r.shortStream(notice(name, eventRefused, because(cmp.Or(reason, "rejected"))), retryAfterRefusal)
 	}
+
 	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), refusal.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
@@ -206,6 +213,7 @@ func (r *Request) shortStream(event []byte, wait time.Duration) []byte {
 	if r.id != nil { // some clients forget their id after a stream without one
 		body = append(body[:len(body)-1], r.id...)
 	}
+
 	h := r.streamHeader()
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	return response(http.StatusOK, h, body)

@@ -64,6 +64,9 @@ var (
 )
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
+//
+// While it is opening, it holds all events, because a join can still change the status of the response. After the
+// last reply, it responds and passes events on. It can end in either state, and sends nothing afterwards.
 type Stream struct {
 	Conn
 
@@ -111,6 +114,7 @@ func (s *Stream) Send(f wsframe.Frame) {
 	e := phx.ParseStreamEvent(f)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	t := s.topics.find(e.Topic)
 	if t == nil && string(e.Event) == `"`+rights.EventUser+`"` { // of the connection
 		s.write(notice(phx.Null, rights.EventUser, e.Payload()))
@@ -118,6 +122,7 @@ func (s *Stream) Send(f wsframe.Frame) {
 	if s.ended || t == nil || t.closed {
 		return
 	}
+
 	onlyForClient := phx.Term(e.JoinRef) != phx.Null || string(e.Event) == `"`+channel.EventReply+`"`
 	if onlyForClient {
 		s.control(t, e)
@@ -127,12 +132,14 @@ func (s *Stream) Send(f wsframe.Frame) {
 		s.send(s.framing.shared(f, e))
 		return
 	}
+
 	// skein:cursor is passed on too, because several libraries ignore an id without data.
 	t.at = cursorOf(e.Ref)
 	if len(e.Text) <= maxCopied {
 		s.writeWithID(e.Text)
 		return
 	}
+
 	start, rest := s.framing.extend(s.framing.shared(f, e), s.topics.appendID(nil))
 	if s.opening == nil {
 		s.SendBoth(wsframe.Raw(start), wsframe.Raw(rest))
@@ -145,6 +152,7 @@ func (s *Stream) Send(f wsframe.Frame) {
 // SendLatest implements [latest.Outbox]. A value has no position, and so needs no id.
 func (s *Stream) SendLatest(v latest.Value) {
 	v.Frame = wsframe.Raw(s.framing.shared(v.Frame, phx.ParseStreamEvent(v.Frame)))
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch o := s.opening; {
@@ -249,6 +257,7 @@ func (s *Stream) Close(code wsframe.Code, reason string) bool {
 	if code == wsframe.CodePolicy {
 		status = http.StatusTooManyRequests
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opening != nil && reason == userlimit.ReasonTooMany {
@@ -304,6 +313,7 @@ func (s *Stream) Ended(why phx.Ending) {
 		s.timer.Stop()
 	}
 	s.mu.Unlock()
+
 	if session, ok := s.Handler().(transport.EndHandler); ok {
 		session.Ended(why)
 	} else {

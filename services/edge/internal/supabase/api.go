@@ -102,11 +102,13 @@ func (serve endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
+
 	failed := serve(r)
 	if failed == nil {
 		w.WriteHeader(http.StatusAccepted)
 		return
 	}
+
 	h.Set("Content-Type", "application/json")
 	if failed.retryAfter > 0 || failed.status == http.StatusTooManyRequests {
 		h.Set("Retry-After", backoff.Seconds(failed.retryAfter))
@@ -124,6 +126,7 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	if err != nil {
 		return fail(http.StatusBadRequest, "%v", err)
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
 	defer cancel()
 	token := cmp.Or(hello.Bearer(), hello.AllHeaders.Get("Apikey"))
@@ -132,10 +135,12 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	if failed != nil {
 		return failed
 	}
+
 	body := &countedBody{ReadCloser: r.Body, claim: backoff.Claim{Of: b.Budget}}
 	defer body.claim.Release()
 	r.Body = body
 	messages, failed := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
+
 	for i, m := range messages {
 		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
 			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
@@ -173,6 +178,7 @@ func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.C
 	if refusal.Status == 0 && client.Rejected == "" {
 		return client, nil
 	}
+
 	wait.Sleep(ctx, refusal.After)
 	status := cmp.Or(refusal.Status, http.StatusForbidden)
 	reason := cmp.Or(refusal.Body, client.Rejected, http.StatusText(status)+"; the log of the edge has the reason")

@@ -67,6 +67,7 @@ func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *fail
 	case err != nil:
 		return nil, fail(http.StatusBadRequest, "the body is incomplete")
 	}
+
 	var messages []message
 	if r.PathValue("topic") == "" {
 		messages, err = parseBatch(body)
@@ -76,6 +77,7 @@ func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *fail
 	if err != nil {
 		return nil, fail(http.StatusUnprocessableEntity, "%v", err)
 	}
+
 	for i, m := range messages {
 		if err := m.validate(names); err != nil {
 			return nil, fail(http.StatusUnprocessableEntity, "message %d: %v", i+1, err)
@@ -89,6 +91,7 @@ func parseBatch(body []byte) ([]message, error) {
 	if !utf8.Valid(body) { // encoding/json would change the topic instead
 		return nil, errors.New("the body must be UTF-8")
 	}
+
 	var batch struct {
 		Messages json.RawMessage `json:"messages"`
 	}
@@ -98,6 +101,7 @@ func parseBatch(body []byte) ([]message, error) {
 	if phx.LongerThan(batch.Messages, maxBatch) {
 		return nil, fmt.Errorf("messages: must have 1 to %d items, got more", maxBatch)
 	}
+
 	var messages []message
 	if err := json.Unmarshal(batch.Messages, &messages); err != nil && batch.Messages != nil {
 		return nil, fmt.Errorf(form, err)
@@ -105,6 +109,7 @@ func parseBatch(body []byte) ([]message, error) {
 	if len(messages) == 0 {
 		return nil, fmt.Errorf("messages: must have 1 to %d items, got 0", maxBatch)
 	}
+
 	for i := range messages {
 		if m := &messages[i]; m.Payload == nil { // as supabase-js does over a socket
 			m.Payload = []byte("{}")
@@ -116,6 +121,7 @@ func parseBatch(body []byte) ([]message, error) {
 func parseSingle(r *http.Request, body []byte) ([]message, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // every other type must be JSON
 	m := message{Name: r.PathValue("topic"), Event: r.PathValue("event"), Payload: body, binary: kind == "application/octet-stream"}
+
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil { // a private broadcast must not become public
 		return nil, err
@@ -163,8 +169,10 @@ func (m *message) messages(ref, token string) []phx.Message {
 	of := func(event string, payload []byte) phx.Message {
 		return phx.Message{JoinRef: phx.Text(ref), Ref: phx.Text(ref), Topic: phx.Text(m.topic()), Event: phx.Text(event), Payload: payload, Object: true}
 	}
+
 	params := fmt.Appendf(nil, `{"config":{"private":%t,"broadcast":{"ack":true},"presence":{"enabled":false}},"access_token":%s}`,
 		m.Private, phx.Text(strings.ToValidUTF8(token, "?")))
+
 	push := of("broadcast", m.Payload)
 	if m.binary {
 		push.Binary = true

@@ -58,6 +58,7 @@ func (t *Table) SetLimit(limit int, open iter.Seq2[string, transport.Conn]) {
 		t.conns, t.users = nil, nil
 	}
 	t.mu.Unlock()
+
 	if !begins {
 		return
 	}
@@ -82,12 +83,14 @@ func (t *Table) Enter(user string, c transport.Conn) bool {
 	if user == "" || t.limit.Load() == 0 {
 		return true
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	limit := int(t.limit.Load())
 	if limit == 0 {
 		return true
 	}
+
 	if len(t.open(user)) >= limit {
 		return false
 	}
@@ -100,12 +103,14 @@ func (t *Table) Leave(id uint64) {
 	if t.limit.Load() == 0 {
 		return
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	user, known := t.users[id]
 	if !known {
 		return
 	}
+
 	delete(t.users, id)
 	t.conns[user] = slices.DeleteFunc(t.conns[user], func(c transport.Conn) bool { return c.ID() == id })
 	if len(t.conns[user]) == 0 {
@@ -123,6 +128,7 @@ func (t *Table) full(user string) []transport.Conn {
 	if user == "" || t.limit.Load() == 0 {
 		return nil
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	open := t.open(user)
@@ -140,12 +146,14 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	if len(silent) == 0 {
 		return true
 	}
+
 	asked := time.Now()
 	for _, c := range silent {
 		if traits.Of(c.Info().Transport).Pings {
 			c.Send(wsframe.New(wsframe.Ping, nil))
 		}
 	}
+
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
 	for len(silent) > 0 && time.Since(asked) < answerTime {
@@ -157,9 +165,11 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 		}
 		silent = slices.DeleteFunc(silent, func(c transport.Conn) bool { return answered(c.Info(), time.Since(asked)) })
 	}
+
 	for _, c := range silent {
 		c.Close(wsframe.CodePolicy, ReasonReplaced)
 	}
+
 	open := t.full(user)
 	for _, c := range open {
 		info := c.Info()
