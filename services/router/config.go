@@ -88,7 +88,8 @@ func (c Config) validateHTTP() error {
 	if _, _, err := cluster.SplitHostPort(c.HTTP); err != nil {
 		return fmt.Errorf("http: %w", err)
 	}
-	if !c.Insecure && !c.Enabled() && !cluster.Loopback(c.HTTP) {
+	exposed := !c.Insecure && !c.Enabled() && !cluster.Loopback(c.HTTP)
+	if exposed {
 		return fmt.Errorf("http: %s: not a loopback address, and TLS is not configured; "+
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.HTTP)
 	}

@@ -97,7 +97,11 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
-	for r.exchange.Appends(removed) && wait.Sleep(ctx, step) { // the last appends would issue cursors after the gap
+	// The last appends would issue cursors after the gap.
+	for r.exchange.Appends(removed) {
+		if !wait.Sleep(ctx, step) {
+			break
+		}
 	}
 	err := store.Invalidate(ctx, func(topic string) bool {
 		_, agrees := r.exchange.OwnerAgrees(topic)
@@ -120,7 +124,9 @@ func (c Config) storeName() string {
 // timeout, because the exchange deletes them when the transfer stalls.
 func (r *Router) awaitHistories(ctx context.Context) {
 	for r.stateInView() == meshv1.State_STATE_LEAVING {
-		if s := r.exchange.Stats(); s.Histories == 0 || s.Routers == 0 || !wait.Sleep(ctx, step) {
+		s := r.exchange.Stats()
+		nothingToHandOver := s.Histories == 0 || s.Routers == 0
+		if nothingToHandOver || !wait.Sleep(ctx, step) {
 			return
 		}
 	}

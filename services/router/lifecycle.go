@@ -66,7 +66,8 @@ func (r *Router) serveFleet(ctx context.Context, began time.Time) error {
 			r.deps.Telemetry.Log.InfoContext(ctx, "ready", "after", time.Since(began))
 		}
 		began = time.Now()
-		if reachable := r.watch(ctx, state); !reachable {
+		reachable := r.watch(ctx, state)
+		if !reachable {
 			return r.become(ownership.StateJoining)
 		}
 	}
@@ -96,11 +97,15 @@ var (
 // While all edges that call it serve other routers, it waits for those.
 // No timeout ends the wait for routers that gossip lists: they would keep the topics that it takes.
 func (r *Router) join(ctx context.Context, started func()) {
-	log, began := r.deps.Telemetry.Log, time.Now()
-	s, seeks := r.deps.Membership.(seeker)
-	stranded := func() bool { return seeks && s.Stranded() && len(r.exchange.Edges()) == 0 }
+	log := r.deps.Telemetry.Log
+	began := time.Now()
+	membership, seeks := r.deps.Membership.(seeker)
+	stranded := func() bool { return seeks && membership.Stranded() && len(r.exchange.Edges()) == 0 }
 	prepared := func() bool {
-		found := !seeks || r.exchange.View().GetHash() != 0 || time.Since(began) >= exchange.GatherTime && !s.Stranded()
+		found := !seeks || r.exchange.View().GetHash() != 0
+		if !found {
+			found = time.Since(began) >= exchange.GatherTime && !membership.Stranded()
+		}
 		return found && !r.split.Outside() && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
 	joined := r.await(ctx, JoinTime, prepared)
@@ -120,7 +125,8 @@ func (r *Router) join(ctx context.Context, started func()) {
 		// The other processes may start only after this one, or find only ready routers. If they know
 		// this one and its own address, readiness would only let a rolling restart go on to the next router.
 		r.setReady(!unknown || !r.reachedDirectly(ctx))
-		if r.await(ctx, strandedInterval, mayServe) {
+		allowed := r.await(ctx, strandedInterval, mayServe)
+		if allowed {
 			began = time.Now()
 			joined = r.await(ctx, JoinTime, prepared)
 		}
@@ -136,19 +142,25 @@ func (r *Router) join(ctx context.Context, started func()) {
 // watch returns when ctx ends, when another state is due, or when the first contact with other routers fails.
 // While it has a [cluster.Successor], it is not ready and accepts no streams.
 func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bool) {
-	contact, interval := firstContact{router: r}, idInterval
+	contact := firstContact{router: r}
+	interval := idInterval
 	if state == ownership.StateStandby { // the topics may have lost their last owner
 		interval = step
 	}
-	for replaced := false; (replaced || r.dueState() == state) && wait.Sleep(ctx, interval); {
+	replaced := false
+	for replaced || r.dueState() == state {
+		if !wait.Sleep(ctx, interval) {
+			break
+		}
 		if !replaced && contact.failed() {
 			return false
 		}
-		other, now := cluster.Successor(r.deps.Membership.Members(), r.deps.Membership.Self())
-		if now == replaced {
+		other, hasSuccessor := cluster.Successor(r.deps.Membership.Members(), r.deps.Membership.Self())
+		if hasSuccessor == replaced {
 			continue
 		}
-		if replaced = now; replaced {
+		replaced = hasSuccessor
+		if replaced {
 			r.deps.Telemetry.Log.ErrorContext(ctx, "router stopped serving: another process has the same id and started later; give each process its own id",
 				"id", other.ID, "other", other.Address)
 			wait.Sleep(ctx, idInterval) // messages that it has ordered must still arrive, because edges do not continue streams of an earlier process
@@ -187,9 +199,13 @@ func (r *Router) leave(ctx context.Context) error {
 	began := time.Now()
 	r.sessions.Leave(ctx)
 	isLast := func() bool { return !slices.ContainsFunc(r.otherRouters(), ownsTopics) }
-	edgeTime, slowEdgeTime := LeaveTime, r.timeout.PlannedWait()
-	if r.inner == nil && isLast() && !r.awaitResponses(ctx) {
-		edgeTime, slowEdgeTime = knowTime, knowTime // the silent edges have had their time
+	edgeTime := LeaveTime
+	slowEdgeTime := r.timeout.PlannedWait()
+	if r.inner == nil && isLast() {
+		responded := r.awaitResponses(ctx)
+		if !responded {
+			edgeTime, slowEdgeTime = knowTime, knowTime // the silent edges have had their time
+		}
 	}
 	last := isLast()
 	switch {
@@ -211,12 +227,17 @@ func (r *Router) leave(ctx context.Context) error {
 	r.awaitHistories(ctx)
 	// An edge that has detached gets the time to return for its last messages, unless the port is closed. Only attached edges have a queue.
 	canLeave := func() bool {
-		return r.exchange.CanLeave() || last && len(r.edges.Queued()) == 0
+		if r.exchange.CanLeave() {
+			return true
+		}
+		return last && len(r.edges.Queued()) == 0
 	}
 	left := r.await(ctx, max(LeaveTime, r.timeout.Extend(LeaveTime)-time.Since(handedOver)), canLeave)
 	if !last {
-		delivered := r.awaitSlowEdges(ctx, slowEdgeTime-time.Since(handedOver), r.edgesBehind)
-		left = delivered && r.await(ctx, knowTime, canLeave) // an edge that has just caught up may still publish here
+		left = r.awaitSlowEdges(ctx, slowEdgeTime-time.Since(handedOver), r.edgesBehind)
+		if left { // an edge that has just caught up may still publish here
+			left = r.await(ctx, knowTime, canLeave)
+		}
 	}
 	if left {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
@@ -266,11 +287,17 @@ func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 	r.draining.Go(r.server.GracefulStop)
 	gone := func() bool { return r.callers.Gone(min(handshakeTime, limit/2)) }
 	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
-	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, gone); r.callers.Streams.End(errLeaving) {
+	end := time.Now().Add(limit)
+	for {
+		allGone := r.await(ctx, goAwayTime, gone)
+		if allGone {
+			return
+		}
 		if time.Now().After(end) {
 			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", limit)
 			return
 		}
+		r.callers.Streams.End(errLeaving)
 	}
 }
 
@@ -314,7 +341,8 @@ func (r *Router) stateInView() meshv1.State {
 // await waits until done returns true, but at most for limit. It returns the last result.
 // A pause of this process hardly counts, because the responses of that time are still unread.
 func (r *Router) await(ctx context.Context, limit time.Duration, done func() bool) bool {
-	for end := time.Now().Add(limit); ; {
+	end := time.Now().Add(limit)
+	for {
 		if done() {
 			return true
 		}

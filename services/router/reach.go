@@ -12,7 +12,9 @@ import (
 // unknownToPeers reports whether gossip lists other routers and none has a stream to this one, or a fleet is
 // serving and fewer of its routers have such a stream than this router reaches.
 func (r *Router) unknownToPeers() bool {
-	others, unreachable, inbound := r.otherRouters(), r.exchange.Suspects(), int(r.inbound.Load())
+	others := r.otherRouters()
+	unreachable := r.exchange.Suspects()
+	inbound := int(r.inbound.Load())
 	if len(others) > 0 && inbound == 0 {
 		return true
 	}

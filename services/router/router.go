@@ -175,7 +175,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	workers := grpc.NumStreamWorkers(callWorkers)
 	common := append(chain.Port(), requests.Streams(), grpccall.StreamTimes(r.timeout), workers)
-	if r.inner = newInnerServer(deps, common); r.inner != nil { // then the port has only backends
+	r.inner = newInnerServer(deps, common)
+	if r.inner != nil { // then the port has only backends
 		followed = append(followed, requests.SmallWindow())
 		deps.Solo.LimitAPI = r.limitAPI
 	}
@@ -189,8 +190,11 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	serving := api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Late: r.latePublishes(), Sessions: r.sessions}
 	serving.Eraser = eraser{router: r}
 	r.backends = api.New(x, edges, histories, tel.Tracer, serving).WithNamespaces(r.topics)
-	deps.backends, deps.edges, deps.routes = r.backends, edges, r.routes
-	if r.handlers, err = deps.newProxy(cfg); err != nil {
+	deps.backends = r.backends
+	deps.edges = edges
+	deps.routes = r.routes
+	r.handlers, err = deps.newProxy(cfg)
+	if err != nil {
 		return nil, err
 	}
 	public := requests.Registrar(servers{r})
@@ -214,7 +218,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 			Router: r.backends, Steps: r.steps, Presence: r.presence, Requests: requests,
 			LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility), Solo: deps.Solo,
 		}
-		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...); err != nil {
+		r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...)
+		if err != nil {
 			return nil, err
 		}
 		r.http.PublishDirectly(chain.Direct(tel))
@@ -382,7 +387,8 @@ func (r *Router) clock(ctx context.Context) error {
 	for {
 		watch.Begin()
 		alarm, interval := r.exchange.NeedsTick(), exchange.IdleInterval
-		if r.exchange.Tick() {
+		busy := r.exchange.Tick()
+		if busy {
 			alarm, interval = nil, exchange.TickInterval
 		}
 		watch.End()

@@ -32,12 +32,14 @@ func (r *Router) awaitSlowEdges(ctx context.Context, limit time.Duration, slow f
 		edges = slow()
 		return len(edges) == 0
 	}
-	if r.await(ctx, knowTime, none) {
+	caughtUp := r.await(ctx, knowTime, none)
+	if caughtUp {
 		return true
 	}
 
 	log.InfoContext(ctx, "waiting for slow edges", "edges", edges)
-	if r.await(ctx, limit-knowTime, none) {
+	caughtUp = r.await(ctx, limit-knowTime, none)
+	if caughtUp {
 		return true
 	}
 	if ctx.Err() == nil {
@@ -61,7 +63,9 @@ func (r *Router) awaitResponses(ctx context.Context) bool {
 	r.await(ctx, limit, func() bool {
 		silent = nil
 		for _, id := range r.exchange.SlowEdges().Awaited {
-			responded[id] = responded[id] || r.responds(ctx, id)
+			if !responded[id] {
+				responded[id] = r.responds(ctx, id)
+			}
 			if !responded[id] {
 				silent = append(silent, id)
 			}

@@ -62,7 +62,8 @@ func (r *Router) latePublishes() *solo.Late {
 	}
 	stop := &solo.Stalls{Patience: r.deps.Solo.Patience}
 	accepts := func(ctx context.Context, stored bool) bool {
-		return stored && r.deps.Membership.Self().State != cluster.StateLeaving || stop.WaitsFor(ctx, r.handlers)
+		canStore := stored && r.deps.Membership.Self().State != cluster.StateLeaving
+		return canStore || stop.WaitsFor(ctx, r.handlers)
 	}
 	return &solo.Late{Store: r.deps.store != nil, Accepts: accepts}
 }
