@@ -102,6 +102,7 @@ func (l Limits) Validate() error {
 	check := func(name string, value conf.Size) {
 		p.Check(value >= minLimit, "%s: must be at least %s, got %s", name, minLimit, value)
 	}
+
 	check("edge-bytes", l.EdgeBytes)
 	check("peer-bytes", l.PeerBytes)
 	check("subscriber-bytes", l.SubscriberBytes)
@@ -109,6 +110,7 @@ func (l Limits) Validate() error {
 	if l.HistoryMemory != 0 {
 		check("history-memory", l.HistoryMemory)
 	}
+
 	p.Check(l.HandlerWaitBytes >= 0, "handler-wait-bytes: must be positive, got %d", l.HandlerWaitBytes)
 	p.Check(l.HandlerCalls >= 1, "handler-calls: must be at least 1, got %d", l.HandlerCalls)
 	if l.HandlerCalls >= 1 {

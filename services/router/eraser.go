@@ -116,6 +116,7 @@ func (e eraser) callPeers(ctx context.Context, req *meshv1.EraseBacklogsRequest)
 		if !reachable || member.GetState() == meshv1.State_STATE_LEAVING {
 			continue
 		}
+
 		calls.Go(func() error {
 			_, err := meshv1.NewErasureServiceClient(conn).EraseBacklogs(ctx, req)
 			if status.Code(err) == codes.Unimplemented { // an earlier release delivers what is under way
@@ -190,6 +191,7 @@ func (e eraser) rivals() []string {
 	if e.router.deps.store != nil { // both sides of a network partition use the same one
 		return nil
 	}
+
 	ids := append(e.router.exchange.Rivals(), e.router.split.Groups.Rivals()...)
 	slices.Sort(ids)
 	return slices.Compact(ids)

@@ -60,6 +60,7 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 	if store == nil || r.sites != nil || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	ofOthers := map[string]bool{}
@@ -73,6 +74,7 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 		}
 		return own
 	})
+
 	if err == nil && len(ofOthers) > 0 {
 		wait.Sleep(ctx, rulesTime) // if ctx ends, the next call fails
 		err = store.Invalidate(ctx, func(topic string) bool {
@@ -94,6 +96,7 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	if store == nil || before.HistoryLimits() == nil || before.HistoryTopics() == current.HistoryTopics() {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
@@ -103,6 +106,7 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 			break
 		}
 	}
+
 	err := store.Invalidate(ctx, func(topic string) bool {
 		_, agrees := r.exchange.OwnerAgrees(topic)
 		return agrees && removed(topic)

@@ -49,6 +49,7 @@ func (r *Router) runLifecycle(ctx context.Context) error {
 			return err
 		}
 	}
+
 	r.setReady(false)
 	return r.leave(context.WithoutCancel(ctx))
 }
@@ -65,6 +66,7 @@ func (r *Router) serveFleet(ctx context.Context, began time.Time) error {
 		if state == ownership.StateReady {
 			r.deps.Telemetry.Log.InfoContext(ctx, "ready", "after", time.Since(began))
 		}
+
 		began = time.Now()
 		reachable := r.watch(ctx, state)
 		if !reachable {
@@ -108,8 +110,10 @@ func (r *Router) join(ctx context.Context, started func()) {
 		}
 		return found && !r.split.Outside() && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
+
 	joined := r.await(ctx, JoinTime, prepared)
 	started()
+
 	mayServe := func() bool {
 		r.unknown.Store(r.unknownToPeers())
 		return !stranded() && !r.split.Outside() && !r.unknown.Load()
@@ -122,6 +126,7 @@ func (r *Router) join(ctx context.Context, started func()) {
 		} else if stranded() {
 			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		}
+
 		// The other processes may start only after this one, or find only ready routers. If they know
 		// this one and its own address, readiness would only let a rolling restart go on to the next router.
 		r.setReady(!unknown || !r.reachedDirectly(ctx))
@@ -131,6 +136,7 @@ func (r *Router) join(ctx context.Context, started func()) {
 			joined = r.await(ctx, JoinTime, prepared)
 		}
 	}
+
 	r.unknown.Store(false)
 	r.awaitSlowProcesses(ctx, min(time.Since(began), JoinTime))
 	joined = joined || prepared()
@@ -147,6 +153,7 @@ func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bo
 	if state == ownership.StateStandby { // the topics may have lost their last owner
 		interval = step
 	}
+
 	replaced := false
 	for replaced || r.dueState() == state {
 		if !wait.Sleep(ctx, interval) {
@@ -155,10 +162,12 @@ func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bo
 		if !replaced && contact.failed() {
 			return false
 		}
+
 		other, hasSuccessor := cluster.Successor(r.deps.Membership.Members(), r.deps.Membership.Self())
 		if hasSuccessor == replaced {
 			continue
 		}
+
 		replaced = hasSuccessor
 		if replaced {
 			r.deps.Telemetry.Log.ErrorContext(ctx, "router stopped serving: another process has the same id and started later; give each process its own id",
@@ -169,6 +178,7 @@ func (r *Router) watch(ctx context.Context, state ownership.State) (reachable bo
 			r.deps.Telemetry.Log.InfoContext(ctx, "router resumed serving: the other process with the same id has ended", "id", r.deps.Membership.Self().ID)
 			r.streams.Refuse(nil)
 		}
+
 		r.setReady(!replaced)
 	}
 	return true
@@ -198,6 +208,7 @@ func (r *Router) leave(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
 	r.sessions.Leave(ctx)
+
 	isLast := func() bool { return !slices.ContainsFunc(r.otherRouters(), ownsTopics) }
 	edgeTime := LeaveTime
 	slowEdgeTime := r.timeout.PlannedWait()
@@ -207,6 +218,7 @@ func (r *Router) leave(ctx context.Context) error {
 			edgeTime, slowEdgeTime = knowTime, knowTime // the silent edges have had their time
 		}
 	}
+
 	last := isLast()
 	switch {
 	case r.inner != nil: // the only edge has stopped, and its clients wait for the next process
@@ -217,6 +229,7 @@ func (r *Router) leave(ctx context.Context) error {
 		r.awaitEdges(ctx, edgeTime)
 		r.dismissCallers(ctx, dismissTime)
 	}
+
 	r.edges.Leave()
 	if err := r.become(ownership.StateLeaving); err != nil {
 		return err
@@ -225,6 +238,7 @@ func (r *Router) leave(ctx context.Context) error {
 	r.exchange.HandOver()
 	handedOver := time.Now()
 	r.awaitHistories(ctx)
+
 	// An edge that has detached gets the time to return for its last messages, unless the port is closed. Only attached edges have a queue.
 	canLeave := func() bool {
 		if r.exchange.CanLeave() {
@@ -239,20 +253,24 @@ func (r *Router) leave(ctx context.Context) error {
 			left = r.await(ctx, knowTime, canLeave)
 		}
 	}
+
 	if left {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))
 	}
+
 	if r.sites != nil && !last {
 		r.sites.state.Leave()
 	}
+
 	r.handlers.Finish()
 	if !last {
 		r.dismissCallers(ctx, dismissTime)
 	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
+
 	if m, ok := r.deps.Membership.(leaver); ok {
 		ctx, cancel := context.WithTimeout(ctx, gossip)
 		defer cancel()
@@ -268,6 +286,7 @@ func (r *Router) leave(ctx context.Context) error {
 func (r *Router) awaitEdges(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	absent := func(e exchange.EdgeInfo) bool {
 		if e.Interests == 0 && !e.Connected {
 			return false
@@ -286,6 +305,7 @@ const handshakeTime = time.Second
 func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 	r.draining.Go(r.server.GracefulStop)
 	gone := func() bool { return r.callers.Gone(min(handshakeTime, limit/2)) }
+
 	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
 	end := time.Now().Add(limit)
 	for {
@@ -311,12 +331,14 @@ func (r *Router) become(s ownership.State) error {
 	case ownership.StateLeaving:
 		listed = cluster.StateLeaving
 	}
+
 	r.status.Enter(s)
 	return r.deps.Membership.SetState(listed)
 }
 
 func (r *Router) setReady(yes bool) {
 	r.ready.Store(yes)
+
 	status := healthv1.HealthCheckResponse_NOT_SERVING
 	if yes {
 		status = healthv1.HealthCheckResponse_SERVING
@@ -346,6 +368,7 @@ func (r *Router) await(ctx context.Context, limit time.Duration, done func() boo
 		if done() {
 			return true
 		}
+
 		slept := time.Now()
 		if slept.After(end) || !wait.Sleep(ctx, step) {
 			return false

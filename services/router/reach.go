@@ -18,6 +18,7 @@ func (r *Router) unknownToPeers() bool {
 	if len(others) > 0 && inbound == 0 {
 		return true
 	}
+
 	reached := slices.DeleteFunc(others, func(m *meshv1.Member) bool { return slices.Contains(unreachable, m.GetId()) })
 	return r.exchange.View().GetHash() != 0 && inbound < len(reached)
 }

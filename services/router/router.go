@@ -77,6 +77,10 @@ type Deps struct {
 }
 
 // Router is one router process.
+//
+// It creates the parts and connects them. lifecycle.go takes it through its states: joining, then ready or in
+// standby, and leaving. The field ready is only what health checks report, which can be true while it is still
+// joining.
 type Router struct {
 	deps     Deps
 	settings atomic.Pointer[settings]
@@ -120,13 +124,16 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	self, tel := deps.Membership.Self(), deps.Telemetry
 	first, err := newSettings(cfg, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: entrance.NewCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
+
 	options := cfg.exchangeOptions(first.topics, deps.store != nil)
 	r.timeout = failure.Of(deps.Membership, cfg.FailureTimeout)
 	options.FailureTimeout = r.timeout
@@ -141,7 +148,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true, KeepsInterests: true, Cuts: true}
+
+	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version,
+		Histories: options.HistoryRules, Chains: true, KeepsInterests: true, Cuts: true}
 	m := mesh.New(x, mesh.Config{
 		Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log,
 		Status: r.status, FailureTimeout: r.timeout,
@@ -151,6 +160,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err := monitor.Observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
+
 	r.exchange = x
 	r.mesh = m
 	r.edges = edges
@@ -159,6 +169,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		Membership: deps.Membership, Exchange: x, Status: r.status, Steps: r.steps, Topics: r.topics,
 		Stored: deps.store != nil, Unknown: r.unknown.Load, Log: tel.Log,
 	}
+
 	r.split = entrance.NewSplitGuard(deps.Membership, tel.Log, r.started)
 	if sites != nil {
 		r.split.Groups.Sites = sites.state
@@ -166,6 +177,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if deps.Solo == nil { // the only router of a single process takes no part
 		edges.ReportTo(r.split.Groups)
 	}
+
 	requests := grpccall.NewBudget(resources.MemoryLimit())
 	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.Stream)}
 	publishes := entrance.NewPublishStep(r.steps.At(steps.Publish), x)
@@ -173,6 +185,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	workers := grpc.NumStreamWorkers(callWorkers)
 	common := append(chain.Port(), requests.Streams(), grpccall.StreamTimes(r.timeout), workers)
 	r.inner = newInnerServer(deps, common)
@@ -182,6 +195,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
 	r.setReady(false)
+
 	histories := &historyReader{counted, m, r.hasHistory}
 	r.sessions = handover.New(handover.Config{
 		ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Log: tel.Log, View: x.View, Suspects: x.Suspects, Conn: m.Conn,
@@ -197,22 +211,26 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	public := requests.Registrar(servers{r})
 	routerv1.RegisterRouterServiceServer(public, r.backends)
 	routerv1.RegisterOutboxServiceServer(public, r.backends.Outbox())
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithCurrentRules(r.presenceRules)
 	presencev1.RegisterPresenceServiceServer(public, r.presence)
+
 	r.node = r.newNode(cfg)
 	operators := admin.New(r.node, x, edges, m)
 	readers := api.RegisterOutboxReaders(public, deps.Membership, cfg.Fleet, r.sites != nil)
 	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers, r.steps, readers})
 	adminv1.RegisterConfigServiceServer(public, operators)
+
 	r.registerProxy()
 	r.node.AddFindings(readers.Findings)
 	r.node.AddFindings(r.backends.Findings)
 	meshv1.RegisterHandoverServiceServer(public, r.sessions)
 	meshv1.RegisterErasureServiceServer(public, eraser{router: r})
 	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
+
 	if deps.HTTP != nil {
 		services := httpapi.Services{
 			Router: r.backends, Steps: r.steps, Presence: r.presence, Requests: requests,
@@ -224,6 +242,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		}
 		r.http.PublishDirectly(chain.Direct(tel))
 	}
+
 	deps.Register(public)
 	return r, nil
 }
@@ -235,13 +254,15 @@ const sharedHistories = "topics with a history"
 func (r *Router) newNode(cfg Config) *node.Node {
 	deps, self := r.deps, r.deps.Membership.Self()
 	process := node.New(node.Options{
-		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: deps.Telemetry, StartsTraces: true, Membership: deps.Membership,
+		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version,
+		Telemetry: deps.Telemetry, StartsTraces: true, Membership: deps.Membership,
 		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates, FailureTimeout: r.timeout,
 	})
 	if deps.Solo == nil {
 		deps.Telemetry.Pauses.Tolerate(func() time.Duration { return r.timeout.Extend(failure.Gossip) },
 			"That is long enough for other routers to take over its topics, so publishes may have failed.")
 	}
+
 	process.Share(sharedHistories, r.topics().HistoryTopics())
 	process.Share("history-store", cfg.storeName())
 	process.Share("site", cfg.Site)
@@ -252,6 +273,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	if deps.store != nil || cfg.Bridge != "" {
 		process.Share("redis-fleet", cfg.Fleet)
 	}
+
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(r.monitor.LimitFindings)
 	process.AddFindings(r.handlers.Findings)
@@ -261,6 +283,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.AddFindings(r.monitor.UnknownFindings)
 	process.AddFindings(r.monitor.AbsenceFindings)
 	process.AddFindings(r.monitor.StandbyFindings)
+
 	if r.sites != nil {
 		process.AddFindings(r.sites.bridge.Findings)
 		process.AddFindings(r.sites.state.Findings)
@@ -287,12 +310,14 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 	if d.Register == nil {
 		d.Register = func(grpc.ServiceRegistrar) {}
 	}
+
 	d.store = historystore.Adapt(d.Histories)
 	if d.store == nil {
 		if d.store, err = cfg.openStore(d.Telemetry.Log, d.redisDialer()); err != nil {
 			return d, err
 		}
 	}
+
 	if d.store != nil {
 		err = monitor.ObserveStore(d.Telemetry.Meter, d.store)
 	}
@@ -336,6 +361,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error {
 func (r *Router) Run(ctx context.Context) error {
 	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
+
 	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.monitor.LogLosses), r.handlers, lifecycle.Func(r.serve)}
 	components = append(components, lifecycle.Func(r.monitor.LogAbsences))
 	if r.inner != nil {
@@ -354,6 +380,7 @@ func (r *Router) Run(ctx context.Context) error {
 	if r.http != nil {
 		components = append(components, r.http)
 	}
+
 	return lifecycle.Run(ctx, append(components, r.mesh, r.sessions, lifecycle.Func(r.endStreams), lifecycle.Func(r.runLifecycle))...)
 }
 
@@ -362,10 +389,12 @@ func (r *Router) Ready() error {
 	if r.ready.Load() {
 		return nil
 	}
+
 	self := r.deps.Membership.Self()
 	if _, replaced := cluster.Successor(r.deps.Membership.Members(), self); replaced {
 		return errors.New("router: replaced by a later process with the same id; give each process its own id")
 	}
+
 	reason := "router: " + string(self.State)
 	if r.unknown.Load() {
 		reason += "; other routers have not connected to it, check grpc-advertise and the firewall"
@@ -392,6 +421,7 @@ func (r *Router) clock(ctx context.Context) error {
 			alarm, interval = nil, exchange.TickInterval
 		}
 		watch.End()
+
 		next := time.NewTimer(interval)
 		select {
 		case <-ctx.Done():

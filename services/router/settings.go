@@ -71,10 +71,12 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 	if err := r.invalidateLeftovers(ctx, next.topics); err != nil {
 		return err
 	}
+
 	before := r.settings.Swap(next)
 	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.store != nil))
 	r.edges.SetRestriction(topicrules.Restriction(next.topics.All()))
 	replaceKeys()
+
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())
 	r.node.Share("supabase", strconv.FormatBool(cfg.Supabase))
 	r.invalidateRemoved(ctx, before.topics)

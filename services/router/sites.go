@@ -40,6 +40,7 @@ func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchang
 	if deps.store != nil {
 		o.Store = deps.store
 	}
+
 	b, err := bridge.New(bridge.Config{Options: cfg.Options, Service: "site", Process: sites.Process(self), Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
 	if err != nil {
 		return nil, nil, err
@@ -47,11 +48,13 @@ func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchang
 	if b == nil {
 		return exchange.New(o), nil, nil
 	}
+
 	s := &otherSites{bridge: b}
 	s.state = sites.New(sites.Config{
 		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: deps.invalidator(), Log: tel.Log,
 		HasHistory: r.hasHistory, Rules: func() string { return r.settings.Load().summary },
 	})
+
 	o.Bridge = struct {
 		*sites.Sites
 		fanout.Limited

@@ -32,6 +32,7 @@ func (r *Router) awaitSlowEdges(ctx context.Context, limit time.Duration, slow f
 		edges = slow()
 		return len(edges) == 0
 	}
+
 	caughtUp := r.await(ctx, knowTime, none)
 	if caughtUp {
 		return true

@@ -50,6 +50,7 @@ func (r *Router) limitAPI(ctx context.Context) {
 	if !r.routes().Any() { // gRPC clients then wait for the next process, even if they never retry
 		r.closePort(ctx, 2*r.deps.Solo.Patience) // GOAWAY needs two round trips
 	}
+
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 	r.awaitEdges(ctx, LeaveTime)
@@ -60,6 +61,7 @@ func (r *Router) latePublishes() *solo.Late {
 	if r.deps.Solo == nil {
 		return nil
 	}
+
 	stop := &solo.Stalls{Patience: r.deps.Solo.Patience}
 	accepts := func(ctx context.Context, stored bool) bool {
 		canStore := stored && r.deps.Membership.Self().State != cluster.StateLeaving

@@ -12,6 +12,7 @@ func (r *Router) storeReach() ownership.Reach {
 	if store == nil || r.topics().HistoryLimits() == nil {
 		return ownership.Reach{}
 	}
+
 	reached, primaries := store.Reach()
 	percent := uint32(100 * reached / max(primaries, 1)) //nolint:gosec // at most 100
 	return ownership.Reach{Needed: true, Percent: percent}

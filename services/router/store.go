@@ -24,11 +24,13 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (*historystore.
 	if c.HistoryStore == MemoryStore || c.HistoryStore == "" {
 		return nil, nil
 	}
+
 	options := redisstore.Options{Address: c.HistoryStore, Replicas: c.HistoryWait, Log: log, Fleet: c.Fleet, Shared: c.Site != "", Dialer: dialer}
 	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
 		options.Cluster = c.Cluster
 	}
 	options.Writers = historystore.NewWriters(c.Site)
+
 	store, err := redisstore.Open(options)
 	if err != nil {
 		return nil, fmt.Errorf("history-store: %w", err)
@@ -45,6 +47,7 @@ func (c Config) redisWarnings() (warnings []conf.Warning) {
 	if c.HistoryStore != MemoryStore && c.HistoryStore != "" {
 		return nil
 	}
+
 	if c.HistoryWait > 0 {
 		warnings = append(warnings, conf.Warning{Option: "history-wait", Text: "histories in memory have no replicas", Fix: "Set history-store, or remove history-wait."})
 	}
