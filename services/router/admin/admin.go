@@ -190,10 +190,10 @@ func (s *Server) callEdge(ctx context.Context, edge string, call *meshv1.EdgeCal
 }
 
 // bad returns the status for an invalid request.
-func bad(field, format string) error {
-	st := status.New(codes.InvalidArgument, field+" "+format)
+func bad(field, problem string) error {
+	st := status.New(codes.InvalidArgument, field+" "+problem)
 	detailed, err := st.WithDetails(&errdetails.BadRequest{
-		FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: format}},
+		FieldViolations: []*errdetails.BadRequest_FieldViolation{{Field: field, Description: problem}},
 	})
 	if err != nil {
 		return st.Err()

@@ -109,29 +109,29 @@ func (s *Server) inspectAll(ctx context.Context, what *meshv1.Inspect) []inspect
 const maxEndings = 100
 
 // gather merges the responses into one page. The connections of each edge are sorted.
-func gather(responses []inspected, longest bool, size int) *adminv1.ListConnectionsResponse {
+func gather(responses []inspected, byQueue bool, size int) *adminv1.ListConnectionsResponse {
 	resp := &adminv1.ListConnectionsResponse{}
-	for _, a := range responses {
-		if a.err != nil {
-			resp.Unresponsive = append(resp.Unresponsive, &adminv1.UnresponsiveEdge{Edge: a.edge, Reason: status.Convert(a.err).Message()})
+	for _, response := range responses {
+		if response.err != nil {
+			resp.Unresponsive = append(resp.Unresponsive, &adminv1.UnresponsiveEdge{Edge: response.edge, Reason: status.Convert(response.err).Message()})
 			continue
 		}
 		resp.Edges++
-		resp.Matched += a.found.GetMatched()
-		resp.Connections = append(resp.Connections, a.found.GetConnections()...)
-		resp.Endings = append(resp.Endings, a.found.GetEndings()...)
+		resp.Matched += response.found.GetMatched()
+		resp.Connections = append(resp.Connections, response.found.GetConnections()...)
+		resp.Endings = append(resp.Endings, response.found.GetEndings()...)
 	}
 	slices.SortStableFunc(resp.GetEndings(), func(a, b *adminv1.Ending) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
 	resp.Endings = resp.GetEndings()[:min(len(resp.GetEndings()), maxEndings)]
 	slices.SortStableFunc(resp.GetConnections(), func(a, b *adminv1.ConnectionInfo) int {
-		if longest && a.GetQueueBytes() != b.GetQueueBytes() {
+		if byQueue && a.GetQueueBytes() != b.GetQueueBytes() {
 			return cmp.Compare(b.GetQueueBytes(), a.GetQueueBytes())
 		}
 		return cmp.Compare(a.GetEdge(), b.GetEdge())
 	})
 	if len(resp.GetConnections()) > size {
 		resp.Connections = resp.GetConnections()[:size]
-		if !longest {
+		if !byQueue {
 			resp.NextPageToken = resp.GetConnections()[size-1].GetConnectionId()
 		}
 	}
@@ -140,33 +140,33 @@ func gather(responses []inspected, longest bool, size int) *adminv1.ListConnecti
 
 // receivers adds the number of channels to each receiver. It also lists the edges that
 // have channels but would not receive the message.
-func receivers(get []exchange.Receiver, have []inspected) []*adminv1.TraceReceiver {
+func receivers(targets []exchange.Receiver, edges []inspected) []*adminv1.TraceReceiver {
 	reasons := map[exchange.Reason]adminv1.TraceReason{
 		exchange.ReasonInterest:     adminv1.TraceReason_TRACE_REASON_INTEREST,
 		exchange.ReasonFlood:        adminv1.TraceReason_TRACE_REASON_FLOOD,
 		exchange.ReasonSubscription: adminv1.TraceReason_TRACE_REASON_SUBSCRIPTION,
 	}
 	var all []*adminv1.TraceReceiver
-	for _, r := range get {
+	for _, r := range targets {
 		receiver := &adminv1.TraceReceiver{Id: r.ID, Reason: reasons[r.Reason]}
 		if r.Reason != exchange.ReasonSubscription {
-			i := slices.IndexFunc(have, func(a inspected) bool { return a.edge == r.ID })
+			i := slices.IndexFunc(edges, func(a inspected) bool { return a.edge == r.ID })
 			switch {
 			case i < 0:
 				receiver.Problem = "the edge is not attached to this router"
-			case have[i].err != nil:
-				receiver.Problem = status.Convert(have[i].err).Message()
+			case edges[i].err != nil:
+				receiver.Problem = status.Convert(edges[i].err).Message()
 			default:
-				receiver.Channels = have[i].found.GetMatched()
+				receiver.Channels = edges[i].found.GetMatched()
 			}
 		}
 		all = append(all, receiver)
 	}
-	for _, a := range have {
-		gets := slices.ContainsFunc(get, func(r exchange.Receiver) bool {
+	for _, a := range edges {
+		isTarget := slices.ContainsFunc(targets, func(r exchange.Receiver) bool {
 			return r.ID == a.edge && r.Reason != exchange.ReasonSubscription
 		})
-		if !gets && a.found.GetMatched() > 0 {
+		if !isTarget && a.found.GetMatched() > 0 {
 			all = append(all, &adminv1.TraceReceiver{
 				Id: a.edge, Reason: adminv1.TraceReason_TRACE_REASON_MISSED, Channels: a.found.GetMatched(),
 			})

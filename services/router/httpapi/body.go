@@ -59,14 +59,17 @@ const lingerTime = time.Second
 func rejectBody(w http.ResponseWriter, r *http.Request, within time.Duration, respond func()) {
 	control := http.NewResponseController(w)
 	w.Header().Set("Connection", "close")
-	duplex := control.EnableFullDuplex()
+	duplexErr := control.EnableFullDuplex()
 	respond()
-	if duplex != nil || control.Flush() != nil {
+	if duplexErr != nil {
+		return
+	}
+	if err := control.Flush(); err != nil {
 		return
 	}
 	dropped := make([]byte, 16<<10)
 	for end := time.Now().Add(within); time.Now().Before(end); {
-		if control.SetReadDeadline(time.Now().Add(lingerTime)) != nil {
+		if err := control.SetReadDeadline(time.Now().Add(lingerTime)); err != nil {
 			return
 		}
 		if _, err := r.Body.Read(dropped); err != nil { // the connection closes in any case

@@ -123,7 +123,8 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
-	if decodePlain(text, request) {
+	decoded := decodePlain(text, request)
+	if decoded {
 		return nil
 	}
 	proto.Reset(request)
@@ -131,7 +132,7 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 		return fmt.Errorf("body: %s", plain(err))
 	}
 	// Each message of a batch has its own result, so usually the service judges these payloads.
-	if _, batch := request.(*routerv1.PublishBatchRequest); batch && (c.level == nil || !(*c.level)().RejectsWholeBatch()) {
+	if _, batch := request.(*routerv1.PublishBatchRequest); batch && !c.rejectsWholeBatch() {
 		return nil
 	}
 	for _, m := range messagesOf(request) {
@@ -141,6 +142,8 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 	}
 	return nil
 }
+
+func (c *codec) rejectsWholeBatch() bool { return c.level != nil && (*c.level)().RejectsWholeBatch() }
 
 // protoPrefix has a position in a text that the caller never saw.
 var protoPrefix = regexp.MustCompile(`^proto: ((syntax error )?\(line \d+:\d+\): )?`)

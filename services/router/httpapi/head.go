@@ -20,13 +20,15 @@ const (
 // usual reports whether a request is a publish that needs none of the rarer features of HTTP. Its
 // response has a Content-Length, and leaves the connection open.
 func usual(r *http.Request) bool {
-	if r.Proto != "HTTP/1.1" || r.RequestURI != publishPath && r.RequestURI != batchPath || !direct(r) {
+	otherPath := r.RequestURI != publishPath && r.RequestURI != batchPath
+	if r.Proto != "HTTP/1.1" || otherPath || !direct(r) {
 		return false
 	}
 	h := r.Header
 	connection := h["Connection"]
-	return usualLength(r.ContentLength) && h["Content-Encoding"] == nil && h["Expect"] == nil &&
-		(connection == nil || len(connection) == 1 && strings.EqualFold(connection[0], "keep-alive"))
+	asksKeepAlive := len(connection) == 1 && strings.EqualFold(connection[0], "keep-alive")
+	staysOpen := connection == nil || asksKeepAlive
+	return usualLength(r.ContentLength) && h["Content-Encoding"] == nil && h["Expect"] == nil && staysOpen
 }
 
 // usualLength is false for chunks, which have the length -1.
@@ -52,7 +54,8 @@ func newHeads() *heads {
 // nil unless the head is complete, valid and [usual]. So it never has to explain an error. The request
 // is valid until the next call.
 func (h *heads) parse(data []byte) (_ *http.Request, size int) {
-	if size = h.repeats(data); size > 0 {
+	size = h.repeats(data)
+	if size > 0 {
 		return h.latest, size
 	}
 	h.source.Reset(data)
@@ -85,7 +88,9 @@ func (h *heads) remember(r *http.Request, head []byte) {
 		offset += len(line)
 	}
 	if places == 1 && start >= 0 {
-		h.latest, h.before, h.after = r, append(h.before[:0], head[:start]...), append(h.after[:0], head[start+len(digits):]...)
+		h.latest = r
+		h.before = append(h.before[:0], head[:start]...)
+		h.after = append(h.after[:0], head[start+len(digits):]...)
 	}
 }
 
@@ -101,14 +106,16 @@ func (h *heads) repeats(data []byte) (size int) {
 	if err != nil || !usualLength(length) || !bytes.HasPrefix(behind, h.after) {
 		return 0
 	}
-	h.latest.ContentLength, h.latest.Header[lengthHeader][0] = length, digits
+	h.latest.ContentLength = length
+	h.latest.Header[lengthHeader][0] = digits
 	return len(h.before) + len(digits) + len(h.after)
 }
 
 // valid has the checks that [http.Server] adds to those of its parser.
 func valid(r *http.Request) bool {
+	invalidValue := func(v string) bool { return !httpguts.ValidHeaderFieldValue(v) }
 	for name, values := range r.Header {
-		if !httpguts.ValidHeaderFieldName(name) || slices.ContainsFunc(values, func(v string) bool { return !httpguts.ValidHeaderFieldValue(v) }) {
+		if !httpguts.ValidHeaderFieldName(name) || slices.ContainsFunc(values, invalidValue) {
 			return false
 		}
 	}

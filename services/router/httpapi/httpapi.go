@@ -213,7 +213,7 @@ func (s *Server) serve(ctx context.Context) error {
 		s.lanes.stop(ctx)
 		return nil
 	})
-	if s.http.Shutdown(ctx) != nil {
+	if err := s.http.Shutdown(ctx); err != nil {
 		_ = s.http.Close() // requests did not finish in time
 	}
 	return tasks.Wait()

@@ -72,7 +72,12 @@ func (l *lane) serve() {
 	for l.await() {
 		r := l.receive()
 		l.unusual = r == nil
-		if l.unusual || !l.handle(r) {
+		if l.unusual {
+			return
+		}
+
+		usable := l.handle(r)
+		if !usable {
 			return
 		}
 	}
@@ -81,13 +86,15 @@ func (l *lane) serve() {
 // await reports whether a request has begun.
 func (l *lane) await() bool {
 	_ = l.conn.SetReadDeadline(time.Now().Add(idleTime)) // if the connection is closed, the read fails too
-	if !l.enter(idle) {
+	accepting := l.enter(idle)
+	if !accepting {
 		return false
 	}
-	if l.fill(firstBytes) != nil {
+	if err := l.fill(firstBytes); err != nil {
 		return false
 	}
-	l.unread = l.unread[firstBytes-len(bytes.TrimLeft(l.unread[:firstBytes], "\r\n")):]
+	lineEnds := firstBytes - len(bytes.TrimLeft(l.unread[:firstBytes], "\r\n"))
+	l.unread = l.unread[lineEnds:]
 	return l.enter(receiving)
 }
 
@@ -129,15 +136,21 @@ func (l *lane) receive() *http.Request {
 		_ = l.conn.SetReadDeadline(time.Now().Add(laneTime))
 		err := l.fill(end)
 		_ = l.conn.SetReadDeadline(time.Time{})
-		if err != nil && !l.enter(receiving) { // net/http would not begin the request any more
-			err = l.fill(end)
+		if err != nil {
+			accepting := l.enter(receiving)
+			if !accepting { // net/http would not begin the request any more
+				err = l.fill(end)
+			}
 		}
 		if err != nil {
 			return nil
 		}
 	}
-	l.body, l.unread = *bytes.NewBuffer(l.unread[start:end:end]), l.unread[end:]
-	r.Body, r.RemoteAddr, r.TLS = wholeBody{&l.body}, l.first.RemoteAddr, l.first.TLS
+	l.body = *bytes.NewBuffer(l.unread[start:end:end])
+	l.unread = l.unread[end:]
+	r.Body = wholeBody{&l.body}
+	r.RemoteAddr = l.first.RemoteAddr
+	r.TLS = l.first.TLS
 	return r.WithContext(l.first.Context())
 }
 
@@ -153,7 +166,8 @@ func (l *lane) handle(r *http.Request) bool {
 	l.handler.ServeHTTP(&l.response, r)
 	last := !l.enter(responding)
 	l.unwatch()
-	return l.response.send(l.conn, last) == nil
+	err := l.response.send(l.conn, last)
+	return err == nil
 }
 
 // setAlarm needs the lock. One timer covers many requests, because a timer for each would wake threads.
@@ -201,7 +215,8 @@ func (l *lane) unwatch() {
 	if len(l.watched) == 0 {
 		l.interrupt()
 	}
-	l.unread, l.watched = append(l.unread, <-l.watched...), nil
+	l.unread = append(l.unread, <-l.watched...)
+	l.watched = nil
 }
 
 // stop ends the lane after its current request.

@@ -51,7 +51,8 @@ func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		streak.Store(0)
 		return
 	}
-	if streak.Add(1) < laneStreak {
+	inARow := streak.Add(1)
+	if inARow < laneStreak {
 		return
 	}
 	l := ls.take(w, r)
@@ -59,7 +60,8 @@ func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer ls.release(l)
-	if ls.add(l) {
+	accepting := ls.add(l)
+	if accepting {
 		l.serve()
 	}
 }
@@ -67,7 +69,7 @@ func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // take returns nil if the connection has failed.
 func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	control := http.NewResponseController(w)
-	if control.Flush() != nil {
+	if err := control.Flush(); err != nil {
 		return nil
 	}
 	conn, buffered, err := control.Hijack()
@@ -76,7 +78,8 @@ func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	}
 	unread, _ := buffered.Peek(buffered.Reader.Buffered()) // it has these bytes
 	if before, ok := conn.(unwrapper); ok {
-		conn, unread = before.unwrap().Conn, slices.Concat(unread, before.unwrap().unread)
+		conn = before.unwrap().Conn
+		unread = slices.Concat(unread, before.unwrap().unread)
 	}
 	return newLane(conn, unread, r, ls.screen)
 }
@@ -92,7 +95,11 @@ func (ls *lanes) add(l *lane) bool {
 // release gives the connection of a lane back to net/http, or closes it.
 func (ls *lanes) release(l *lane) {
 	l.cancel()
-	if !l.unusual || !ls.giveBack(l) {
+	givenBack := false
+	if l.unusual {
+		givenBack = ls.giveBack(l)
+	}
+	if !givenBack {
 		_ = l.conn.Close() // nobody could act on the error
 	}
 	ls.mu.Lock()
@@ -118,7 +125,8 @@ func (ls *lanes) giveBack(l *lane) bool {
 // stop closes the idle connections. The others have until the end of ctx to finish their requests.
 func (ls *lanes) stop(ctx context.Context) {
 	ls.each((*lane).stop)
-	defer context.AfterFunc(ctx, func() { ls.each((*lane).abort) })()
+	stopAborting := context.AfterFunc(ctx, func() { ls.each((*lane).abort) })
+	defer stopAborting()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for len(ls.open) > 0 {

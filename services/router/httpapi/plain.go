@@ -16,9 +16,11 @@ import (
 func decodePlain(text []byte, request proto.Message) bool {
 	switch r := request.(type) {
 	case *routerv1.PublishRequest:
-		return plainMessage(text, r) && phx.Valid(text)
+		decoded := plainMessage(text, r)
+		return decoded && phx.Valid(text)
 	case *routerv1.PublishBatchRequest:
-		return plainBatch(text, r) && phx.Valid(text)
+		decoded := plainBatch(text, r)
+		return decoded && phx.Valid(text)
 	}
 	return false
 }
@@ -26,13 +28,18 @@ func decodePlain(text []byte, request proto.Message) bool {
 func plainBatch(text []byte, r *routerv1.PublishBatchRequest) bool {
 	lists := 0
 	for name, list := range phx.Each(text) {
-		if lists++; lists > 1 || string(name) != "messages" || list[0] != '[' {
+		lists++
+		if lists > 1 || string(name) != "messages" || list[0] != '[' {
 			return false
 		}
 		for element := range phx.Elements(list) {
 			m := new(routerv1.PublishRequest)
 			r.Messages = append(r.Messages, m)
-			if len(r.GetMessages()) > limits.List || !plainMessage(element, m) {
+			if len(r.GetMessages()) > limits.List {
+				return false
+			}
+			decoded := plainMessage(element, m)
+			if !decoded {
 				return false
 			}
 		}
@@ -45,7 +52,11 @@ func plainMessage(text []byte, r *routerv1.PublishRequest) bool {
 	seen := room[:0]
 	for name, value := range phx.Each(text) {
 		field := plainField(r, name)
-		if slices.Contains(seen, field) || !setPlain(field, value) {
+		if slices.Contains(seen, field) {
+			return false
+		}
+		usualType := setPlain(field, value)
+		if !usualType {
 			return false
 		}
 		seen = append(seen, field)

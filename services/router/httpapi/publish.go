@@ -22,7 +22,8 @@ import (
 // options of [New]. See [rpc.Security.Direct]. Call it before Run.
 func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
 	s.screen.next = traced(&publishes{screen: s.screen, others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}, s.tel)
-	s.http.Handler, s.http.ConnContext = s.lanes, withStreak
+	s.http.Handler = s.lanes
+	s.http.ConnContext = withStreak
 }
 
 // publishes serves the two most frequent routes without the gateway and the gRPC connection, which
@@ -51,8 +52,15 @@ func (p *publishes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // direct reports whether a request has nothing that only the gateway interprets.
 func direct(r *http.Request) bool {
+	if r.Method != http.MethodPost || r.URL.RawPath != "" || r.Header["Grpc-Timeout"] != nil {
+		return false
+	}
+
 	key := r.Header["Authorization"]
-	return r.Method == http.MethodPost && r.URL.RawPath == "" && r.Header["Grpc-Timeout"] == nil && (key == nil || len(key) == 1 && printableASCII(key[0]))
+	if key == nil {
+		return true
+	}
+	return len(key) == 1 && printableASCII(key[0])
 }
 
 func printableASCII(text string) bool {
@@ -69,7 +77,8 @@ func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, n
 		p.screen.fail(w, r, status.Error(codes.InvalidArgument, err.Error()))
 		return
 	}
-	resp, err := p.checks(callerOf(r), req, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, _ any) (any, error) { return method(ctx, req) })
+	handle := func(ctx context.Context, _ any) (any, error) { return method(ctx, req) }
+	resp, err := p.checks(callerOf(r), req, &grpc.UnaryServerInfo{FullMethod: name}, handle)
 	if err == nil {
 		text, err = p.codec.Marshal(resp)
 	}

@@ -92,7 +92,8 @@ func (d *dialect) Object(m protoreflect.Message, text []byte) error {
 
 // member reads a member that is no payload.
 func (d *dialect) member(m protoreflect.Message, v jsonform.Member, earlier []jsonform.Member) error {
-	if slices.ContainsFunc(earlier, func(e jsonform.Member) bool { return e.Proto == v.Proto }) {
+	repeated := slices.ContainsFunc(earlier, func(e jsonform.Member) bool { return e.Proto == v.Proto })
+	if repeated {
 		m.Clear(v.Proto) // so that repeated lists do not add up
 		if d.mistake == nil {
 			d.mistake = fmt.Errorf("duplicate field %q", v.Name)

@@ -34,7 +34,8 @@ func (r *response) send(conn net.Conn, last bool) error {
 	r.text.WriteString("HTTP/1.1 " + code + " " + cmp.Or(http.StatusText(status), "status code "+code) + "\r\n")
 	_ = r.header.Write(&r.text) // a buffer has no errors
 	if now := time.Now(); now.Unix() != r.second {
-		r.date, r.second = "Date: "+now.UTC().Format(http.TimeFormat), now.Unix()
+		r.date = "Date: " + now.UTC().Format(http.TimeFormat)
+		r.second = now.Unix()
 	}
 	r.text.WriteString(r.date)
 	if last {

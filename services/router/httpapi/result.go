@@ -43,7 +43,7 @@ func quote(b []byte, text string) []byte {
 // compact appends JSON without its white space, because a line break ends a message of a stream.
 func compact(b []byte, text string) []byte {
 	out := bytes.NewBuffer(b)
-	if json.Compact(out, []byte(text)) != nil { // only a damaged store has such a text
+	if err := json.Compact(out, []byte(text)); err != nil { // only a damaged store has such a text
 		return quote(b, text)
 	}
 	return out.Bytes()
@@ -63,7 +63,8 @@ func (b *batchErrors) text(m proto.Message) []byte {
 	}
 	if !proto.Equal(e, b.last) {
 		s := &spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()}
-		b.last, b.form = e, marshal(newErrorResponse(status.FromProto(s), 0).Error)
+		b.last = e
+		b.form = marshal(newErrorResponse(status.FromProto(s), 0).Error)
 	}
 	return b.form
 }

@@ -48,7 +48,8 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	known, began := s.knows(r), time.Now()
+	known := s.knows(r)
+	began := time.Now()
 	limit, within := int64(MaxBody), bodyTime
 	claim := grpccall.Claim{Of: s.budget}
 	defer claim.Release()
@@ -129,5 +130,6 @@ func (w ignoreErrors) FlushError() error {
 // "none" if the user entered the address.
 func fromPage(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
-	return r.Header.Get("Origin") != "" || site != "" && site != "none"
+	causedBySite := site != "" && site != "none"
+	return r.Header.Get("Origin") != "" || causedBySite
 }

@@ -32,7 +32,8 @@ func checkSyntax(text []byte) error {
 	}
 	at := max(int(syntax.Offset)-1, 0)
 	before := text[:at]
-	line, column := bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])+1
+	line := bytes.Count(before, []byte("\n")) + 1
+	column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
 	return fmt.Errorf("invalid JSON at line %d, column %d: %s", line, column, cause(syntax, before, text[at:]))
 }
 

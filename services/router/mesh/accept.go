@@ -156,7 +156,8 @@ func packResponse(items []response) *meshv1.PeerResponse {
 	m := &meshv1.PeerResponse{}
 	for _, it := range items {
 		if it.subscriptions != 0 {
-			m.SubscriptionsAck, m.Joining = it.subscriptions, m.GetJoining() || it.joining
+			m.SubscriptionsAck = it.subscriptions
+			m.Joining = m.GetJoining() || it.joining
 			continue
 		}
 		m.Acks = append(m.Acks, &meshv1.PublishAck{

@@ -54,7 +54,8 @@ func (l *link) dial(address string) (*grpc.ClientConn, error) {
 // stream runs one stream on a new connection.
 func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.Accepted) error {
 	x, id := l.mesh.exchange, l.member.ID
-	out, up := &outbound{queue: queue.New(l.mesh.config.QueueBytes, outItem.cost)}, false
+	out := &outbound{queue: queue.New(l.mesh.config.QueueBytes, outItem.cost)}
+	up := false
 	out.load.Limit = l.mesh.config.QueueBytes
 	l.out.Store(out)
 	defer l.out.Store(nil)
@@ -71,7 +72,8 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 				if err := l.check(m.GetHello()); err != nil {
 					return err
 				}
-				up, out.tells = true, m.GetHello().GetCuts()
+				up = true
+				out.tells = m.GetHello().GetCuts()
 				x.LinkUp(id, out)
 				accepted(id)
 			}
@@ -132,7 +134,11 @@ func (o *outbound) Served() (served, known bool) { return !o.joining, o.tells }
 // Forward implements [exchange.Link].
 func (o *outbound) Forward(p *meshv1.Publish) bool {
 	it := outItem{forward: p}
-	return (p.GetSite() != "" || o.load.Admits(p.GetBroadcast().GetTopic(), it.cost())) && o.push(it)
+	admitted := p.GetSite() != "" || o.load.Admits(p.GetBroadcast().GetTopic(), it.cost())
+	if !admitted {
+		return false
+	}
+	return o.push(it)
 }
 
 // Deliver implements [exchange.Link].
@@ -141,7 +147,7 @@ func (o *outbound) Deliver(b *meshv1.Broadcast) bool {
 }
 
 func (o *outbound) push(it outItem) bool {
-	if o.queue.Push(it) != nil {
+	if err := o.queue.Push(it); err != nil {
 		return false
 	}
 	o.load.Add(it.cost())
@@ -224,7 +230,8 @@ func cutRequest(items []outItem) int {
 		}
 		delivers = delivers || items[i].delivery != nil
 		if items[i].control.GetSubscriptions() != nil {
-			if changes++; changes > 1 {
+			changes++
+			if changes > 1 {
 				return i
 			}
 		}

@@ -134,7 +134,9 @@ func (m *Mesh) reconcile(ctx context.Context, members []cluster.Member) {
 		}
 	}
 	for id, l := range m.running() {
-		if w, ok := wanted[id]; !ok || w.Incarnation != l.member.Incarnation || w.Address != l.member.Address {
+		w, ok := wanted[id]
+		outdated := !ok || w.Incarnation != l.member.Incarnation || w.Address != l.member.Address
+		if outdated {
 			m.stop(l)
 		}
 	}

@@ -63,5 +63,6 @@ func (m *Mesh) ReadHistory(
 func ownerChanges(err error) bool {
 	s := status.Convert(err)
 	lost := s.Code() == codes.Canceled || s.Code() == codes.DeadlineExceeded
-	return lost || s.Code() == codes.Unavailable && !strings.HasPrefix(s.Message(), storeFailed)
+	unavailable := s.Code() == codes.Unavailable && !strings.HasPrefix(s.Message(), storeFailed)
+	return lost || unavailable
 }

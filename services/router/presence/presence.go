@@ -72,7 +72,8 @@ func forward[Request, Response any](
 	err = errNoInstance
 	for _, instance := range s.instances() {
 		resp, err = call(instance, ctx, req)
-		if err = grpccall.Forwarded(ctx, err); status.Code(err) != codes.Unavailable {
+		err = grpccall.Forwarded(ctx, err)
+		if status.Code(err) != codes.Unavailable {
 			break
 		}
 	}
@@ -85,7 +86,8 @@ func (s *Server) Watch(req *presencev1.WatchRequest, stream grpc.ServerStreaming
 	for _, instance := range s.instances() {
 		var begun bool
 		begun, err = s.relay(req, instance, stream)
-		if err = grpccall.Forwarded(stream.Context(), err); begun || status.Code(err) != codes.Unavailable {
+		err = grpccall.Forwarded(stream.Context(), err)
+		if begun || status.Code(err) != codes.Unavailable {
 			break
 		}
 	}

@@ -29,7 +29,9 @@ func (r rules) explainEmpty(topic string) error {
 		return status.Errorf(codes.InvalidArgument, "presence: %q is a pattern; name one topic, or set events_handler to follow all users", topic)
 	}
 	topics, _ := r()
-	if n := topics.Of(topic); n == nil || !n.Presence.Enabled() && n.Dialect != namespace.DialectSupabase {
+	n := topics.Of(topic)
+	hasList := n != nil && (n.Presence.Enabled() || n.Dialect == namespace.DialectSupabase)
+	if !hasList {
 		return status.Errorf(codes.FailedPrecondition, "presence: topic %q has no presence list; set presence.key in its namespace, for edges and routers", topic)
 	}
 	return nil
