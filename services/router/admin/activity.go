@@ -20,10 +20,12 @@ func (s *Server) activity() *fleetv1.RouterActivity {
 			}
 		}
 	}
+
 	slices.SortFunc(a.GetQueues(), func(a, b *fleetv1.ReceiverQueue) int {
 		return cmp.Or(cmp.Compare(b.GetBytes(), a.GetBytes()), cmp.Compare(a.GetReceiver(), b.GetReceiver()))
 	})
 	a.Queues = a.GetQueues()[:min(len(a.GetQueues()), maxListed)]
+
 	for _, t := range s.exchange.Busiest(maxListed) {
 		a.BusiestTopics = append(a.BusiestTopics, &fleetv1.BusyTopic{Topic: t.Topic, Messages: t.Messages, Deliveries: t.Deliveries})
 	}

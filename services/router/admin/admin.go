@@ -85,6 +85,7 @@ func (s *Server) GetNode(ctx context.Context, req *adminv1.GetNodeRequest) (*adm
 		info.Activity = s.activity()
 		return &adminv1.GetNodeResponse{Node: info}, nil
 	}
+
 	response, err := s.callEdge(ctx, req.GetNode(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Describe{Describe: true}})
 	if err != nil {
 		return nil, err
@@ -97,10 +98,12 @@ func (s *Server) SetLogLevel(ctx context.Context, req *adminv1.SetLogLevelReques
 	if _, _, err := node.CheckLogLevel(req); err != nil {
 		return nil, bad("level", err.Error())
 	}
+
 	if s.self(req.GetNode()) {
 		level, err := s.node.SetLogLevel(ctx, req, rpc.Caller(ctx))
 		return &adminv1.SetLogLevelResponse{Node: s.node.ID(), LogLevel: level}, err
 	}
+
 	change := &meshv1.SetLogLevel{Request: req, By: rpc.Caller(ctx)}
 	response, err := s.callEdge(ctx, req.GetNode(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_SetLogLevel{SetLogLevel: change}})
 	if err != nil {
@@ -114,6 +117,7 @@ func (s *Server) SetSampling(ctx context.Context, req *adminv1.SetSamplingReques
 	if _, err := node.CheckSampling(req); err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+
 	if s.self(req.GetNode()) {
 		sampling, err := s.node.SetSampling(ctx, req, rpc.Caller(ctx))
 		if err != nil {
@@ -121,6 +125,7 @@ func (s *Server) SetSampling(ctx context.Context, req *adminv1.SetSamplingReques
 		}
 		return &adminv1.SetSamplingResponse{Node: s.node.ID(), Sampling: sampling}, nil
 	}
+
 	change := &meshv1.SetSampling{Request: req, By: rpc.Caller(ctx)}
 	response, err := s.callEdge(ctx, req.GetNode(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_SetSampling{SetSampling: change}})
 	if err != nil {
@@ -137,6 +142,7 @@ func (s *Server) Reload(ctx context.Context, req *adminv1.ReloadRequest) (*admin
 	if s.self(req.GetNode()) {
 		return &adminv1.ReloadResponse{Result: s.node.Reload(ctx, rpc.Caller(ctx))}, nil
 	}
+
 	response, err := s.callEdge(ctx, req.GetNode(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Reload{Reload: &meshv1.Reload{By: rpc.Caller(ctx)}}})
 	if err != nil {
 		return nil, err
@@ -152,6 +158,7 @@ func (s *Server) TracePublish(ctx context.Context, req *adminv1.TracePublishRequ
 	if err := channel.ValidateTopic(topic); err != nil {
 		return nil, bad("topic", err.Error())
 	}
+
 	info := s.exchange.Topic(topic)
 	if info.Owner == s.node.ID() || rpc.Forwarded(ctx) {
 		return &adminv1.TracePublishResponse{
@@ -159,6 +166,7 @@ func (s *Server) TracePublish(ctx context.Context, req *adminv1.TracePublishRequ
 			Receivers: receivers(info.Receivers, s.inspectAll(ctx, &meshv1.Inspect{Topic: topic})),
 		}, nil
 	}
+
 	conn, ok := s.peers.Conn(info.Owner)
 	if !ok {
 		return nil, status.Error(codes.Unavailable, "no router owns the topic now")
@@ -175,6 +183,7 @@ func (s *Server) TracePublish(ctx context.Context, req *adminv1.TracePublishRequ
 func (s *Server) callEdge(ctx context.Context, edge string, call *meshv1.EdgeCall) (*meshv1.EdgeResponse, error) {
 	callCtx, cancel := attach.Within(ctx)
 	defer cancel()
+
 	response, err := s.edges.Call(callCtx, edge, call)
 	switch {
 	case err == nil:

@@ -23,6 +23,7 @@ func (s *Server) ListConnections(ctx context.Context, req *adminv1.ListConnectio
 	if err != nil {
 		return nil, err
 	}
+
 	size := cmp.Or(req.GetPageSize(), defaultPage)
 	what := &meshv1.Inspect{User: req.GetUser(), Topic: req.GetTopic(), MinQueueBytes: req.GetMinQueueBytes(), Limit: size, After: after}
 	var responses []inspected
@@ -53,6 +54,7 @@ func validate(req *adminv1.ListConnectionsRequest) (after *meshv1.Connection, _ 
 	if err := cluster.CheckID(req.GetEdge()); req.GetEdge() != "" && err != nil {
 		return nil, bad("edge", err.Error())
 	}
+
 	if req.GetPageToken() == "" {
 		return nil, nil
 	}
@@ -69,6 +71,7 @@ func (s *Server) GetConnection(ctx context.Context, req *adminv1.GetConnectionRe
 	if err != nil {
 		return nil, bad("connection_id", err.Error())
 	}
+
 	found, err := s.inspect(ctx, id.Edge, &meshv1.Inspect{Id: id.Number, Limit: 1, Topics: true})
 	if err != nil {
 		return nil, err
@@ -97,6 +100,7 @@ func (s *Server) inspectAll(ctx context.Context, what *meshv1.Inspect) []inspect
 	for _, e := range s.exchange.Edges() {
 		responses = append(responses, inspected{edge: e.Hello.GetId()})
 	}
+
 	var pending sync.WaitGroup
 	for i := range responses {
 		pending.Go(func() { responses[i].found, responses[i].err = s.inspect(ctx, responses[i].edge, what) })
@@ -121,14 +125,17 @@ func gather(responses []inspected, byQueue bool, size int) *adminv1.ListConnecti
 		resp.Connections = append(resp.Connections, response.found.GetConnections()...)
 		resp.Endings = append(resp.Endings, response.found.GetEndings()...)
 	}
+
 	slices.SortStableFunc(resp.GetEndings(), func(a, b *adminv1.Ending) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
 	resp.Endings = resp.GetEndings()[:min(len(resp.GetEndings()), maxEndings)]
+
 	slices.SortStableFunc(resp.GetConnections(), func(a, b *adminv1.ConnectionInfo) int {
 		if byQueue && a.GetQueueBytes() != b.GetQueueBytes() {
 			return cmp.Compare(b.GetQueueBytes(), a.GetQueueBytes())
 		}
 		return cmp.Compare(a.GetEdge(), b.GetEdge())
 	})
+
 	if len(resp.GetConnections()) > size {
 		resp.Connections = resp.GetConnections()[:size]
 		if !byQueue {
@@ -146,6 +153,7 @@ func receivers(targets []exchange.Receiver, edges []inspected) []*adminv1.TraceR
 		exchange.ReasonFlood:        adminv1.TraceReason_TRACE_REASON_FLOOD,
 		exchange.ReasonSubscription: adminv1.TraceReason_TRACE_REASON_SUBSCRIPTION,
 	}
+
 	var all []*adminv1.TraceReceiver
 	for _, r := range targets {
 		receiver := &adminv1.TraceReceiver{Id: r.ID, Reason: reasons[r.Reason]}
@@ -162,6 +170,7 @@ func receivers(targets []exchange.Receiver, edges []inspected) []*adminv1.TraceR
 		}
 		all = append(all, receiver)
 	}
+
 	for _, a := range edges {
 		isTarget := slices.ContainsFunc(targets, func(r exchange.Receiver) bool {
 			return r.ID == a.edge && r.Reason != exchange.ReasonSubscription
@@ -172,6 +181,7 @@ func receivers(targets []exchange.Receiver, edges []inspected) []*adminv1.TraceR
 			})
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b *adminv1.TraceReceiver) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	return all
 }

@@ -17,6 +17,7 @@ func (s *Server) ListTopics(_ context.Context, req *adminv1.ListTopicsRequest) (
 	case req.GetPageSize() > maxPage:
 		return nil, bad("page_size", fmt.Sprintf("must be at most %d, got %d", maxPage, req.GetPageSize()))
 	}
+
 	topics, more := s.exchange.Topics(req.GetPrefix(), req.GetPageToken(), int(cmp.Or(req.GetPageSize(), defaultPage)))
 	resp := &adminv1.ListTopicsResponse{Topics: topics}
 	if more {

@@ -23,12 +23,14 @@ func readBody(w http.ResponseWriter, r *http.Request, claim *grpccall.Claim, lim
 	if _, received := r.Body.(wholeBody); received { // by a lane
 		return readAll(r.Body)
 	}
+
 	control := http.NewResponseController(w)
 	deadline := time.Now().Add(within)
 	_ = control.SetReadDeadline(deadline) // the writers of tests do not support deadlines
 	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		return nil, httpError{http.StatusUnsupportedMediaType, status.Error(codes.InvalidArgument, "the request body is compressed; send it without Content-Encoding")}
 	}
+
 	var refused error
 	body, err := grpccall.ReadBody(r.Body, limit, r.ContentLength, func(size, buffered int64) error {
 		left := time.Until(deadline) // waiting for room is not the fault of the sender
@@ -38,6 +40,7 @@ func readBody(w http.ResponseWriter, r *http.Request, claim *grpccall.Claim, lim
 		_ = control.SetReadDeadline(deadline)
 		return refused
 	})
+
 	switch {
 	case err == nil:
 		_ = control.SetReadDeadline(time.Time{})
@@ -67,6 +70,7 @@ func rejectBody(w http.ResponseWriter, r *http.Request, within time.Duration, re
 	if err := control.Flush(); err != nil {
 		return
 	}
+
 	dropped := make([]byte, 16<<10)
 	for end := time.Now().Add(within); time.Now().Before(end); {
 		if err := control.SetReadDeadline(time.Now().Add(lingerTime)); err != nil {
@@ -90,6 +94,7 @@ func readAll(r io.Reader) ([]byte, error) {
 	if !ok {
 		return io.ReadAll(r)
 	}
+
 	text := body.Bytes()
 	*body.Buffer = bytes.Buffer{} // a subscription must not keep it
 	return text, nil

@@ -71,6 +71,7 @@ func (c *codec) Marshal(v any) ([]byte, error) {
 		s, _ := v["error"].(*spb.Status)
 		return append([]byte(c.framing.before), marshal(newErrorResponse(status.FromProto(s), 0))...), nil
 	}
+
 	text, err := c.response(v)
 	return append(text, '\n'), err
 }
@@ -122,15 +123,18 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 	if !ok {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
+
 	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
 	decoded := decodePlain(text, request)
 	if decoded {
 		return nil
 	}
+
 	proto.Reset(request)
 	if err := decode(text, request); err != nil {
 		return fmt.Errorf("body: %s", plain(err))
 	}
+
 	// Each message of a batch has its own result, so usually the service judges these payloads.
 	if _, batch := request.(*routerv1.PublishBatchRequest); batch && !c.rejectsWholeBatch() {
 		return nil

@@ -58,6 +58,7 @@ func (s *screen) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if e, ok := err.(httpError); ok { //nolint:errorlint // httpError is never wrapped
 		httpStatus, err = e.status, e.error
 	}
+
 	switch path := strings.ToLower(r.URL.Path); {
 	case strings.Contains(path, "publish") || strings.Contains(path, "broadcast"):
 		code := status.Code(err)
@@ -68,6 +69,7 @@ func (s *screen) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case r.URL.Query().Has("vsn"):
 		s.steps.At(steps.Connect).Failed("wrong_port", func() string { return "the client arrived at the port of the API for backends" })
 	}
+
 	response := newErrorResponse(status.Convert(err), httpStatus)
 	w.Header().Set("Content-Type", jsonType)
 	if status.Code(err) == codes.Unauthenticated {

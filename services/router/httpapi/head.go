@@ -24,6 +24,7 @@ func usual(r *http.Request) bool {
 	if r.Proto != "HTTP/1.1" || otherPath || !direct(r) {
 		return false
 	}
+
 	h := r.Header
 	connection := h["Connection"]
 	asksKeepAlive := len(connection) == 1 && strings.EqualFold(connection[0], "keep-alive")
@@ -58,12 +59,14 @@ func (h *heads) parse(data []byte) (_ *http.Request, size int) {
 	if size > 0 {
 		return h.latest, size
 	}
+
 	h.source.Reset(data)
 	h.reader.Reset(&h.source)
 	r, err := http.ReadRequest(h.reader)
 	if err != nil || !usual(r) || !valid(r) {
 		return nil, 0
 	}
+
 	size = len(data) - h.source.Len() - h.reader.Buffered()
 	h.remember(r, data[:size])
 	return r, size
@@ -74,6 +77,7 @@ const lengthHeader = "Content-Length"
 // remember keeps a head that has its length in exactly one place.
 func (h *heads) remember(r *http.Request, head []byte) {
 	h.latest = nil
+
 	digits := []byte(r.Header.Get(lengthHeader))
 	offset := 0
 	start := -1
@@ -87,6 +91,7 @@ func (h *heads) remember(r *http.Request, head []byte) {
 		}
 		offset += len(line)
 	}
+
 	if places == 1 && start >= 0 {
 		h.latest = r
 		h.before = append(h.before[:0], head[:start]...)
@@ -100,12 +105,14 @@ func (h *heads) repeats(data []byte) (size int) {
 	if h.latest == nil || !same {
 		return 0
 	}
+
 	behind := bytes.TrimLeft(rest, "0123456789")
 	digits := string(rest[:len(rest)-len(behind)])
 	length, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || !usualLength(length) || !bytes.HasPrefix(behind, h.after) {
 		return 0
 	}
+
 	h.latest.ContentLength = length
 	h.latest.Header[lengthHeader][0] = digits
 	return len(h.before) + len(digits) + len(h.after)

@@ -113,6 +113,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	s.grpc = rpc.NewServer(tel.WithoutCallSpans(), tel.Log, append(options, grpc.MaxConcurrentStreams(math.MaxUint32))...)
 	routerv1.RegisterRouterServiceServer(s.grpc, services.Router)
 	presencev1.RegisterPresenceServiceServer(s.grpc, services.Presence)
+
 	var err error
 	s.conn, err = rpc.Dial("passthrough:///router", grpc.WithUnaryInterceptor(checkText), grpc.WithContextDialer(
 		func(ctx context.Context, _ string) (net.Conn, error) { return s.memory.DialContext(ctx) }))
@@ -122,6 +123,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	if s.routes, err = s.newHandler(s.conn); err != nil {
 		return nil, err
 	}
+
 	s.screen = &screen{steps: services.Steps, next: traced(s.routes, tel), access: access, hosts: tel.Hosts, local: services.LocalOnly, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
 	s.screen.refuse = s.screen.tracedRefusals(tel)
 	s.lanes = newLanes(s.screen, listener.Addr())
@@ -156,6 +158,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 		runtime.WithDisableHTTPMethodOverride(),
 		runtime.WithDisablePathLengthFallback(),
 	)
+
 	// The context is not used, because the gateway does not open the connection.
 	if err := errors.Join(
 		routergateway.RegisterRouterServiceHandlerClient(nil, gateway, routerv1.NewRouterServiceClient(conn)),         //nolint:staticcheck // see above
@@ -163,6 +166,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	); err != nil {
 		return nil, fmt.Errorf("gateway: %w", err)
 	}
+
 	mux := http.NewServeMux()
 	mux.Handle("/", s.spans.lend(gateway))
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
@@ -202,6 +206,7 @@ func (s *Server) serve(ctx context.Context) error {
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return s.accept(s.listener) })
 	tasks.Go(func() error { return s.accept(s.lanes) })
+
 	<-ctx.Done()
 	patience := stopTime
 	if s.services.Solo != nil {
@@ -209,6 +214,7 @@ func (s *Server) serve(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
+
 	tasks.Go(func() error {
 		s.lanes.stop(ctx)
 		return nil

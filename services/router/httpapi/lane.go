@@ -25,6 +25,10 @@ const (
 )
 
 // lane serves the [usual] requests of one connection, with the same handler as net/http.
+//
+// Each request takes it through the phases in their order. A stop interrupts it only while it is idle. Its
+// goroutine is the only reader, except during a slow request: check then reads to notice a hang-up, until unwatch
+// ends that.
 type lane struct {
 	// Static after construction.
 	conn    net.Conn
@@ -93,6 +97,7 @@ func (l *lane) await() bool {
 	if err := l.fill(firstBytes); err != nil {
 		return false
 	}
+
 	lineEnds := firstBytes - len(bytes.TrimLeft(l.unread[:firstBytes], "\r\n"))
 	l.unread = l.unread[lineEnds:]
 	return l.enter(receiving)
@@ -111,6 +116,7 @@ func (l *lane) fill(size int) error {
 	if len(l.unread) >= size {
 		return nil
 	}
+
 	l.unread = append(l.buffer[:0], l.unread...)
 	for n := len(l.unread); n < size; n = len(l.unread) {
 		more, err := l.conn.Read(l.buffer[n:])
@@ -132,6 +138,7 @@ func (l *lane) receive() *http.Request {
 	if end > laneBytes {
 		return nil
 	}
+
 	if len(l.unread) < end { // many libraries write the head and the body separately
 		_ = l.conn.SetReadDeadline(time.Now().Add(laneTime))
 		err := l.fill(end)
@@ -146,6 +153,7 @@ func (l *lane) receive() *http.Request {
 			return nil
 		}
 	}
+
 	l.body = *bytes.NewBuffer(l.unread[start:end:end])
 	l.unread = l.unread[end:]
 	r.Body = wholeBody{&l.body}
@@ -163,7 +171,9 @@ func (l *lane) handle(r *http.Request) bool {
 		l.setAlarm()
 	}
 	l.mu.Unlock()
+
 	l.handler.ServeHTTP(&l.response, r)
+
 	last := !l.enter(responding)
 	l.unwatch()
 	err := l.response.send(l.conn, last)
@@ -182,6 +192,7 @@ func (l *lane) check(request int) {
 	if watched == nil {
 		return
 	}
+
 	first := make([]byte, 1) // of the next request
 	n, err := l.conn.Read(first)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -202,6 +213,7 @@ func (l *lane) watch(request int) chan<- []byte {
 		l.setAlarm()
 		return nil
 	}
+
 	_ = l.conn.SetReadDeadline(time.Time{})
 	l.watched = make(chan []byte, 1)
 	return l.watched
@@ -212,6 +224,7 @@ func (l *lane) unwatch() {
 	if l.watched == nil {
 		return
 	}
+
 	if len(l.watched) == 0 {
 		l.interrupt()
 	}

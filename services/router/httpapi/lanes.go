@@ -46,6 +46,7 @@ func withStreak(ctx context.Context, _ net.Conn) context.Context {
 // ServeHTTP implements [http.Handler]. If it begins a lane, it returns when that has ended.
 func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ls.screen.ServeHTTP(w, r)
+
 	streak, _ := r.Context().Value(streakKey{}).(*atomic.Int64)
 	if _, read := r.Body.(wholeBody); !read || !usual(r) { // an unread body would look like the next request
 		streak.Store(0)
@@ -55,11 +56,13 @@ func (ls *lanes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if inARow < laneStreak {
 		return
 	}
+
 	l := ls.take(w, r)
 	if l == nil {
 		return
 	}
 	defer ls.release(l)
+
 	accepting := ls.add(l)
 	if accepting {
 		l.serve()
@@ -76,6 +79,7 @@ func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 	if err != nil {
 		return nil
 	}
+
 	unread, _ := buffered.Peek(buffered.Reader.Buffered()) // it has these bytes
 	if before, ok := conn.(unwrapper); ok {
 		conn = before.unwrap().Conn
@@ -102,6 +106,7 @@ func (ls *lanes) release(l *lane) {
 	if !givenBack {
 		_ = l.conn.Close() // nobody could act on the error
 	}
+
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	delete(ls.open, l)
@@ -114,6 +119,7 @@ func (ls *lanes) giveBack(l *lane) bool {
 	if state := l.first.TLS; state != nil {
 		conn = rewoundTLS{plain, state}
 	}
+
 	select {
 	case ls.returned <- conn:
 		return true
@@ -127,6 +133,7 @@ func (ls *lanes) stop(ctx context.Context) {
 	ls.each((*lane).stop)
 	stopAborting := context.AfterFunc(ctx, func() { ls.each((*lane).abort) })
 	defer stopAborting()
+
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for len(ls.open) > 0 {

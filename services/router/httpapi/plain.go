@@ -32,6 +32,7 @@ func plainBatch(text []byte, r *routerv1.PublishBatchRequest) bool {
 		if lists > 1 || string(name) != "messages" || list[0] != '[' {
 			return false
 		}
+
 		for element := range phx.Elements(list) {
 			m := new(routerv1.PublishRequest)
 			r.Messages = append(r.Messages, m)

@@ -77,6 +77,7 @@ func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, n
 		p.screen.fail(w, r, status.Error(codes.InvalidArgument, err.Error()))
 		return
 	}
+
 	handle := func(ctx context.Context, _ any) (any, error) { return method(ctx, req) }
 	resp, err := p.checks(callerOf(r), req, &grpc.UnaryServerInfo{FullMethod: name}, handle)
 	if err == nil {
@@ -86,6 +87,7 @@ func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, n
 		p.screen.fail(w, r, err)
 		return
 	}
+
 	w.Header().Set("Content-Type", jsonType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 	_, _ = w.Write(text) //nolint:gosec,nolintlint // JSON, which gosec flags only in some runs; fails only if the client has disconnected

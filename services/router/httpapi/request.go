@@ -28,6 +28,7 @@ func decode(text []byte, request proto.Message) error {
 		}
 		return fmt.Errorf("%s: must be at most %d, got more", name, limits.List)
 	}
+
 	var d dialect
 	if err := d.Object(m, text); err != nil {
 		return err
@@ -76,6 +77,7 @@ func (d *dialect) Object(m protoreflect.Message, text []byte) error {
 			}
 		}
 	}
+
 	switch {
 	case !complete:
 		return fmt.Errorf("an object has more than %d fields", maxMembers)
@@ -102,6 +104,7 @@ func (d *dialect) member(m protoreflect.Message, v jsonform.Member, earlier []js
 	if d.mistake == nil && !v.IsNull() && v.Excluded(m) {
 		d.mistake = fmt.Errorf("error parsing %q, oneof %s is already set", v.Name, v.Proto.ContainingOneof().FullName())
 	}
+
 	err := v.Read(d, m)
 	switch {
 	case !errors.Is(err, jsonform.ErrNoList):

@@ -33,6 +33,7 @@ func (r *response) send(conn net.Conn, last bool) error {
 	code := strconv.Itoa(status)
 	r.text.WriteString("HTTP/1.1 " + code + " " + cmp.Or(http.StatusText(status), "status code "+code) + "\r\n")
 	_ = r.header.Write(&r.text) // a buffer has no errors
+
 	if now := time.Now(); now.Unix() != r.second {
 		r.date = "Date: " + now.UTC().Format(http.TimeFormat)
 		r.second = now.Unix()
@@ -41,9 +42,11 @@ func (r *response) send(conn net.Conn, last bool) error {
 	if last {
 		r.text.WriteString("\r\nConnection: close")
 	}
+
 	r.text.WriteString("\r\n\r\n")
 	r.text.Write(r.body.Bytes())
 	_, err := conn.Write(r.text.Bytes())
+
 	clear(r.header)
 	r.status = 0
 	r.body.Reset()

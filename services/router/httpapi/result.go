@@ -61,6 +61,7 @@ func (b *batchErrors) text(m proto.Message) []byte {
 	if !ok {
 		return nil
 	}
+
 	if !proto.Equal(e, b.last) {
 		s := &spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()}
 		b.last = e

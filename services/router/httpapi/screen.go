@@ -40,6 +40,7 @@ const (
 func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+
 	if err := s.checkCaller(r); err != nil {
 		if r.Close || r.ContentLength < 0 || r.ContentLength > unknownBody {
 			rejectBody(w, r, unknownTime, func() { s.fail(w, r, err) })
@@ -48,6 +49,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
+
 	known := s.knows(r)
 	began := time.Now()
 	limit, within := int64(MaxBody), bodyTime
@@ -57,6 +59,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		claim.Of = nil
 		limit, within = unknownBody, unknownTime
 	}
+
 	body, err := readBody(w, r, &claim, limit, within)
 	switch {
 	case err != nil && known:
@@ -69,6 +72,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rejectBody(w, r, within, func() { s.next.ServeHTTP(ignoreErrors{w, func() {}}, empty) })
 		return
 	}
+
 	release := claim.Release
 	if size := int64(len(body)); size > largeBody {
 		if err := s.large.Acquire(r.Context(), size); err != nil {
@@ -81,6 +85,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		})
 		defer release()
 	}
+
 	r.Body = wholeBody{bytes.NewBuffer(body)}
 	s.next.ServeHTTP(ignoreErrors{w, release}, since(r, began))
 }

@@ -25,11 +25,13 @@ func checkSyntax(text []byte) error {
 	if !utf8.Valid(text) {
 		return errors.New("must be UTF-8")
 	}
+
 	err := json.Unmarshal(text, new(json.RawMessage))
 	syntax, ok := errors.AsType[*json.SyntaxError](err)
 	if !ok {
 		return err
 	}
+
 	at := max(int(syntax.Offset)-1, 0)
 	before := text[:at]
 	line := bytes.Count(before, []byte("\n")) + 1

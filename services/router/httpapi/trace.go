@@ -28,10 +28,12 @@ func traced(next http.Handler, tel *telemetry.Telemetry) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+
 	recorded := otelhttp.NewHandler(next, "",
 		otelhttp.WithTracerProvider(tel.TracerProvider()),
 		otelhttp.WithPropagators(propagation.TraceContext{}),
 		otelhttp.WithSpanNameFormatter(spanName))
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if tel.Tracer.Records() && spanned(r) {
 			r = r.WithContext(r.Context()) // a copy

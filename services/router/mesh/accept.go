@@ -34,6 +34,7 @@ func (m *Mesh) Peer(stream meshv1.MeshService_PeerServer) error {
 		out: queue.New(math.MaxInt, response.cost), end: cancel,
 	}
 	defer a.close()
+
 	err := pump.Stream[response, meshv1.PeerResponse, meshv1.PeerRequest]{
 		First:     &meshv1.PeerResponse{Hello: m.hello()},
 		Queue:     a.out,
@@ -69,6 +70,7 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 			return err
 		}
 	}
+
 	joining := m.GetSubscriptions() != nil && a.joining()
 	if hasState(m) {
 		a.exchange.HandlePeerState(a.in, m)
@@ -82,6 +84,7 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 	if m.GetReleased() != 0 {
 		a.exchange.Released(a.in, m.GetReleased())
 	}
+
 	if s := m.GetSubscriptions(); s.GetSeq() != 0 { // last, because it also acknowledges all other fields
 		a.out.Add(response{subscriptions: s.GetSeq(), joining: joining})
 	}
@@ -99,16 +102,19 @@ func (a *accepted) accept(hello *meshv1.Hello) error {
 	if hello.GetId() == "" {
 		return status.Error(codes.InvalidArgument, "the first message must be a hello with an id")
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.over {
 		return errOver
 	}
+
 	in, replaced, err := a.exchange.Accept(hello, a)
 	if err != nil {
 		a.log.Error("router rejected", "peer", hello.GetId(), "incarnation", hello.GetIncarnation(), "error", err)
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
+
 	a.in = in
 	if earlier, ok := replaced.(*accepted); ok {
 		earlier.end(errReplaced)

@@ -59,6 +59,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	out.load.Limit = l.mesh.config.QueueBytes
 	l.out.Store(out)
 	defer l.out.Store(nil)
+
 	err := pump.Stream[outItem, meshv1.PeerRequest, meshv1.PeerResponse]{
 		First:     &meshv1.PeerRequest{Hello: l.mesh.hello()},
 		Queue:     out.queue,
@@ -77,6 +78,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 				x.LinkUp(id, out)
 				accepted(id)
 			}
+
 			for _, ack := range m.GetAcks() {
 				x.ForwardDone(id, out, ack)
 			}
@@ -87,6 +89,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return nil
 		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Peer)
+
 	if up {
 		x.LinkDown(id, out)
 		if watcher, ok := l.mesh.config.Membership.(crashWatcher); ok && ctx.Err() == nil {
@@ -211,6 +214,7 @@ func controlSize(m *meshv1.PeerRequest) int {
 			size += overhead + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
 		}
 	}
+
 	s := m.GetSubscriptions()
 	for _, names := range [][]string{s.GetTopics(), s.GetPrefixes(), s.GetRemovedTopics(), s.GetRemovedPrefixes()} {
 		for _, name := range names {
@@ -228,6 +232,7 @@ func cutRequest(items []outItem) int {
 		if delivers && len(items[i].control.GetCuts()) > 0 {
 			return i
 		}
+
 		delivers = delivers || items[i].delivery != nil
 		if items[i].control.GetSubscriptions() != nil {
 			changes++

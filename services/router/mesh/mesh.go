@@ -61,12 +61,14 @@ func New(x *exchange.Exchange, c Config) *Mesh {
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx = failure.With(ctx, m.config.FailureTimeout)
 	defer m.stopAll()
+
 	for {
 		members := m.config.Membership.Members()
 		// Omit a later process with the id of this router. Otherwise the exchange would
 		// treat the topics of that process as its own.
 		m.exchange.SetMembers(memberpb.Encode(slices.DeleteFunc(slices.Clone(members), m.succeeds)))
 		m.reconcile(ctx, members)
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -103,6 +105,7 @@ func (m *Mesh) Prepared() bool {
 	for _, member := range m.exchange.View().GetMembers() {
 		known[member.GetId()] = member.GetIncarnation()
 	}
+
 	for _, member := range m.config.Membership.Members() {
 		if known[member.ID] != member.Incarnation {
 			return false
@@ -133,6 +136,7 @@ func (m *Mesh) reconcile(ctx context.Context, members []cluster.Member) {
 			wanted[member.ID] = member
 		}
 	}
+
 	for id, l := range m.running() {
 		w, ok := wanted[id]
 		outdated := !ok || w.Incarnation != l.member.Incarnation || w.Address != l.member.Address
@@ -140,6 +144,7 @@ func (m *Mesh) reconcile(ctx context.Context, members []cluster.Member) {
 			m.stop(l)
 		}
 	}
+
 	for id, member := range wanted {
 		if m.running()[id] == nil {
 			m.start(ctx, member)
@@ -174,9 +179,11 @@ func (m *Mesh) running() map[string]*link {
 func (m *Mesh) start(ctx context.Context, member cluster.Member) {
 	ctx, cancel := context.WithCancel(ctx)
 	l := newLink(m, member, cancel)
+
 	m.mu.Lock()
 	m.links[member.ID] = l
 	m.mu.Unlock()
+
 	go l.run(ctx)
 }
 
@@ -184,6 +191,7 @@ func (m *Mesh) stop(l *link) {
 	m.mu.Lock()
 	delete(m.links, l.member.ID)
 	m.mu.Unlock()
+
 	l.cancel()
 	<-l.done
 }

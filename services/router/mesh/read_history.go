@@ -31,6 +31,7 @@ func (m *Mesh) ReadHistory(
 	ctx, cancel := context.WithTimeout(ctx, m.config.FailureTimeout.Extend(historyTimeout))
 	defer cancel()
 	deadline, _ := ctx.Deadline()
+
 	for {
 		page, owner, err := m.exchange.ReadHistory(ctx, req)
 		conn, reachable := m.Conn(owner)
@@ -52,6 +53,7 @@ func (m *Mesh) ReadHistory(
 		case !hasHistory(req.GetTopic()):
 			return nil, status.Errorf(codes.FailedPrecondition, "topic %q has no history; set history in its namespace, at routers and edges", req.GetTopic())
 		}
+
 		if !wait.Sleep(ctx, historyRetry) {
 			return nil, status.Error(codes.Unavailable, "no router has the history of the topic now; try again")
 		}

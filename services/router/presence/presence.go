@@ -104,6 +104,7 @@ func (s *Server) relay(
 	if err != nil {
 		return false, err
 	}
+
 	for {
 		resp, err := from.Recv()
 		if errors.Is(err, io.EOF) {
@@ -115,6 +116,7 @@ func (s *Server) relay(
 		if err != nil {
 			return begun, err
 		}
+
 		if err := stream.Send(resp); err != nil {
 			return true, err
 		}
@@ -127,6 +129,7 @@ func (s *Server) relay(
 func (s *Server) instances() []presencev1.PresenceServiceClient {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	var ready []presencev1.PresenceServiceClient
 	present := map[string]bool{}
 	for _, m := range s.members() {
@@ -141,6 +144,7 @@ func (s *Server) instances() []presencev1.PresenceServiceClient {
 			ready = append(ready, presencev1.NewPresenceServiceClient(conn))
 		}
 	}
+
 	s.closeUnless(present)
 	rand.Shuffle(len(ready), func(i, j int) { ready[i], ready[j] = ready[j], ready[i] }) //nolint:gosec // distributes the load
 	return ready

@@ -28,6 +28,7 @@ func (r rules) explainEmpty(topic string) error {
 	if strings.HasSuffix(topic, "*") {
 		return status.Errorf(codes.InvalidArgument, "presence: %q is a pattern; name one topic, or set events_handler to follow all users", topic)
 	}
+
 	topics, _ := r()
 	n := topics.Of(topic)
 	hasList := n != nil && (n.Presence.Enabled() || n.Dialect == namespace.DialectSupabase)
@@ -42,6 +43,7 @@ func (r rules) checkReported(topics []string) error {
 	if r == nil {
 		return nil
 	}
+
 	_, events := r()
 	for _, topic := range topics {
 		if !events.ReportsTopic(topic) {
