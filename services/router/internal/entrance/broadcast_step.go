@@ -30,9 +30,11 @@ func NewBroadcastStep(counter *steps.Counter, x *exchange.Exchange, log *slog.Lo
 
 // Begin counts a broadcast when done receives its outcome, which may be under the lock of the exchange.
 func (b *BroadcastStep) Begin(ctx context.Context, topic, warning string) (done func(error)) {
-	if warning = b.step.confirmed(topic, warning); warning != "" {
+	warning = b.step.confirmed(topic, warning)
+	if warning != "" {
 		prefix, _, _ := strings.Cut(topic, ":")
-		if b.lines.Allow(prefix, loglimit.Rule{Interval: 10 * time.Minute, Keys: 8}) {
+		due := b.lines.Allow(prefix, loglimit.Rule{Interval: 10 * time.Minute, Keys: 8})
+		if due {
 			b.log.WarnContext(ctx, "broadcast of a handler probably reaches no client", "warning", warning)
 		}
 		warning = "broadcast of a handler: " + warning

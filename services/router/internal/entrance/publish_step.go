@@ -108,7 +108,9 @@ func (p *PublishStep) confirmed(topic, warning string) string {
 // forBackends reports whether backends subscribe to a topic that no client can join. The lookup
 // locks the whole exchange, so one topic stands for all such topics of its second.
 func (p *PublishStep) forBackends(topic string) bool {
-	if now := time.Now().Unix(); p.checked.Swap(now) != now {
+	now := time.Now().Unix()
+	previous := p.checked.Swap(now)
+	if previous != now {
 		receivers := p.exchange.Topic(topic).Receivers
 		p.subscribed.Store(slices.ContainsFunc(receivers, func(r exchange.Receiver) bool { return r.Reason == exchange.ReasonSubscription }))
 	}

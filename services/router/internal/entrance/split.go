@@ -89,7 +89,8 @@ func (s *SplitGuard) routers() []*meshv1.Member {
 // Probe implements skein.mesh.v1.
 func (s *SplitGuard) Probe(_ context.Context, req *meshv1.ProbeRequest) (*meshv1.ProbeResponse, error) {
 	s.Groups.Update(s.routers(), time.Now()) // a router that starts may just have met the fleet
-	if !s.Groups.Probed(req, time.Now()) {
+	servesOtherGroup := s.Groups.Probed(req, time.Now())
+	if !servesOtherGroup {
 		return &meshv1.ProbeResponse{}, nil
 	}
 	v := s.Groups.Verdict()

@@ -87,7 +87,8 @@ func (s Setup) waitFinding(wait int) *adminv1.Finding {
 	}
 	switch {
 	case s.LacksWait:
-		check, f.Text = checks.HistoryWaitUnchecked, "Redis lacks the command WAIT, so history_wait cannot be used"
+		check = checks.HistoryWaitUnchecked
+		f.Text = "Redis lacks the command WAIT, so history_wait cannot be used"
 		f.Advice = "Leave history_wait at 0. If such a loss is not acceptable, choose a service that has WAIT."
 	case s.Uncounted != "":
 		check = checks.HistoryWaitUnchecked

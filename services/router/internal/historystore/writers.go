@@ -99,14 +99,16 @@ func (l *Writers) Record(registered []Writer, now time.Time) {
 	defer l.mu.Unlock()
 	l.recorded = now
 	for _, w := range registered {
-		if w.Site != l.site && w.Site != "" && l.site != "" {
+		otherSite := w.Site != l.site && w.Site != "" && l.site != ""
+		if otherSite {
 			continue
 		}
 		if l.others[w.Member] == nil {
 			l.others[w.Member] = &other{}
 		}
 		o := l.others[w.Member]
-		o.seen, o.fresh = now, true
+		o.seen = now
+		o.fresh = true
 	}
 }
 
@@ -115,7 +117,8 @@ func (l *Writers) Record(registered []Writer, now time.Time) {
 func (l *Writers) Compare(f Fleet, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.self == (ring.Member{}) && f.Self != l.self && len(l.Began) == 0 {
+	beginsToWrite := l.self == (ring.Member{}) && f.Self != l.self
+	if beginsToWrite && len(l.Began) == 0 {
 		l.Began <- struct{}{}
 	}
 	l.self = f.Self
@@ -131,14 +134,16 @@ func (l *Writers) Compare(f Fleet, now time.Time) {
 			o.strange++
 			l.outdated = true
 		}
-		contested, o.fresh = contested || stranger, false
+		contested = contested || stranger
+		o.fresh = false
 	}
 	switch {
 	case contested && l.contested.IsZero():
 		l.contested = now
 		l.era.Store(uint64(Contested))
 	case !contested && !l.contested.IsZero():
-		l.contested, l.outdated = time.Time{}, true
+		l.contested = time.Time{}
+		l.outdated = true
 		l.begin()
 	}
 }
@@ -161,7 +166,8 @@ func (l *Writers) Reread(now time.Time) bool {
 	if !l.outdated || early {
 		return false
 	}
-	l.outdated, l.reread = false, now
+	l.outdated = false
+	l.reread = now
 	return true
 }
 

@@ -137,7 +137,9 @@ func (l *Ledger) Acknowledge(t Ticket, topic string, endedBefore, now time.Time)
 		}
 	}
 	a := l.accounts[t.Unit]
-	a.acknowledged, a.at, l.latest = max(a.acknowledged, t.Mark), now, t.Unit
+	a.acknowledged = max(a.acknowledged, t.Mark)
+	a.at = now
+	l.latest = t.Unit
 	if a.recent == nil {
 		a.recent = map[string]uint64{}
 	}
@@ -164,7 +166,8 @@ func (l *Ledger) forgetOlder() {
 				a.forgotten = max(a.forgotten, mark)
 			}
 		}
-		a.older, a.recent = a.recent, nil
+		a.older = a.recent
+		a.recent = nil
 	}
 	l.recent = 0
 }

@@ -15,11 +15,13 @@ const isolationInterval = time.Second
 // LogIsolation logs when this router begins and ends to refuse publishes, until ctx ends.
 func (m *Monitor) LogIsolation(ctx context.Context) error {
 	log := m.Log
-	for isolated := false; wait.Sleep(ctx, isolationInterval); {
+	isolated := false
+	for wait.Sleep(ctx, isolationInterval) {
 		if m.Exchange.Isolated() == isolated {
 			continue
 		}
-		if isolated = !isolated; isolated {
+		isolated = !isolated
+		if isolated {
 			log.WarnContext(ctx, "router lost all edges and at least half of the routers, refusing publishes until one connects")
 		} else {
 			log.InfoContext(ctx, "router is connected again, accepting publishes")

@@ -77,7 +77,8 @@ func failWith(span trace.Span, o exchange.Outcome) {
 // Repeated counts a publish that the owner ignores. Its span takes the place of the fan-out.
 func (s spans) Repeated(b *meshv1.Broadcast, first channel.Position) {
 	s.counts.repetitions.Add(1)
-	if _, span := s.tracer.Continue(b.GetTrace(), b.GetTopic(), "router repetition", trace.SpanKindInternal); span != nil {
+	_, span := s.tracer.Continue(b.GetTrace(), b.GetTopic(), "router repetition", trace.SpanKindInternal)
+	if span != nil {
 		span.SetAttributes(tracing.Repeated.Bool(true))
 		tracing.Position(span, tracing.MessageID, first)
 		span.End()

@@ -77,7 +77,9 @@ func (s Peers) SetLink(id string, link Link, now time.Time) {
 // SetInbound replaces the stream of a peer. nil removes it.
 func (s Peers) SetInbound(id string, hello *meshv1.Hello) {
 	p := s[id]
-	p.Hello, p.Edges, p.Reports = hello, nil, Reports{}
+	p.Hello = hello
+	p.Edges = nil
+	p.Reports = Reports{}
 	s.put(id, p)
 }
 

@@ -64,7 +64,8 @@ type Budget struct {
 
 // Take reserves room for r. It returns false if there is none.
 func (b *Budget) Take(r Request) bool {
-	if b.used.Add(r.cost()) <= b.Limit {
+	used := b.used.Add(r.cost())
+	if used <= b.Limit {
 		return true
 	}
 	b.Return(r)

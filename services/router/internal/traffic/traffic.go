@@ -62,7 +62,8 @@ func (s *Sampler) Advance(now time.Time) {
 	if now.Sub(s.current.from) < periodTime {
 		return
 	}
-	s.current.to, s.current.broadcasts = now, s.broadcasts.Swap(0)
+	s.current.to = now
+	s.current.broadcasts = s.broadcasts.Swap(0)
 	s.last = slices.DeleteFunc(append(s.last, s.current), func(p period) bool { return now.Sub(p.from) > keptTime })
 	s.current = period{from: now}
 }
