@@ -39,6 +39,7 @@ func (b *BroadcastStep) Begin(ctx context.Context, topic, warning string) (done 
 		}
 		warning = "broadcast of a handler: " + warning
 	}
+
 	return func(err error) {
 		switch {
 		case err == nil:

@@ -55,6 +55,7 @@ func (c *Callers) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -119,6 +120,7 @@ func (c *Callers) forget(ctx context.Context) {
 	if !ok {
 		return
 	}
+
 	conn.forgotten.Do(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -65,6 +65,7 @@ func (s *SplitGuard) Run(ctx context.Context) error {
 		if err := s.refusal(v); err != nil {
 			s.streams.End(err)
 		}
+
 		stranded.update(ctx, s.log, now, v)
 		switch {
 		case v.Standing == logged:
@@ -93,6 +94,7 @@ func (s *SplitGuard) Probe(_ context.Context, req *meshv1.ProbeRequest) (*meshv1
 	if !servesOtherGroup {
 		return &meshv1.ProbeResponse{}, nil
 	}
+
 	v := s.Groups.Verdict()
 	outside := v.Standing == ownership.Outside && v.Lasted >= ownership.GatherTime
 	return &meshv1.ProbeResponse{Group: s.routers(), Outside: outside, Finding: splitFinding(v)}, nil
@@ -106,6 +108,7 @@ func (s *SplitGuard) refusal(v *ownership.Verdict) error {
 	if v.Standing != ownership.Outside {
 		return nil
 	}
+
 	select {
 	case <-s.started:
 	default:
@@ -127,10 +130,12 @@ func (s *SplitGuard) Unary(
 	if err := s.refusal(v); err != nil && forBackends(info.FullMethod) {
 		return nil, err
 	}
+
 	resp, err := handle(ctx, req)
 	if err != nil {
 		return resp, err
 	}
+
 	switch resp := resp.(type) {
 	case *routerv1.PublishResponse:
 		resp.Warning = cmp.Or(resp.Warning, s.warning(ctx, v))
@@ -153,6 +158,7 @@ func (s *SplitGuard) Stream(
 	if err := s.refusal(s.Groups.Verdict()); err != nil {
 		return err
 	}
+
 	if info.FullMethod == routerv1.RouterService_Subscribe_FullMethodName {
 		s.subscribed.Store(true)
 	}
@@ -191,6 +197,7 @@ func splitFinding(v *ownership.Verdict) *adminv1.Finding {
 	if !v.Split() {
 		return nil
 	}
+
 	own, other := strings.Join(v.Own, ", "), strings.Join(v.Other, ", ")
 	return checks.FleetSplit.Finding(checks.Details{
 		Subject: min(own, other) + " and " + max(own, other),

@@ -25,6 +25,7 @@ func (s *Store) healthFindings() (findings []*adminv1.Finding) {
 		text = fmt.Sprintf("the history store is unusable for the topics of %d of its %d primaries: ",
 			primaries-reached, primaries)
 	}
+
 	problem := s.Problem()
 	if problem == "" || strings.Contains(problem, NotConnectedYet) {
 		return findings

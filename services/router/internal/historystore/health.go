@@ -59,6 +59,7 @@ func (h *Health) Findings(wait int) (findings []*adminv1.Finding) {
 	h.mu.Lock()
 	setup := h.setup
 	h.mu.Unlock()
+
 	if finding := setup.waitFinding(wait); finding != nil {
 		findings = append(findings, finding)
 	}
@@ -85,6 +86,7 @@ func (s Setup) waitFinding(wait int) *adminv1.Finding {
 		Meaning: "A failover of Redis can lose acknowledged messages. Clients then have to refetch their state. " +
 			"If the router that acknowledged a message stops too, they miss it silently.",
 	}
+
 	switch {
 	case s.LacksWait:
 		check = checks.HistoryWaitUnchecked

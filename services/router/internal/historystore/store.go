@@ -67,11 +67,13 @@ func Adapt(given history.Store) *Store {
 	if s, ok := given.(*Store); ok || given == nil {
 		return s
 	}
+
 	d := defaults{given}
 	s := &Store{
 		Store: given, Clear: d.clear, Identity: d.identity, Failover: d, Writers: NewWriters(""),
 		Reach: d.reach, SetupFindings: d.findings, Certificates: d.certificates,
 	}
+
 	s.Invalidator, _ = given.(Invalidator)
 	if i, ok := given.(history.Identified); ok {
 		s.Identity = i.Identity

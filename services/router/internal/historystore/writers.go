@@ -47,6 +47,9 @@ type Era uint64
 const Contested Era = 0
 
 // Writers has the routers that have registered lately. All methods may be called concurrently.
+//
+// The era is [Contested] exactly while the fleet is unsettled or a stranger is listed, as of the last
+// [Writers.Compare]. Every other era has a new number, so none returns.
 type Writers struct {
 	Began chan struct{} // receives when this router begins to write, and must register at once
 
@@ -97,12 +100,14 @@ func (l *Writers) Self() (self Writer, writes bool) {
 func (l *Writers) Record(registered []Writer, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.recorded = now
 	for _, w := range registered {
 		otherSite := w.Site != l.site && w.Site != "" && l.site != ""
 		if otherSite {
 			continue
 		}
+
 		if l.others[w.Member] == nil {
 			l.others[w.Member] = &other{}
 		}
@@ -117,12 +122,14 @@ func (l *Writers) Record(registered []Writer, now time.Time) {
 func (l *Writers) Compare(f Fleet, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	beginsToWrite := l.self == (ring.Member{}) && f.Self != l.self
 	if beginsToWrite && len(l.Began) == 0 {
 		l.Began <- struct{}{}
 	}
 	l.self = f.Self
 	maps.DeleteFunc(l.others, func(_ ring.Member, o *other) bool { return !o.fresh && l.recorded.Sub(o.seen) >= Lease })
+
 	contested := f.Unsettled
 	for m, o := range l.others {
 		state := f.State(m)
@@ -137,6 +144,7 @@ func (l *Writers) Compare(f Fleet, now time.Time) {
 		contested = contested || stranger
 		o.fresh = false
 	}
+
 	switch {
 	case contested && l.contested.IsZero():
 		l.contested = now
@@ -166,6 +174,7 @@ func (l *Writers) Reread(now time.Time) bool {
 	if !l.outdated || early {
 		return false
 	}
+
 	l.outdated = false
 	l.reread = now
 	return true

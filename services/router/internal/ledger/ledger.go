@@ -98,17 +98,20 @@ func (l *Ledger) Latest() Unit {
 func (l *Ledger) Write(u Unit) Ticket {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	a := l.accounts[u]
 	if a == nil {
 		a = &account{}
 		l.accounts[u] = a
 	}
+
 	l.mark++
 	t := Ticket{Unit: u, Expect: a.acknowledged, Mark: l.mark, acknowledged: a.acknowledged, rewinds: a.rewinds}
 	// A running write may yet be acknowledged by another server. A higher mark here would hide that it is missing.
 	if a.running > 0 {
 		t.Expect = a.sent
 	}
+
 	a.sent = t.Mark
 	a.running++
 	return t
@@ -130,16 +133,19 @@ func (l *Ledger) Finish(t Ticket) {
 func (l *Ledger) Acknowledge(t Ticket, topic string, endedBefore, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if !endedBefore.IsZero() {
 		l.ended++
 		if !l.lost[topic].After(endedBefore) { // otherwise the write may have spared a history that has a later loss
 			delete(l.lost, topic)
 		}
 	}
+
 	a := l.accounts[t.Unit]
 	a.acknowledged = max(a.acknowledged, t.Mark)
 	a.at = now
 	l.latest = t.Unit
+
 	if a.recent == nil {
 		a.recent = map[string]uint64{}
 	}
@@ -161,6 +167,7 @@ func (l *Ledger) forgetOlder() {
 			}
 			continue
 		}
+
 		for topic, mark := range a.older {
 			if _, rewritten := a.recent[topic]; !rewritten {
 				a.forgotten = max(a.forgotten, mark)
@@ -177,12 +184,14 @@ func (l *Ledger) forgetOlder() {
 func (l *Ledger) Refused(t Ticket, found uint64) (loss bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	a := l.accounts[t.Unit]
 	// Only writes that were acknowledged before the call must have been there. After a rewind, found may be
 	// outdated, and the next call asks again.
 	if found >= t.acknowledged || a == nil || a.rewinds != t.rewinds {
 		return false
 	}
+
 	for _, topics := range []map[string]uint64{a.recent, a.older} {
 		for topic, mark := range topics {
 			if mark > found {
@@ -193,6 +202,7 @@ func (l *Ledger) Refused(t Ticket, found uint64) (loss bool) {
 	if a.forgotten > found {
 		a.unknownLoss = a.at
 	}
+
 	// The router no longer relies on the lost writes, so the server may continue from its mark.
 	a.acknowledged = found
 	a.rewinds++

@@ -50,6 +50,7 @@ func (m *Monitor) LogAbsences(ctx context.Context) error {
 			log.WarnContext(ctx, "clients refetch their state, because an absent router may have accepted messages "+
 				"that the histories in memory lack", "routers", n.Cause, "next_refetch", next)
 		}
+
 		switch {
 		case slices.Equal(n.Routers, logged.Routers):
 		case len(n.Routers) > 0:
@@ -70,6 +71,7 @@ func (m *Monitor) AbsenceFindings() []*adminv1.Finding {
 	if n.Next.IsZero() {
 		return nil
 	}
+
 	routers := strings.Join(slices.Sorted(slices.Values(n.Routers)), ", ")
 	return checks.RouterAbsent.Findings(checks.Details{
 		Subject: routers,

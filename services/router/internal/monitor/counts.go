@@ -17,6 +17,7 @@ func NewCounts(meter metric.Meter) (*Counts, error) {
 	c, all := &Counts{}, metrics.New(meter)
 	repetitions := all.Counter("skein.router.repetitions", "", "publishes that were acknowledged and not delivered again, because the history has their key")
 	resumes := all.Counter("skein.router.resumes", "", "topics that subscribing backends resumed at a cursor, by result: recovered, or gap if messages are lost")
+
 	return c, all.Observe(func(o metric.Observer) {
 		metrics.Int(o, repetitions, c.repetitions.Load())
 		metrics.Int(o, resumes, c.recovered.Load(), "result", "recovered")

@@ -20,6 +20,7 @@ func (m *Monitor) LogIsolation(ctx context.Context) error {
 		if m.Exchange.Isolated() == isolated {
 			continue
 		}
+
 		isolated = !isolated
 		if isolated {
 			log.WarnContext(ctx, "router lost all edges and at least half of the routers, refusing publishes until one connects")

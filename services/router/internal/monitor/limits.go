@@ -34,6 +34,7 @@ func (m *Monitor) LogLosses(ctx context.Context) error {
 	var logged exchange.Stats
 	for running := true; running; {
 		running = wait.Sleep(ctx, lossInterval)
+
 		s := m.Exchange.Stats()
 		if n := s.LostHistories - logged.LostHistories; n > 0 {
 			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
@@ -42,6 +43,7 @@ func (m *Monitor) LogLosses(ctx context.Context) error {
 			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers",
 				"messages", n, "bytes", s.HistoryBytes)
 		}
+
 		m.countLimits(s)
 		logged = s
 	}

@@ -27,6 +27,7 @@ func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) erro
 	buffered := all.Counter("skein.router.buffered", "", "buffered publishes, by what they waited for")
 	drops := all.Counter("skein.router.drops", "", "dropped messages and rejected publishes, by reason")
 	views := all.Counter("skein.router.view.changes", "", "changes of the set of ready routers")
+
 	attached := all.Gauge("skein.router.edges", "", "attached edges")
 	interests := all.Gauge("skein.router.interests", "", "interest entries of all attached edges")
 	registrations := all.Counter("skein.router.registrations", "", "topics that edges have registered, for their first subscriber or with a new owner")
@@ -34,11 +35,13 @@ func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) erro
 	outstanding := all.Gauge("skein.router.pending.topics", "", "topics with buffered publishes or unacknowledged forwards")
 	routers := all.Gauge("skein.router.view.routers", "", "ready routers in the view of this router")
 	queue := all.Gauge("skein.router.queue.bytes", "", "bytes in send queues, by receiver")
+
 	epochs := all.Counter("skein.router.history.epochs", "", "histories that began; clients that resume an earlier one of the same topic have to refetch their state")
 	lostHistories := all.Counter("skein.router.history.lost", "", "histories that no other router accepted in time when their owner changed")
 	histories := all.Gauge("skein.router.histories", "", "topics whose history this router keeps")
 	historyBytes := all.Gauge("skein.router.history.bytes", "", "memory of these histories, with their keys and positions")
 	evicted := all.Counter("skein.router.history.evicted", "", "messages that were removed early, because the histories reached history-memory")
+
 	return all.Observe(func(o metric.Observer) {
 		s := x.Stats()
 		for source, n := range s.Publishes {
@@ -55,6 +58,7 @@ func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) erro
 		}
 		metrics.Int(o, drops, s.Congested, "reason", "congested")
 		metrics.Int(o, views, s.Views)
+
 		metrics.Int(o, attached, s.Edges)
 		metrics.Int(o, interests, s.EdgeInterests)
 		metrics.Int(o, registrations, s.Registrations)
@@ -63,6 +67,7 @@ func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) erro
 		metrics.Int(o, routers, s.Routers)
 		metrics.Int(o, queue, sum(edges.Queued()), "to", "edge")
 		metrics.Int(o, queue, sum(peers.Queued()), "to", "router")
+
 		metrics.Int(o, epochs, s.Epochs)
 		metrics.Int(o, lostHistories, s.LostHistories)
 		metrics.Int(o, evicted, s.Evicted)

@@ -41,11 +41,13 @@ func (s spans) Order(b *meshv1.Broadcast) (*meshv1.Broadcast, func(exchange.Fano
 	if span == nil {
 		return b, nil
 	}
+
 	span.SetAttributes(attribute.Int("skein.payload_bytes", len(b.GetPayload())))
 	except := b.GetExcept()
 	tracing.Text(span, tracing.Event, b.GetEvent())
 	tracing.Position(span, tracing.MessageID, channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()})
 	tracing.Excludes(span, except.GetUser(), channel.Connection{Edge: except.GetEdge(), Incarnation: except.GetIncarnation(), ID: except.GetId()})
+
 	return within(b, own), func(f exchange.Fanout) {
 		span.SetAttributes(
 			attribute.Int("skein.rows", f.Interests), attribute.Int("skein.floods", f.Floods),
@@ -60,6 +62,7 @@ func (s spans) Forward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, fu
 	if span == nil {
 		return b, nil
 	}
+
 	span.SetAttributes(tracing.Owner.String(owner))
 	return within(b, own), func(o exchange.Outcome) {
 		failWith(span, o)

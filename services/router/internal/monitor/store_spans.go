@@ -33,6 +33,7 @@ func StoreAttributes(address, name string) []attribute.KeyValue {
 	if !isURL { // a program may have passed a store of its own
 		return all
 	}
+
 	hosts, database, _ := strings.Cut(name, "/")
 	if strings.HasSuffix(scheme, "+sentinel") {
 		_, database, _ = strings.Cut(database, "/")
@@ -41,6 +42,7 @@ func StoreAttributes(address, name string) []attribute.KeyValue {
 	if strings.Contains(scheme, "+") { // the hosts of Sentinel or a cluster only lead to the server of a topic
 		return all
 	}
+
 	server := url.URL{Host: hosts}
 	port, _ := strconv.Atoi(cmp.Or(server.Port(), "6379")) // the store has checked the address
 	return append(all, semconv.ServerAddress(server.Hostname()), semconv.ServerPort(port))
@@ -83,6 +85,7 @@ func (s storeSpans) Read(ctx context.Context, req *meshv1.ReadHistoryRequest) fu
 	if span == nil {
 		return nil
 	}
+
 	s.describe(span, "read")
 	tracing.Position(span, tracing.Since, channel.Position{Epoch: req.GetEpoch(), Offset: req.GetOffset()})
 	return func(page *meshv1.ReadHistoryResponse, err error) {

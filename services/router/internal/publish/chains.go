@@ -28,6 +28,7 @@ func (c *Chains) Record(r Request, o Outcome, now func() time.Time) {
 	if r.GetChain() == 0 || o.Error == Accepted || o.Error == TooLarge || c.Stops(r) {
 		return
 	}
+
 	if c.stopped[r.Group] == nil {
 		c.stopped[r.Group] = map[uint64]time.Time{}
 	}

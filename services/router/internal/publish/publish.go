@@ -68,6 +68,7 @@ func (b *Budget) Take(r Request) bool {
 	if used <= b.Limit {
 		return true
 	}
+
 	b.Return(r)
 	b.refused.Add(1)
 	return false

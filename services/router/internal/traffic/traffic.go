@@ -46,6 +46,7 @@ func (s *Sampler) Add(topic string, edges int) {
 	if i >= sampleSize {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := &s.current; len(p.sample) < sampleSize {
@@ -62,6 +63,7 @@ func (s *Sampler) Advance(now time.Time) {
 	if now.Sub(s.current.from) < periodTime {
 		return
 	}
+
 	s.current.to = now
 	s.current.broadcasts = s.broadcasts.Swap(0)
 	s.last = slices.DeleteFunc(append(s.last, s.current), func(p period) bool { return now.Sub(p.from) > keptTime })
@@ -94,6 +96,7 @@ func (s *Sampler) Busiest(n int) []Topic {
 	if len(last) == 0 {
 		return nil
 	}
+
 	seconds := last[len(last)-1].to.Sub(last[0].from).Seconds()
 	byTopic := map[string]Topic{}
 	for _, p := range last {
@@ -103,6 +106,7 @@ func (s *Sampler) Busiest(n int) []Topic {
 			byTopic[b.topic] = Topic{b.topic, t.Messages + share, t.Deliveries + share*float64(b.edges)}
 		}
 	}
+
 	busiest := slices.SortedFunc(maps.Values(byTopic), func(a, b Topic) int {
 		return cmp.Or(cmp.Compare(b.Deliveries, a.Deliveries), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Topic, b.Topic))
 	})
