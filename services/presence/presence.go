@@ -222,12 +222,13 @@ func (p *Presence) follow(ctx context.Context) error {
 	}
 	p.setServing(true)
 	defer p.setServing(false)
-	for planner, replaced := "", false; ; {
+	planner, replaced := "", false
+	for {
 		members, self := p.deps.Membership.Members(), p.deps.Membership.Self()
-		other, now := cluster.Successor(members, self)
-		if now != replaced {
-			replaced = now
-			p.setReplaced(ctx, now, other)
+		other, hasSuccessor := cluster.Successor(members, self)
+		if hasSuccessor != replaced {
+			replaced = hasSuccessor
+			p.setReplaced(ctx, hasSuccessor, other)
 		}
 		p.service.MembersChanged()
 		elected := elect.Planner(members)

@@ -45,14 +45,15 @@ func (c *client) Recv() (*discoveryv3.DiscoveryRequest, error) {
 		}
 		c.node = cmp.Or(c.node, r.GetNode().GetId())
 		names := r.GetResourceNames()
-		endpoints := r.GetTypeUrl() == "" || r.GetTypeUrl() == resource.EndpointType
-		edges := endpoints && (len(names) == 0 || slices.Contains(names, "*") || slices.Contains(names, Cluster))
-		if !edges && !c.unknown {
+		wantsEndpoints := r.GetTypeUrl() == "" || r.GetTypeUrl() == resource.EndpointType
+		includesCluster := len(names) == 0 || slices.Contains(names, "*") || slices.Contains(names, Cluster)
+		wantsEdges := wantsEndpoints && includesCluster
+		if !wantsEdges && !c.unknown {
 			c.unknown = true
 			c.log.WarnContext(c.Context(), "load balancer requested unknown resources", "client", c.node, "type", r.GetTypeUrl(), "names", names,
 				"remedy", "request only the endpoints of "+Cluster)
 		}
-		if !endpoints {
+		if !wantsEndpoints {
 			continue
 		}
 		rejection := r.GetErrorDetail().GetMessage()
@@ -60,7 +61,7 @@ func (c *client) Recv() (*discoveryv3.DiscoveryRequest, error) {
 			c.log.WarnContext(c.Context(), "load balancer rejected the edges", "client", c.node, "error", rejection)
 		}
 		c.rejection = rejection
-		c.acknowledge(r.GetResponseNonce(), edges && r.GetErrorDetail() == nil)
+		c.acknowledge(r.GetResponseNonce(), wantsEdges && r.GetErrorDetail() == nil)
 		// Without a version, the cache responds immediately, even if it is empty or the client has
 		// just rejected its content. With any version, it waits until it has news for this stream.
 		r.VersionInfo = cmp.Or(r.GetVersionInfo(), "none")

@@ -68,7 +68,7 @@ func (s *Server) Polled() bool { return s.upToDate.Load() > 0 }
 // Run updates the endpoints until ctx ends. edges returns the last reports.
 func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 	var (
-		empty   = time.Now() // when there was no edge
+		emptyAt = time.Now() // when there was no edge
 		last    *endpointv3.ClusterLoadAssignment
 		skipped string
 	)
@@ -81,10 +81,10 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 			}
 		}
 		if len(next.GetEndpoints()[0].GetLbEndpoints()) == 0 {
-			empty = now
+			emptyAt = now
 			continue
 		}
-		if now.Sub(empty) < learning || proto.Equal(last, next) {
+		if now.Sub(emptyAt) < learning || proto.Equal(last, next) {
 			continue
 		}
 		if err := s.cache.UpdateResource(Cluster, next); err != nil {

@@ -96,7 +96,8 @@ func newCosts(api dynamic.Interface, settings kubernetes.Settings, fleet kuberne
 func (c *costs) Run(ctx context.Context) error {
 	for wait.Sleep(ctx, Interval) {
 		if edges, elected := c.fleet(); elected {
-			c.report(ctx, c.update(ctx, edges))
+			err := c.update(ctx, edges)
+			c.report(ctx, err)
 		} else {
 			c.reportUnmatched(ctx, nil) // the elected instance reports them
 		}
@@ -146,7 +147,8 @@ func ofOnePod(err error) bool {
 // list returns the pods of edges that are not being deleted and have not ended.
 func (c *costs) list(ctx context.Context) ([]pod, error) {
 	var found []pod
-	for options := (metav1.ListOptions{LabelSelector: c.settings.Selector, Limit: pageSize}); ; {
+	options := metav1.ListOptions{LabelSelector: c.settings.Selector, Limit: pageSize}
+	for {
 		page, err := c.page(ctx, options)
 		if err != nil {
 			return nil, err
@@ -156,7 +158,8 @@ func (c *costs) list(ctx context.Context) ([]pod, error) {
 				found = append(found, pod{p.GetName(), status(p, "podIP"), p.GetAnnotations()[Annotation]})
 			}
 		}
-		if options.Continue = page.GetContinue(); options.Continue == "" {
+		options.Continue = page.GetContinue()
+		if options.Continue == "" {
 			return found, nil
 		}
 	}

@@ -124,7 +124,8 @@ func worth(annotation string, cost int32) bool {
 	if err != nil {
 		return true
 	}
-	if (was < 0) != (cost < 0) {
+	drainChanged := (was < 0) != (cost < 0)
+	if drainChanged {
 		return true
 	}
 	difference := math.Abs(float64(int64(cost) - was))
