@@ -103,6 +103,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Dial == nil {
 		deps.Dial = deps.Security.Dialer(deps.Telemetry)
 	}
+
 	self := deps.Membership.Self()
 	sites, err := bridge.New(bridge.Config{
 		Options: cfg.Options, Service: "presence", Process: fmt.Sprintf("%s/%d", self.ID, self.Incarnation), Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
@@ -110,15 +111,18 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var polled func() bool
 	if deps.Discovery != nil {
 		polled = deps.Discovery.Polled
 	}
+
 	timeout := failure.Of(deps.Membership, cfg.FailureTimeout)
 	if deps.Solo == nil {
 		deps.Telemetry.Pauses.Tolerate(func() time.Duration { return timeout.Extend(failure.Gossip) },
 			"That is long enough for the fleet to give the instance up, so presence lists may have been incomplete.")
 	}
+
 	process := node.New(node.Options{
 		ID: self.ID, Incarnation: self.Incarnation, Service: "presence", Version: self.Version,
 		Telemetry: deps.Telemetry, Membership: deps.Membership, Refusals: deps.Security.Refusals().List,
@@ -129,10 +133,12 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		process.Share("redis-fleet", cfg.Fleet)
 	}
 	process.Warn(conf.Warnings(&cfg))
+
 	config := &atomic.Pointer[Config]{}
 	config.Store(&cfg)
 	service, err := rpc.New(rpc.Deps{
-		Members: deps.Membership, Bridge: sites, Dial: deps.Dial, Trusted: deps.Security.Trusted, Polled: polled, Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
+		Members: deps.Membership, Bridge: sites, Dial: deps.Dial, Trusted: deps.Security.Trusted,
+		Polled: polled, Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
 		NewPlanner: func() rpc.Planner { return reloadingPlanner{balance.New(config.Load().Settings, self.ID), config} },
 		Node:       process,
 		Watchdog:   deps.Telemetry.Loops,
@@ -143,6 +149,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var costs lifecycle.Component
 	if cfg.DeletionCost {
 		if deps.DeletionCosts == nil {
@@ -152,14 +159,17 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 			return nil, err
 		}
 	}
+
 	if deps.Joined == nil {
 		deps.Joined = func() bool { return true }
 	}
+
 	requests := grpccall.NewBudget(resources.MemoryLimit())
 	options := slices.Concat(deps.Security.Server(rpc.Access()), service.Interceptors(),
 		[]grpc.ServerOption{requests.Streams(), grpccall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	options = append(options, grpccall.StreamTimes(timeout))
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
+
 	public := requests.Registrar(server)
 	service.Register(public)
 	if deps.Discovery != nil {
@@ -168,6 +178,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Register != nil {
 		deps.Register(public)
 	}
+
 	return &Presence{deps: deps, service: service, costs: costs, server: server, health: health, node: process, config: config}, nil
 }
 
@@ -222,6 +233,7 @@ func (p *Presence) follow(ctx context.Context) error {
 	}
 	p.setServing(true)
 	defer p.setServing(false)
+
 	planner, replaced := "", false
 	for {
 		members, self := p.deps.Membership.Members(), p.deps.Membership.Self()
@@ -230,6 +242,7 @@ func (p *Presence) follow(ctx context.Context) error {
 			replaced = hasSuccessor
 			p.setReplaced(ctx, hasSuccessor, other)
 		}
+
 		p.service.MembersChanged()
 		elected := elect.Planner(members)
 		if replaced && elected == self.ID {
@@ -240,6 +253,7 @@ func (p *Presence) follow(ctx context.Context) error {
 			p.service.SetPlanner(planner)
 			p.deps.Telemetry.Log.InfoContext(ctx, "planner elected", "planner", planner)
 		}
+
 		select {
 		case <-ctx.Done():
 			return p.deps.Membership.SetState(cluster.StateLeaving)
@@ -255,12 +269,14 @@ func (p *Presence) setReplaced(ctx context.Context, yes bool, by cluster.Member)
 	} else {
 		p.deps.Telemetry.Log.InfoContext(ctx, "presence serves again, the other process with the same id has ended", "id", p.deps.Membership.Self().ID)
 	}
+
 	p.service.SetReplaced(yes)
 	p.setServing(!yes)
 }
 
 func (p *Presence) setServing(yes bool) {
 	p.serving.Store(yes)
+
 	status := healthv1.HealthCheckResponse_NOT_SERVING
 	if yes {
 		status = healthv1.HealthCheckResponse_SERVING

@@ -21,6 +21,7 @@ func (p *Presence) Reload(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+
 	p.config.Store(&cfg)
 	replaceKeys()
 	return nil

@@ -43,6 +43,7 @@ func (c *client) Recv() (*discoveryv3.DiscoveryRequest, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		c.node = cmp.Or(c.node, r.GetNode().GetId())
 		names := r.GetResourceNames()
 		wantsEndpoints := r.GetTypeUrl() == "" || r.GetTypeUrl() == resource.EndpointType
@@ -56,12 +57,14 @@ func (c *client) Recv() (*discoveryv3.DiscoveryRequest, error) {
 		if !wantsEndpoints {
 			continue
 		}
+
 		rejection := r.GetErrorDetail().GetMessage()
 		if rejection != "" && rejection != c.rejection {
 			c.log.WarnContext(c.Context(), "load balancer rejected the edges", "client", c.node, "error", rejection)
 		}
 		c.rejection = rejection
 		c.acknowledge(r.GetResponseNonce(), wantsEdges && r.GetErrorDetail() == nil)
+
 		// Without a version, the cache responds immediately, even if it is empty or the client has
 		// just rejected its content. With any version, it waits until it has news for this stream.
 		r.VersionInfo = cmp.Or(r.GetVersionInfo(), "none")

@@ -22,11 +22,13 @@ func assignment(edges []*fleetv1.Edge) (a *endpointv3.ClusterLoadAssignment, unu
 			unusable = append(unusable, e.GetId())
 			continue
 		}
+
 		// After a crash, the next process can have the same address and another id.
 		if latest[address].GetIncarnation() <= e.GetIncarnation() {
 			latest[address] = e
 		}
 	}
+
 	// The clients of gRPC require a locality with a weight.
 	all := &endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{}, LoadBalancingWeight: wrapperspb.UInt32(1)}
 	for _, address := range slices.SortedFunc(maps.Keys(latest), netip.AddrPort.Compare) {

@@ -72,6 +72,7 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 		last    *endpointv3.ClusterLoadAssignment
 		skipped string
 	)
+
 	for now := range wait.Ticks(ctx, Interval) {
 		next, unusable := assignment(edges())
 		if list := strings.Join(unusable, " "); list != skipped && s.streams.Load() > 0 {
@@ -80,6 +81,7 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 				s.log.WarnContext(ctx, "edges without an IP address for load balancers", "edges", list, "remedy", "set advertise of these edges to IP:port")
 			}
 		}
+
 		if len(next.GetEndpoints()[0].GetLbEndpoints()) == 0 {
 			emptyAt = now
 			continue
@@ -87,6 +89,7 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 		if now.Sub(emptyAt) < learning || proto.Equal(last, next) {
 			continue
 		}
+
 		if err := s.cache.UpdateResource(Cluster, next); err != nil {
 			return err
 		}
@@ -111,8 +114,10 @@ func (s *Server) StreamAggregatedResources(stream discoveryv3.AggregatedDiscover
 func (s *Server) serve(stream stream.Stream, typeURL string) error {
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
+
 	c := &client{Stream: stream, log: s.log, upToDate: &s.upToDate}
 	defer c.expect("")
+
 	ctx := stream.Context()
 	if err := sotw.NewServer(ctx, s.cache, nil).StreamHandler(c, typeURL); err != nil {
 		return err

@@ -57,6 +57,7 @@ func New(settings kubernetes.Settings, fleet kubernetes.Fleet, log *slog.Logger,
 	if err != nil {
 		return nil, fmt.Errorf("kubernetes metrics: %w", err)
 	}
+
 	return lifecycle.Func(func(ctx context.Context) error {
 		api, err := client.InCluster()
 		if err != nil {
@@ -112,8 +113,10 @@ func (c *costs) update(ctx context.Context, edges []*fleetv1.Edge) error {
 	if err != nil {
 		return fmt.Errorf("list pods: %w", err)
 	}
+
 	byPod, unmatched := match(pods, edges)
 	c.reportUnmatched(ctx, unmatched)
+
 	var errs []error
 	for _, i := range slices.Sorted(maps.Keys(byPod)) {
 		value := cost(byPod[i])
@@ -123,6 +126,7 @@ func (c *costs) update(ctx context.Context, edges []*fleetv1.Edge) error {
 		if _, elected := c.fleet(); !elected {
 			break // another instance may write now
 		}
+
 		err := c.write(ctx, pods[i].name, value)
 		switch {
 		case err == nil:
@@ -153,11 +157,13 @@ func (c *costs) list(ctx context.Context) ([]pod, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for _, p := range page.Items {
 			if p.GetDeletionTimestamp() == nil && !ended(p) {
 				found = append(found, pod{p.GetName(), status(p, "podIP"), p.GetAnnotations()[Annotation]})
 			}
 		}
+
 		options.Continue = page.GetContinue()
 		if options.Continue == "" {
 			return found, nil
@@ -187,6 +193,7 @@ func status(p unstructured.Unstructured, field string) string {
 func (c *costs) write(ctx context.Context, name string, cost int32) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
 		"annotations": map[string]string{Annotation: strconv.FormatInt(int64(cost), 10)},
 	}})
@@ -202,6 +209,7 @@ func (c *costs) report(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return // the process stops
 	}
+
 	if err == nil {
 		if c.failing != "" {
 			c.log.InfoContext(ctx, "pod deletion costs are updated again")
@@ -209,11 +217,13 @@ func (c *costs) report(ctx context.Context, err error) {
 		c.failing = ""
 		return
 	}
+
 	why := classify(err)
 	c.metrics.fail(ctx, why)
 	if c.failing == why {
 		return
 	}
+
 	c.failing = why
 	attributes := []any{"error", err}
 	if why == failedForbidden {
@@ -226,10 +236,12 @@ func (c *costs) report(ctx context.Context, err error) {
 // reportUnmatched logs the edges without a pod if they have changed.
 func (c *costs) reportUnmatched(ctx context.Context, ids []string) {
 	c.metrics.unmatched.Record(ctx, int64(len(ids)))
+
 	now := strings.Join(ids, " ")
 	if now == c.unmatched {
 		return
 	}
+
 	c.unmatched = now
 	if len(ids) > 0 {
 		c.log.WarnContext(ctx, "edges without a pod", "edges", now, "namespace", c.settings.Namespace, "selector", c.settings.Selector,

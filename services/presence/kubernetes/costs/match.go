@@ -72,6 +72,7 @@ func (f finder) pod(e *fleetv1.Edge) (int, bool) {
 			return i, true
 		}
 	}
+
 	address, err := netip.ParseAddrPort(e.GetAddress())
 	if err != nil {
 		return 0, false
@@ -91,6 +92,7 @@ func (f finder) labelled(name string) (int, bool) {
 	if len(name) < longLabel {
 		return 0, false
 	}
+
 	begins := func(p pod) bool { return strings.HasPrefix(p.name, name) }
 	i := slices.IndexFunc(f.pods, begins)
 	if i < 0 || slices.ContainsFunc(f.pods[i+1:], begins) {
@@ -128,6 +130,7 @@ func worth(annotation string, cost int32) bool {
 	if drainChanged {
 		return true
 	}
+
 	difference := math.Abs(float64(int64(cost) - was))
 	return difference > max(slack, slackShare*math.Abs(float64(was)))
 }
