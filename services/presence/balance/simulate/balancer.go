@@ -95,7 +95,8 @@ func (b *balancer) poll(now time.Duration) {
 		case ok:
 			s.weight, s.failed = weight, 0
 		default:
-			if s.failed++; s.failed >= fall {
+			s.failed++
+			if s.failed >= fall {
 				s.weight = 0
 			}
 		}
@@ -107,7 +108,9 @@ func (b *balancer) poll(now time.Duration) {
 func (b *balancer) reload() {
 	b.epoch++
 	for _, s := range b.servers {
-		s.connections, s.turn, s.weight = 0, 0, min(s.weight, 100)
+		s.connections = 0
+		s.turn = 0
+		s.weight = min(s.weight, 100)
 	}
 }
 
@@ -183,7 +186,8 @@ func (b *balancer) lowestLoad(int) *server {
 	for i := range b.servers {
 		j := (b.next + i) % len(b.servers)
 		s := b.servers[j]
-		if s.usable() && (best == nil || (s.connections+1)*best.weight < (best.connections+1)*s.weight) {
+		lower := best == nil || (s.connections+1)*best.weight < (best.connections+1)*s.weight
+		if s.usable() && lower {
 			best, at = s, j
 		}
 	}
@@ -197,7 +201,8 @@ func (b *balancer) atRandom(total int) *server {
 		if !s.usable() {
 			continue
 		}
-		if left -= s.weight; left < 0 {
+		left -= s.weight
+		if left < 0 {
 			return s
 		}
 	}

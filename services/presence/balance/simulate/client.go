@@ -67,7 +67,10 @@ func (a agenda) Len() int { return len(a) }
 
 // Less implements [heap.Interface].
 func (a agenda) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].order < a[j].order
+	if a[i].at != a[j].at {
+		return a[i].at < a[j].at
+	}
+	return a[i].order < a[j].order
 }
 
 // Swap implements [heap.Interface].

@@ -110,20 +110,26 @@ func (e *edge) mayMove(now time.Duration, factor float64) bool {
 		return false
 	}
 	rate := e.hint.GetRate()
-	return e.moves.sum < max(int(rate), 1) && e.move.take(now, rate, factor)
+	if e.moves.sum >= max(int(rate), 1) {
+		return false
+	}
+	return e.move.take(now, rate, factor)
 }
 
 // drain closes all connections over time; then the edge stops.
 func (e *edge) drain(now time.Duration, o *Operation) {
 	spread := min(o.DrainSpread, time.Duration(e.count)*10*time.Millisecond)
-	e.state, e.stops, e.drainFrom = draining, true, now+o.DrainDelay
+	e.state = draining
+	e.stops = true
+	e.drainFrom = now + o.DrainDelay
 	e.drainPerSecond = float64(e.count) / max(spread, step).Seconds()
 	e.close.next = e.drainFrom
 }
 
 // accepts reports whether the edge accepts new connections.
 func (e *edge) accepts(now time.Duration) bool {
-	return e.state == ready || e.state == draining && now < e.drainFrom
+	inDrainDelay := e.state == draining && now < e.drainFrom
+	return e.state == ready || inDrainDelay
 }
 
 // agent returns the response to an agent check: the weight, or 0 for a drain. ok is false
@@ -147,7 +153,9 @@ func (e *edge) receiveHint(hint *meshv1.Hint, planner string, now time.Duration)
 	if e.hint != nil && now < e.hintUntil && e.planner < planner {
 		return
 	}
-	e.hint, e.planner, e.hintUntil = hint, planner, now+load.Lease
+	e.hint = hint
+	e.planner = planner
+	e.hintUntil = now + load.Lease
 	e.rebalancing = hint.Rebalancing
 }
 
@@ -198,10 +206,11 @@ func millis(d time.Duration) uint64 { return uint64(max(d, 0) / time.Millisecond
 // nextToClose returns the next client to disconnect: the client with the oldest connection. If
 // careful, clients with visible tabs are first, because they reconnect immediately.
 func (e *edge) nextToClose(careful bool) (*client, bool) {
-	shown, some := e.shown.head(e)
-	hidden, other := e.hidden.head(e)
-	if some && (careful || !other || shown.seq < hidden.seq) {
+	shown, hasShown := e.shown.head(e)
+	hidden, hasHidden := e.hidden.head(e)
+	shownFirst := careful || !hasHidden || shown.seq < hidden.seq
+	if hasShown && shownFirst {
 		return shown.client, true
 	}
-	return hidden.client, other
+	return hidden.client, hasHidden
 }

@@ -110,7 +110,8 @@ func (f *Fleet) validate(check checker) {
 	for _, n := range counts {
 		total += min(n, maxClients+1)
 	}
-	check(err != nil || len(counts) >= 1 && len(counts) <= maxEdges, "edges: must be between 1 and %d, got %d", maxEdges, len(counts))
+	edgesInRange := len(counts) >= 1 && len(counts) <= maxEdges
+	check(err != nil || edgesInRange, "edges: must be between 1 and %d, got %d", maxEdges, len(counts))
 	check(f.Clients >= 0 && total <= maxClients, "clients: the maximum is %d in total", maxClients)
 	check(f.Add >= 1 && f.Add <= maxEdges, "add: must be between 1 and %d, got %d", maxEdges, f.Add)
 	_, err = numbers(f.Capacity, 1, 1000)

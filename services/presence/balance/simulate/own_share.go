@@ -31,7 +31,8 @@ func (s ownShare) step(w *world) {
 	edges := readyEdges(w)
 	for _, e := range edges {
 		d := total*float64(e.capacity)/capacity - float64(e.lastReport.GetConnections())
-		deficit[e], maxDeficit = d, max(maxDeficit, d)
+		deficit[e] = d
+		maxDeficit = max(maxDeficit, d)
 		surplus += max(-d, 0)
 		if d > band*total/float64(len(edges)) {
 			receivers++
@@ -47,7 +48,8 @@ func (s ownShare) step(w *world) {
 		default:
 			h.Weight = 1
 			if e.weight == 1 && w.now-e.weightSince >= s.settings.WeightWait {
-				h.MovedUntil, h.Rate = e.moved+uint64(-d), rate*-d/surplus
+				h.MovedUntil = e.moved + uint64(-d)
+				h.Rate = rate * -d / surplus
 			}
 		}
 		e.receiveHint(h, "", w.now)

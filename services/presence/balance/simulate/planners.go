@@ -85,9 +85,9 @@ func (p *planners) step(w *world) {
 	if len(notes) == 0 {
 		notes = []string{"no planner"}
 	}
-	if now := strings.Join(notes, " | "); now != p.lastNote {
-		p.lastNote = now
-		w.tally.note(w.now, now)
+	if note := strings.Join(notes, " | "); note != p.lastNote {
+		p.lastNote = note
+		w.tally.note(w.now, note)
 	}
 }
 

@@ -124,13 +124,14 @@ func restarts(w *world, last bool) []event {
 		if len(batch) > 1 {
 			what = batch[0].id + " to " + batch[len(batch)-1].id + " drain"
 		}
+		allGone := func(*world) bool { return !slices.ContainsFunc(batch, func(e *edge) bool { return e.state != gone }) }
 		events = append(events,
 			event{what, rested(w.options.Pause), func(w *world) {
 				for _, e := range batch {
 					e.drain(w.now, &w.options.Operation)
 				}
 			}},
-			event{"", func(*world) bool { return !slices.ContainsFunc(batch, func(e *edge) bool { return e.state != gone }) }, func(w *world) {
+			event{"", allGone, func(w *world) {
 				for _, e := range batch {
 					e.boot("2", w.now)
 				}
@@ -234,7 +235,8 @@ func ifPlanned(s strategy, pause time.Duration, first, second event) []event {
 	if planned(s) == nil {
 		return nil
 	}
-	first.when, second.when = at(firstEvent+midway), at(firstEvent+midway+pause)
+	first.when = at(firstEvent + midway)
+	second.when = at(firstEvent + midway + pause)
 	return []event{first, second}
 }
 

@@ -55,7 +55,8 @@ func play(ctx context.Context, w *world, s strategy, progress Progress) error {
 		if progress != nil {
 			progress(w.now, w.tally.last())
 		}
-		if len(events) == 0 && w.now >= max(w.tally.lastEvent, w.tally.lastClosed)+o.idleTimeout() {
+		settled := len(events) == 0 && w.now >= max(w.tally.lastEvent, w.tally.lastClosed)+o.idleTimeout()
+		if settled {
 			break
 		}
 	}

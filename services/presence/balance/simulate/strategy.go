@@ -36,12 +36,14 @@ type joined struct{ known map[string]uint64 }
 const introduction = 10 * time.Second
 
 func (j *joined) count(w *world) int {
-	first, n := j.known == nil, 0
+	first := j.known == nil
+	n := 0
 	if first {
 		j.known = map[string]uint64{}
 	}
 	for _, e := range w.edges {
-		if e.state == ready && w.now >= e.began+introduction && j.known[e.id] != e.incarnation {
+		introduced := e.state == ready && w.now >= e.began+introduction
+		if introduced && j.known[e.id] != e.incarnation {
 			j.known[e.id] = e.incarnation
 			n++
 		}
@@ -56,7 +58,8 @@ func (j *joined) count(w *world) int {
 type half struct{ joined joined }
 
 func (h *half) step(w *world) {
-	if h.joined.count(w) == 0 {
+	newEdges := h.joined.count(w)
+	if newEdges == 0 {
 		return
 	}
 	shed := map[*edge]int{}
@@ -98,7 +101,8 @@ type once struct {
 
 func (o *once) step(w *world) {
 	const seconds = 30
-	if o.joined.count(w) > 0 {
+	newEdges := o.joined.count(w)
+	if newEdges > 0 {
 		o.left, o.rate = map[*edge]int{}, map[*edge]int{}
 		edges := readyEdges(w)
 		mean := int(math.Ceil(average(w)))

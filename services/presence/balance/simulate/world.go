@@ -172,7 +172,11 @@ func (w *world) live(e *edge) {
 	}
 	e.follow(w.now)
 	if e.state == draining && w.now >= e.drainFrom {
-		for e.count > 0 && e.close.take(w.now, e.drainPerSecond, 1) {
+		for e.count > 0 {
+			due := e.close.take(w.now, e.drainPerSecond, 1)
+			if !due {
+				break
+			}
 			w.shed(e, 1, false, &w.tally.drained)
 		}
 		if e.count == 0 && e.stops {
@@ -309,7 +313,8 @@ func connected(edges []*edge) int {
 
 // load returns the load of an edge as a multiple of its load in a balanced fleet.
 func (w *world) load(e *edge) float64 {
-	total, capacity := connected(w.edges), 0
+	total := connected(w.edges)
+	capacity := 0
 	if total == 0 {
 		return 0
 	}
@@ -342,7 +347,8 @@ func shares(edges []*edge, total int) []int {
 	for _, e := range edges {
 		sum += e.capacity
 	}
-	targets, left := make([]int, len(edges)), total
+	targets := make([]int, len(edges))
+	left := total
 	for i, e := range edges {
 		targets[i] = total * e.capacity / sum
 		left -= targets[i]
@@ -350,7 +356,9 @@ func shares(edges []*edge, total int) []int {
 	for ; left > 0; left-- {
 		best := 0
 		for i, e := range edges {
-			if total*e.capacity-targets[i]*sum > total*edges[best].capacity-targets[best]*sum {
+			remainder := total*e.capacity - targets[i]*sum
+			largest := total*edges[best].capacity - targets[best]*sum
+			if remainder > largest {
 				best = i
 			}
 		}
@@ -362,7 +370,8 @@ func shares(edges []*edge, total int) []int {
 // surplus returns the number of connections above the shares. This is the minimum number
 // of moves.
 func surplus(edges []*edge) int {
-	targets, over := shares(edges, connected(edges)), 0
+	targets := shares(edges, connected(edges))
+	over := 0
 	for i, e := range edges {
 		over += max(0, e.count-targets[i])
 	}
