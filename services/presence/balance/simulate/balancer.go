@@ -87,6 +87,7 @@ func (b *balancer) poll(now time.Duration) {
 		if now < s.nextCheck {
 			continue
 		}
+
 		s.nextCheck += b.inter
 		weight, ok := s.edge.agent(now)
 		switch {
@@ -129,6 +130,7 @@ func (b *balancer) connect(now time.Duration) *edge {
 		if total == 0 {
 			break
 		}
+
 		s := b.policy.pick(b, total)
 		if s.edge.accepts(now) {
 			found = s
@@ -136,9 +138,11 @@ func (b *balancer) connect(now time.Duration) *edge {
 		}
 		s.tried = true
 	}
+
 	for _, s := range b.servers {
 		s.tried = false
 	}
+
 	if found == nil {
 		return nil
 	}
@@ -174,6 +178,7 @@ func (b *balancer) inTurn(total int) *server {
 			best = s
 		}
 	}
+
 	best.turn -= total
 	return best
 }
@@ -191,6 +196,7 @@ func (b *balancer) lowestLoad(int) *server {
 			best, at = s, j
 		}
 	}
+
 	b.next = at + 1
 	return best
 }

@@ -48,6 +48,7 @@ func (l *line) head(e *edge) (entry, bool) {
 		}
 		l.front++
 	}
+
 	l.entries, l.front = l.entries[:0], 0
 	return entry{}, false
 }

@@ -109,6 +109,7 @@ func (e *edge) mayMove(now time.Duration, factor float64) bool {
 	if e.state != ready || e.count == 0 || e.moved >= e.hint.GetMovedUntil() {
 		return false
 	}
+
 	rate := e.hint.GetRate()
 	if e.moves.sum >= max(int(rate), 1) {
 		return false
@@ -164,6 +165,7 @@ func (e *edge) follow(now time.Duration) {
 	if e.hint != nil && now >= e.hintUntil {
 		e.hint, e.planner = nil, ""
 	}
+
 	weight := 100
 	if e.hint != nil {
 		weight = int(min(max(e.hint.GetWeight(), 1), 256))
@@ -184,6 +186,7 @@ func (e *edge) report(now time.Duration) {
 		weight = 0
 	}
 	busy := min(e.cost*float64(e.count), 1)
+
 	e.reportedAt = now
 	e.lastReport = &fleetv1.Edge{
 		Id: e.id, Incarnation: e.incarnation, Version: e.version, State: states[e.state], Group: e.group,

@@ -88,9 +88,11 @@ func (o *Options) Validate() error {
 	choose := func(what, given string, names []string) {
 		check(slices.Contains(names, given), "%s: %q is none of %s", what, given, strings.Join(names, ", "))
 	}
+
 	choose("scenario", o.Scenario, namesOf(scenarios()))
 	choose("strategy", o.Strategy, namesOf(strategies()))
 	choose("policy", o.Policy, namesOf(policies()))
+
 	check(o.Limit >= time.Minute && o.Limit <= maxLimit, "limit: must be between 1m and %s, got %s", maxLimit, o.Limit)
 	o.Fleet.validate(check)
 	o.Operation.validate(check)
@@ -106,6 +108,7 @@ type checker func(ok bool, format string, args ...any)
 func (f *Fleet) validate(check checker) {
 	counts, err := f.counts()
 	check(err == nil, "connections: %v", err)
+
 	total := 0
 	for _, n := range counts {
 		total += min(n, maxClients+1)
@@ -114,6 +117,7 @@ func (f *Fleet) validate(check checker) {
 	check(err != nil || edgesInRange, "edges: must be between 1 and %d, got %d", maxEdges, len(counts))
 	check(f.Clients >= 0 && total <= maxClients, "clients: the maximum is %d in total", maxClients)
 	check(f.Add >= 1 && f.Add <= maxEdges, "add: must be between 1 and %d, got %d", maxEdges, f.Add)
+
 	_, err = numbers(f.Capacity, 1, 1000)
 	check(err == nil, "capacity: %v", err)
 }

@@ -17,6 +17,7 @@ func (s ownShare) step(w *world) {
 		band    = 0.02 // of the average: smaller differences are ignored
 		highest = 256
 	)
+
 	total, capacity := 0.0, 0.0
 	for _, e := range w.edges {
 		if e.lastReport != nil && e.state != gone {
@@ -26,6 +27,7 @@ func (s ownShare) step(w *world) {
 			capacity += float64(e.capacity)
 		}
 	}
+
 	deficit := map[*edge]float64{}
 	var maxDeficit, surplus, receivers float64
 	edges := readyEdges(w)
@@ -38,6 +40,7 @@ func (s ownShare) step(w *world) {
 			receivers++
 		}
 	}
+
 	rate := 0.8 * min(s.settings.MovesPerSecond, s.settings.Arrivals*receivers)
 	for _, e := range edges {
 		h := &meshv1.Hint{Weight: 100}

@@ -79,9 +79,11 @@ func (p *planners) step(w *world) {
 				e.receiveHint(hint, i.id, w.now)
 			}
 		}
+
 		notes = append(notes, describe(decision.Status))
 		p.warn(w, decision.Status.GetWarnings())
 	}
+
 	if len(notes) == 0 {
 		notes = []string{"no planner"}
 	}

@@ -86,15 +86,18 @@ func (w *world) result(s strategy) *Result {
 		MaxPerClient: t.maxPerClient, Refused: t.refused, NotReconnected: t.never, Peak: t.peak, Arrivals: t.arrivals,
 		Seconds: w.now.Seconds(), Events: t.events, Series: t.series,
 	}
+
 	for _, a := range w.away {
 		if !a.client.left {
 			r.NotReconnected++
 		}
 	}
+
 	if t.balancedSince >= 0 {
 		seconds := max(0, t.balancedSince-t.lastEvent).Seconds()
 		r.Balanced = &seconds
 	}
+
 	edges := w.serving()
 	for i, share := range shares(edges, connected(edges)) {
 		load := ratio(edges[i].count, share)
@@ -103,6 +106,7 @@ func (w *world) result(s strategy) *Result {
 		}
 		r.Fullest = max(r.Fullest, load)
 	}
+
 	if p := planned(s); p != nil {
 		r.Plans = plans(p.history())
 	}

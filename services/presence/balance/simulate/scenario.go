@@ -70,6 +70,7 @@ func rush(w *world, _ strategy) []event {
 	for _, c := range clients {
 		w.release(c)
 	}
+
 	return []event{
 		{fmt.Sprintf("clients connecting: %d", len(clients)), at(firstEvent), func(w *world) {
 			for _, c := range clients {
@@ -119,11 +120,13 @@ func restarts(w *world, last bool) []event {
 	if short > 0 {
 		batches = slices.Insert(batches, 0, w.edges[:short])
 	}
+
 	for _, batch := range batches {
 		what := batch[0].id + " drains"
 		if len(batch) > 1 {
 			what = batch[0].id + " to " + batch[len(batch)-1].id + " drain"
 		}
+
 		allGone := func(*world) bool { return !slices.ContainsFunc(batch, func(e *edge) bool { return e.state != gone }) }
 		events = append(events,
 			event{what, rested(w.options.Pause), func(w *world) {
@@ -137,6 +140,7 @@ func restarts(w *world, last bool) []event {
 				}
 			}})
 	}
+
 	if !last {
 		events[len(events)-1].do = nothing
 	}
@@ -152,6 +156,7 @@ func rested(pause time.Duration) func(w *world) bool {
 			since = -1
 			return false
 		}
+
 		if since < 0 {
 			since = w.now
 		}

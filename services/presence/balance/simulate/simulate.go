@@ -27,6 +27,7 @@ func Run(ctx context.Context, o Options, progress Progress) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := choose(strategies(), o.Strategy)(o)
 	if err := play(ctx, w, s, progress); err != nil {
 		return nil, err
@@ -44,10 +45,12 @@ func play(ctx context.Context, w *world, s strategy, progress Progress) error {
 			w.tally.happen(w.now, events[0].what)
 			events = events[1:]
 		}
+
 		w.advance()
 		if w.now%time.Second != 0 {
 			continue
 		}
+
 		s.step(w)
 		if err := ctx.Err(); err != nil {
 			return err
@@ -55,6 +58,7 @@ func play(ctx context.Context, w *world, s strategy, progress Progress) error {
 		if progress != nil {
 			progress(w.now, w.tally.last())
 		}
+
 		settled := len(events) == 0 && w.now >= max(w.tally.lastEvent, w.tally.lastClosed)+o.idleTimeout()
 		if settled {
 			break

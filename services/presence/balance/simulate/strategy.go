@@ -41,6 +41,7 @@ func (j *joined) count(w *world) int {
 	if first {
 		j.known = map[string]uint64{}
 	}
+
 	for _, e := range w.edges {
 		introduced := e.state == ready && w.now >= e.began+introduction
 		if introduced && j.known[e.id] != e.incarnation {
@@ -48,6 +49,7 @@ func (j *joined) count(w *world) int {
 			n++
 		}
 	}
+
 	if first {
 		return 0
 	}
@@ -62,12 +64,14 @@ func (h *half) step(w *world) {
 	if newEdges == 0 {
 		return
 	}
+
 	shed := map[*edge]int{}
 	for _, e := range w.edges {
 		if e.state == ready {
 			shed[e] = e.count / 2
 		}
 	}
+
 	for _, e := range w.edges {
 		w.shed(e, shed[e], false, &w.tally.moved)
 	}
@@ -81,6 +85,7 @@ func (t threshold) step(w *world) {
 		shed    = 0.005 // of the average, per second
 		minimum = 50    // minimum connections of an edge that closes some
 	)
+
 	mean := average(w)
 	for _, e := range readyEdges(w) {
 		count := float64(e.count)
@@ -111,6 +116,7 @@ func (o *once) step(w *world) {
 			o.rate[e] = (o.left[e] + seconds - 1) / seconds
 		}
 	}
+
 	for _, e := range readyEdges(w) {
 		if n := min(o.left[e], o.rate[e]); n > 0 {
 			o.left[e] -= n
@@ -127,6 +133,7 @@ func (exact) step(w *world) {
 		pace = 0.01 // share of its connections per second
 		band = 0.02
 	)
+
 	mean := average(w)
 	for _, e := range readyEdges(w) {
 		if over := float64(e.count) - mean; over > band*mean {

@@ -56,6 +56,7 @@ func (t *tally) record(w *world) {
 			t.peak = max(t.peak, w.load(e))
 		}
 	}
+
 	if w.balanced() {
 		if t.balancedSince < 0 {
 			t.balancedSince = w.now
@@ -63,6 +64,7 @@ func (t *tally) record(w *world) {
 	} else {
 		t.balancedSince = -1
 	}
+
 	if w.now%time.Second == 0 {
 		t.series.add(w)
 	}

@@ -45,6 +45,7 @@ func newWorld(o Options) (*world, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connections: %w", err)
 	}
+
 	random := rand.New(rand.NewPCG(o.Seed, 0x736b65696e)) //nolint:gosec // runs must be reproducible
 	w := &world{options: o, random: random, tally: newTally()}
 	for range o.Count {
@@ -53,6 +54,7 @@ func newWorld(o Options) (*world, error) {
 	if total := sum(counts); total > 0 {
 		w.cost = o.Load * float64(len(counts)) / float64(total)
 	}
+
 	for i := range counts {
 		e := w.join(fmt.Sprintf("edge-%d", i+1), "blue", "1")
 		e.state, e.began = ready, -24*time.Hour
@@ -60,6 +62,7 @@ func newWorld(o Options) (*world, error) {
 			b.servers[i].weight = 100
 		}
 	}
+
 	for i, n := range counts {
 		for range n {
 			c := &client{hidden: random.Float64() < o.Hidden}
@@ -69,6 +72,7 @@ func newWorld(o Options) (*world, error) {
 			w.assign(c, w.edges[i], b)
 		}
 	}
+
 	w.strength = len(w.edges)
 	w.tally.begin(w)
 	return w, nil
@@ -90,6 +94,7 @@ func (w *world) join(id, group, version string) *edge {
 		phase: time.Duration(w.random.IntN(int(time.Second/step))) * step,
 	}
 	e.boot(version, w.now)
+
 	w.edges = append(w.edges, e)
 	for _, b := range w.balancers {
 		b.meet(e, w.now)
@@ -105,6 +110,7 @@ func (w *world) assign(c *client, e *edge, via *balancer) {
 	c.epoch = via.epoch
 	c.seq = w.connects
 	c.attempts = 0
+
 	e.count++
 	e.opened++
 	if c.hidden {
@@ -112,6 +118,7 @@ func (w *world) assign(c *client, e *edge, via *balancer) {
 	} else {
 		e.shown.push(c)
 	}
+
 	if w.options.MaxLifetime > 0 {
 		left := float64(w.options.MaxLifetime) * (0.9 + 0.2*w.random.Float64())
 		if w.now == 0 {
@@ -146,6 +153,7 @@ func (w *world) release(c *client) {
 func (w *world) advance() {
 	w.now += step
 	w.steps++
+
 	for _, e := range w.edges {
 		e.arrivals.turn(w.steps)
 		e.moves.turn(w.steps)
@@ -154,11 +162,13 @@ func (w *world) advance() {
 	for _, b := range w.balancers {
 		b.poll(w.now)
 	}
+
 	w.traffic()
 	w.expire()
 	for attempt := range w.away.due(w.now) {
 		w.connect(attempt.client)
 	}
+
 	w.tally.record(w)
 }
 
@@ -167,10 +177,12 @@ func (w *world) live(e *edge) {
 	if e.state == gone {
 		return
 	}
+
 	if e.state == starting && w.now >= e.began+w.options.Boot {
 		e.state = ready
 	}
 	e.follow(w.now)
+
 	if e.state == draining && w.now >= e.drainFrom {
 		for e.count > 0 {
 			due := e.close.take(w.now, e.drainPerSecond, 1)
@@ -184,10 +196,12 @@ func (w *world) live(e *edge) {
 			return
 		}
 	}
+
 	for e.mayMove(w.now, 0.5+w.random.Float64()) {
 		e.moves.add(w.steps)
 		w.shed(e, 1, true, &w.tally.moved)
 	}
+
 	if w.now%time.Second == e.phase {
 		e.report(w.now)
 	}
@@ -201,6 +215,7 @@ func (w *world) shed(e *edge, n int, careful bool, counter *int) {
 		if !ok {
 			return
 		}
+
 		w.release(c)
 		c.closes++
 		*counter++
@@ -237,6 +252,7 @@ func (w *world) connect(c *client) {
 	if c.left {
 		return
 	}
+
 	b := w.balancers[w.random.IntN(len(w.balancers))]
 	e := b.connect(w.now)
 	if e == nil {
@@ -245,6 +261,7 @@ func (w *world) connect(c *client) {
 		w.later(c, backoff(c.attempts))
 		return
 	}
+
 	w.assign(c, e, b)
 	e.arrivals.add(w.steps)
 }
@@ -257,6 +274,7 @@ func (w *world) traffic() {
 		w.clients = append(w.clients, c)
 		w.connect(c)
 	}
+
 	w.leaving += w.options.Leaving * step.Seconds() * 2 * w.random.Float64()
 	for ; w.leaving >= 1; w.leaving-- {
 		w.leave()
@@ -274,6 +292,7 @@ func (w *world) leave() {
 		if c.edge == nil && !c.left {
 			continue
 		}
+
 		last := len(w.clients) - 1
 		w.clients[i] = w.clients[last]
 		w.clients = w.clients[:last]
@@ -318,6 +337,7 @@ func (w *world) load(e *edge) float64 {
 	if total == 0 {
 		return 0
 	}
+
 	for _, other := range w.edges {
 		capacity += other.capacity
 	}
@@ -333,6 +353,7 @@ func (w *world) balanced() bool {
 	if len(edges) == 0 || connected(edges) < total {
 		return false
 	}
+
 	for i, share := range shares(edges, total) {
 		if off := math.Abs(float64(edges[i].count - share)); off > max(1, near*float64(share)) {
 			return false
@@ -347,12 +368,14 @@ func shares(edges []*edge, total int) []int {
 	for _, e := range edges {
 		sum += e.capacity
 	}
+
 	targets := make([]int, len(edges))
 	left := total
 	for i, e := range edges {
 		targets[i] = total * e.capacity / sum
 		left -= targets[i]
 	}
+
 	for ; left > 0; left-- {
 		best := 0
 		for i, e := range edges {
