@@ -110,7 +110,8 @@ func (d *Dashboard) run(ctx context.Context, s *session, address string, request
 	if err != nil {
 		return nil, err
 	}
-	began, text := time.Now(), ""
+	began := time.Now()
+	var text string
 	if s.may(chosen.scope) {
 		text, err = chosen.run(ctx, d.deps.Fleet, a)
 	} else {

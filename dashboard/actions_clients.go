@@ -68,7 +68,7 @@ func endChannels(ctx context.Context, f Fleet, a *arguments) (string, error) {
 // text returns the payload as JSON text. Pages can send it as an object, or as text.
 func (a *arguments) text() string {
 	var text string
-	if json.Unmarshal(a.Payload, &text) == nil {
+	if err := json.Unmarshal(a.Payload, &text); err == nil {
 		return text
 	}
 	return string(a.Payload)
@@ -116,7 +116,8 @@ func trace(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	ratio, changed := 1.0, 0
+	ratio := 1.0
+	changed := 0
 	var errs []error
 	for _, n := range nodes {
 		if n.role == "presence" {

@@ -59,7 +59,8 @@ func drainEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {
 	if err != nil {
 		return e, err
 	}
-	clients, others := uint64(0), []string{}
+	clients := uint64(0)
+	others := []string{}
 	for _, s := range p.GetShares() {
 		if s.GetEdge() == a.Edge {
 			clients = s.GetConnections()

@@ -72,9 +72,10 @@ func (d *Dashboard) Run(ctx context.Context) error {
 // followKeys ends the sessions whose API keys a reload has removed or restricted.
 func (d *Dashboard) followKeys(ctx context.Context) error {
 	replaced := make(chan struct{}, 1)
-	defer d.deps.Security.WatchKeys(func() {
+	stopWatching := d.deps.Security.WatchKeys(func() {
 		wait.Wake(replaced)
-	})()
+	})
+	defer stopWatching()
 	for {
 		d.sessions.endInvalid()
 		select {

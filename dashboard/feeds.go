@@ -76,7 +76,9 @@ func (f *feeds) leave(topic string, page *socket) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, joined := range f.open {
-		if _, has := joined.channels[page]; has && (name == topic || topic == "") {
+		_, has := joined.channels[page]
+		selected := name == topic || topic == ""
+		if has && selected {
 			delete(joined.channels, page)
 			page.channels--
 		}

@@ -46,7 +46,8 @@ func (s *socket) handle(ctx context.Context, m phx.Message) {
 			topics.leave(topic, s)
 			defer s.send(s.version.Close(joined, m.Topic, ""))
 		}
-		if response, err := s.join(ctx, topic); err != nil {
+		response, err := s.join(ctx, topic)
+		if err != nil {
 			s.send(s.reply(m, response, err))
 		} else {
 			topics.confirm(topic, s, m.JoinRef, s.reply(m, response, nil))
@@ -89,11 +90,13 @@ func (s *socket) join(ctx context.Context, topic string) (response any, err erro
 	switch {
 	case strings.HasPrefix(topic, prefixTopic):
 		var t topicReply
-		if t, err = d.joinTopic(ctx, topic[len(prefixTopic):]); err == nil && !s.user.may(apikey.Subscribe) {
+		t, err = d.joinTopic(ctx, topic[len(prefixTopic):])
+		if err == nil && !s.user.may(apikey.Subscribe) {
 			// The messages of the topic go to all channels, so this one cannot stay open. The
 			// page still receives the reply.
 			t.Tail = missingScope(apikey.Subscribe)
-			t.Reason, err = t.Tail, errors.New(t.Tail)
+			t.Reason = t.Tail
+			err = errors.New(t.Tail)
 		}
 		response = t
 	case strings.HasPrefix(topic, prefixUser):
@@ -105,7 +108,8 @@ func (s *socket) join(ctx context.Context, topic string) (response any, err erro
 		err = d.topics.join(ctx, topic, s)
 	}
 	if err == nil && topic == topicFleet { // its response comes from the feed
-		if response, err = d.joinFleet(ctx); err != nil {
+		response, err = d.joinFleet(ctx)
+		if err != nil {
 			d.topics.leave(topic, s)
 		}
 	}

@@ -80,13 +80,14 @@ func listPresences(presences []*presencev1.Presence) []listedPresence {
 			if len(all) == maxPresences {
 				break
 			}
-			all, last = append(all, listedPresence{Key: p.GetKey()}), last+1
+			all = append(all, listedPresence{Key: p.GetKey()})
+			last++
 		}
 		all[last].Devices++
 		var meta struct {
 			OnlineAt json.Number `json:"online_at"` // in seconds, as Phoenix recommends
 		}
-		if json.Unmarshal([]byte(p.GetMeta()), &meta) != nil {
+		if err := json.Unmarshal([]byte(p.GetMeta()), &meta); err != nil {
 			continue
 		}
 		if at, err := meta.OnlineAt.Int64(); err == nil {
@@ -132,7 +133,8 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
-	second, sent, skipped := time.Now(), 0, 0
+	second := time.Now()
+	sent, skipped := 0, 0
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
@@ -145,7 +147,8 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 		if time.Since(second) >= time.Second {
 			second, sent = time.Now(), 0
 		}
-		if sent++; sent > tailRate {
+		sent++
+		if sent > tailRate {
 			skipped++
 			continue
 		}
@@ -257,5 +260,8 @@ func (d *Dashboard) knowsUser(ctx context.Context, user string) bool {
 		return true
 	}
 	list, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.ListConnections, &adminv1.ListConnectionsRequest{User: user, PageSize: 1})
-	return err == nil && (list.GetMatched() > 0 || len(list.GetEndings()) > 0) // without it, the page still offers to open the user
+	if err != nil { // the page still offers to open the user
+		return false
+	}
+	return list.GetMatched() > 0 || len(list.GetEndings()) > 0
 }

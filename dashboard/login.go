@@ -73,7 +73,8 @@ func (l *login) methods() string {
 	if l.provider != nil {
 		methods = append(methods, "oidc")
 	}
-	if methods == nil && l.open != "" && l.sessions.byToken(derive(l.open)) != nil {
+	staysOpen := methods == nil && l.open != "" && l.sessions.byToken(derive(l.open)) != nil
+	if staysOpen {
 		return "none"
 	}
 	return strings.Join(methods, ",")
@@ -97,7 +98,8 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		s = l.sessions.byToken(token)
 	}
 	// With a URL or an exposed port, only the option insecure allows a dashboard without a login.
-	if err := hostcheck.Unproxied(r.Header); err != nil && s != nil && s.anonymous && l.options.URL == "" && !hostcheck.Exposed(l.deps.Listener) {
+	localOnly := s != nil && s.anonymous && l.options.URL == ""
+	if err := hostcheck.Unproxied(r.Header); err != nil && localOnly && !hostcheck.Exposed(l.deps.Listener) {
 		reason := err.Error() + "; set api-keys or dashboard-oidc-issuer for a login, or open the dashboard without the proxy"
 		l.deps.Security.Refusals().Add(r.Context(), refusal.NoKey, r.RemoteAddr, "dashboard login refused", "error", reason)
 		respond(w, http.StatusUnauthorized, sessionInfo{Reason: reason})
@@ -150,7 +152,8 @@ func (l *login) refuse(w http.ResponseWriter, r *http.Request, why refusal.Reaso
 // start begins a session in the browser.
 func (l *login) start(w http.ResponseWriter, r *http.Request, s session) {
 	l.deps.Log.InfoContext(r.Context(), "dashboard login", "user", s.user, "scopes", s.scopes, "address", r.RemoteAddr)
-	setCookie(w, r, l.options.Secure(), l.sessions.start(s, sessionTime))
+	secret := l.sessions.start(s, sessionTime)
+	setCookie(w, r, l.options.Secure(), secret)
 }
 
 func (l *login) logout(w http.ResponseWriter, r *http.Request) {

@@ -85,7 +85,9 @@ func requestedScopes(p *oidc.Provider, o settings.OIDC) []string {
 	var metadata struct {
 		Supported []string `json:"scopes_supported"`
 	}
-	if p.Claims(&metadata) == nil && slices.Contains(metadata.Supported, o.Claim) && !slices.Contains(scopes, o.Claim) {
+	err := p.Claims(&metadata)
+	offered := err == nil && slices.Contains(metadata.Supported, o.Claim)
+	if offered && !slices.Contains(scopes, o.Claim) {
 		scopes = append(scopes, o.Claim)
 	}
 	return scopes
@@ -155,9 +157,10 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 		}
 		return session{}, err
 	}
+	nonce, verifier := pending[1], pending[2]
 	ctx, cancel := context.WithTimeout(r.Context(), providerTime)
 	defer cancel()
-	tokens, err := client.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(pending[2]))
+	tokens, err := client.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(verifier))
 	if err != nil {
 		return session{}, fmt.Errorf("the provider rejected the code: %w", err)
 	}
@@ -166,7 +169,7 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 	if err != nil {
 		return session{}, fmt.Errorf("the token of the provider is invalid: %w", err)
 	}
-	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(pending[1])) != 1 {
+	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(nonce)) != 1 {
 		return session{}, errors.New("the token of the provider belongs to another login; try again")
 	}
 	return p.sessionOf(ctx, token, func() (*oidc.UserInfo, error) {

@@ -24,7 +24,8 @@ func (p *provider) sessionOf(ctx context.Context, token *oidc.IDToken, userInfo 
 	}
 	var incomplete error
 	if user.name == "" || len(user.values) == 0 {
-		switch info, err := userInfo(); {
+		info, err := userInfo()
+		switch {
 		case err != nil: // the ID token alone may be sufficient
 			incomplete = fmt.Errorf("the request for UserInfo failed: %.500s", err.Error())
 			p.log.WarnContext(ctx, "dashboard login continues without UserInfo", "error", incomplete)
@@ -76,13 +77,13 @@ func (u *profile) add(decode func(any) error, claim string) error {
 // valuesOf returns a string, a number or a boolean as text, or those of a list.
 func valuesOf(claim json.RawMessage) []string {
 	var items []json.RawMessage
-	if json.Unmarshal(claim, &items) != nil {
+	if err := json.Unmarshal(claim, &items); err != nil {
 		items = []json.RawMessage{claim}
 	}
 	var values []string
 	for _, item := range items {
 		var text string
-		if json.Unmarshal(item, &text) != nil {
+		if err := json.Unmarshal(item, &text); err != nil {
 			text = string(item)
 		}
 		if text != "" {

@@ -62,7 +62,9 @@ func (o *overview) update(next fields) (changed fields, removed []string) {
 	}
 	slices.Sort(removed)
 	o.complete = max(o.complete-1, 0)
-	o.current, o.received, o.stale = next, time.Now(), nil
+	o.current = next
+	o.received = time.Now()
+	o.stale = nil
 	o.notify()
 	return changed, removed
 }
@@ -121,7 +123,8 @@ func (d *Dashboard) watchFleet(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.topics.publish(ctx, topicFleet, "stale", d.overview.fail(err))
+		outdated := d.overview.fail(err)
+		d.topics.publish(ctx, topicFleet, "stale", outdated)
 		if !wait.Sleep(ctx, retryInterval) {
 			return
 		}
@@ -141,7 +144,8 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 	stream, err := fleetv1.NewOverviewServiceClient(conn).WatchOverview(ctx, &fleetv1.WatchOverviewRequest{})
 	for err == nil {
 		var resp *fleetv1.WatchOverviewResponse
-		if resp, err = stream.Recv(); err != nil {
+		resp, err = stream.Recv()
+		if err != nil {
 			break
 		}
 		timeout.Reset(staleAfter)
@@ -173,7 +177,8 @@ func (d *Dashboard) joinFleet(ctx context.Context) (any, error) {
 	}{}
 	ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
 	defer cancel()
-	if reply.Overview, reply.Stale = d.overview.wait(ctx); reply.Overview == nil {
+	reply.Overview, reply.Stale = d.overview.wait(ctx)
+	if reply.Overview == nil {
 		reply.Overview = fields{}
 	}
 	if reply.Stale != nil {
@@ -191,7 +196,9 @@ func (d *Dashboard) joinFleet(ctx context.Context) (any, error) {
 func rounded(o *fleetv1.Overview) *fleetv1.Overview {
 	round := func(v float64) float64 { return math.Round(v*100) / 100 }
 	for _, e := range o.GetEdges() {
-		e.Cpu, e.DeliveryP50Ms, e.DeliveryP99Ms = round(e.GetCpu()), round(e.GetDeliveryP50Ms()), round(e.GetDeliveryP99Ms())
+		e.Cpu = round(e.GetCpu())
+		e.DeliveryP50Ms = round(e.GetDeliveryP50Ms())
+		e.DeliveryP99Ms = round(e.GetDeliveryP99Ms())
 	}
 	return o
 }

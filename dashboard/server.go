@@ -49,7 +49,7 @@ func (d *Dashboard) serve(ctx context.Context) error {
 	}
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopPatience)
 	defer cancel()
-	if server.Shutdown(late) != nil {
+	if err := server.Shutdown(late); err != nil {
 		_ = server.Close() // requests did not finish in time
 	}
 	<-served
@@ -72,7 +72,10 @@ func (d *Dashboard) connect(ctx context.Context, w http.ResponseWriter, r *http.
 	case user == nil || !known:
 		w.WriteHeader(http.StatusForbidden)
 		return
-	case !d.sockets.TryAcquire(1):
+	}
+
+	hasRoom := d.sockets.TryAcquire(1)
+	if !hasRoom {
 		http.Error(w, "too many pages are open", http.StatusServiceUnavailable)
 		return
 	}
@@ -81,7 +84,8 @@ func (d *Dashboard) connect(ctx context.Context, w http.ResponseWriter, r *http.
 		HandshakeTimeout: requestTime, Subprotocols: []string{"phoenix"},
 		CheckOrigin: d.allowsOrigin, EnableCompression: !upgrade.KeepsContext(r.UserAgent()),
 	}
-	if conn, err := upgrader.Upgrade(w, r, nil); err == nil { // otherwise it has responded
+	conn, err := upgrader.Upgrade(w, r, nil)
+	if err == nil { // otherwise it has responded
 		newSocket(d, conn, version, user).run(ctx)
 	}
 }

@@ -52,12 +52,14 @@ func newSocket(d *Dashboard, conn *websocket.Conn, version phx.Version, user *se
 // run serves the page until it disconnects, its session ends, or ctx ends.
 func (s *socket) run(ctx context.Context) {
 	drop := func() { _ = s.conn.Close() } // nothing more is sent
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopPatience, drop) })()
+	stopDropping := context.AfterFunc(ctx, func() { time.AfterFunc(stopPatience, drop) })
+	defer stopDropping()
 	reading, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.tasks.Go(func() { s.write(reading) })
 	s.tasks.Go(func() {
 		defer stop()
-		s.close(s.read(ctx))
+		code := s.read(ctx)
+		s.close(code)
 	})
 	select {
 	case <-reading.Done():
@@ -99,7 +101,7 @@ func (s *socket) read(ctx context.Context) int {
 			return websocket.CloseInternalServerErr
 		}
 		cost := int64(len(data) + messageCost)
-		if room.Acquire(ctx, cost) != nil {
+		if err := room.Acquire(ctx, cost); err != nil {
 			return websocket.CloseServiceRestart
 		}
 		maps.DeleteFunc(latest, func(_ phx.Term, turn context.Context) bool { return turn.Err() != nil })
@@ -118,7 +120,7 @@ func (s *socket) read(ctx context.Context) int {
 
 // send never waits. A page that reads too slowly is closed, and loads its state again.
 func (s *socket) send(frame wsframe.Frame) {
-	if s.sendQueue.Push(frame) != nil {
+	if err := s.sendQueue.Push(frame); err != nil {
 		wait.Wake(s.slow)
 	}
 }
@@ -126,7 +128,7 @@ func (s *socket) send(frame wsframe.Frame) {
 func (s *socket) write(ctx context.Context) {
 	for wait.For(ctx, s.sendQueue.Ready()) {
 		for _, frame := range s.sendQueue.Take(nil) {
-			if s.conn.WriteMessage(websocket.TextMessage, frame.Payload()) != nil {
+			if err := s.conn.WriteMessage(websocket.TextMessage, frame.Payload()); err != nil {
 				return // the reader fails, too
 			}
 		}

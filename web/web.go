@@ -126,12 +126,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		name += index
 	}
 	f, found := h.files[name]
+	isOwnPage := name == h.page+index
+	isOtherPage := !isOwnPage && path.Base(name) == index
 	switch {
 	case name == "/demo.json" && h.info != nil:
 		serveInfo(w, info)
-	case name == h.page+index && info.Rooms != "":
+	case isOwnPage && info.Rooms != "":
 		newFile(f.name, bytes.Replace(f.content, roomsAttribute("room:"), roomsAttribute(info.Rooms), 1)).serve(w, r)
-	case found && (name == h.page+index || path.Base(name) != index):
+	case found && !isOtherPage:
 		f.serve(w, r)
 	default:
 		w.Header().Set("Cache-Control", cacheNothing)

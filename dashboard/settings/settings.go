@@ -50,8 +50,7 @@ func (o Dashboard) Validate(p Protection) error {
 	check := problems.Check
 	_, _, err := cluster.SplitHostPort(o.Address)
 	check(err == nil, "dashboard: %w", err)
-	u, err := url.Parse(o.URL)
-	check(err == nil && (o.URL == "" || (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" && strings.Trim(u.Path, "/") == ""),
+	check(o.URL == "" || isOrigin(o.URL),
 		"dashboard-url: %q must have a scheme and a host, and no path, such as https://skein.example.com", o.URL)
 	public := o.URL != "" || !cluster.Loopback(o.Address)
 	check(!public || p.Insecure || strings.HasPrefix(o.URL, "https://"),
@@ -62,6 +61,17 @@ func (o Dashboard) Validate(p Protection) error {
 		"dashboard-oidc-issuer: its users have no API key, so the dashboard needs a certificate to call the fleet; set tls-cert, tls-key and tls-ca")
 	problems.Add(o.validateOIDC())
 	return problems.Err()
+}
+
+// isOrigin reports whether text is an HTTP URL with a host, and without a path.
+func isOrigin(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && strings.Trim(u.Path, "/") == ""
 }
 
 func (o Dashboard) validateOIDC() error {
@@ -97,17 +107,20 @@ func (o OIDC) ScopesOf(values []string) []string {
 // same ignores the case of addresses. It compares the lengths, because the Kelvin sign would
 // otherwise be equal to k.
 func (o OIDC) same(a, b string) bool {
-	return a == b || o.Claim != "sub" && strings.Contains(a, "@") && len(a) == len(b) && strings.EqualFold(a, b)
+	sameAddress := o.Claim != "sub" && strings.Contains(a, "@") && len(a) == len(b) && strings.EqualFold(a, b)
+	return a == b || sameAddress
 }
 
 // Warnings returns the settings that are risky or have no effect.
 func (o Dashboard) Warnings() []conf.Warning {
+	hasOptions := o.URL != "" || o.Issuer != ""
+	hasOIDCOptions := o.ClientID != "" || o.SecretFile != "" || len(o.Scopes)+len(o.RequestScopes) > 0
 	switch {
-	case o.Address == "" && (o.URL != "" || o.Issuer != ""):
+	case o.Address == "" && hasOptions:
 		return []conf.Warning{{
 			Option: "dashboard", Text: "is empty, so the other options of the dashboard have no effect", Fix: "Set an address, or remove these options.", Minor: true,
 		}}
-	case o.Issuer == "" && (o.ClientID != "" || o.SecretFile != "" || len(o.Scopes)+len(o.RequestScopes) > 0):
+	case o.Issuer == "" && hasOIDCOptions:
 		return []conf.Warning{{
 			Option: "dashboard-oidc-issuer", Text: "is empty, so the other options of OpenID Connect have no effect", Fix: "Set it to the URL of your provider.",
 		}}
