@@ -81,6 +81,7 @@ func parseAction(request []byte) (action, *arguments, error) {
 	if err := json.Unmarshal(request, a); err != nil {
 		return action{}, nil, fmt.Errorf("invalid arguments: %w", err)
 	}
+
 	chosen, ok := actions[a.Action]
 	if !ok {
 		return action{}, nil, fmt.Errorf("unknown action %.100q", a.Action)
@@ -94,6 +95,7 @@ func (d *Dashboard) preview(ctx context.Context, s *session, request []byte) (an
 	if err != nil {
 		return nil, err
 	}
+
 	p := preview{Command: display.Command(append([]string{"skein"}, chosen.command(a)...)...), Allowed: s.may(chosen.scope), Scope: chosen.scope}
 	if p.effect, err = chosen.effect(ctx, d.deps.Fleet, a); err != nil {
 		return nil, err
@@ -110,6 +112,7 @@ func (d *Dashboard) run(ctx context.Context, s *session, address string, request
 	if err != nil {
 		return nil, err
 	}
+
 	began := time.Now()
 	var text string
 	if s.may(chosen.scope) {
@@ -117,6 +120,7 @@ func (d *Dashboard) run(ctx context.Context, s *session, address string, request
 	} else {
 		err = status.Error(codes.PermissionDenied, missingScope(chosen.scope))
 	}
+
 	caller := cmp.Or(s.user, "anonymous") + " at " + cmp.Or(address, "this machine")
 	rpc.AuditedCall{Method: "dashboard/" + a.Action, Caller: caller, Request: object(a), Began: began}.Log(ctx, d.deps.Log, err)
 	if err != nil {
@@ -131,6 +135,7 @@ func counted(n uint64, noun string) string {
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
 	}
+
 	if n != 1 {
 		noun += "s"
 	}

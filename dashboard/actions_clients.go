@@ -25,6 +25,7 @@ func disconnectEffect(ctx context.Context, f Fleet, a *arguments) (effect, error
 	if a.Connection != "" {
 		return effect{Title: "Close this connection?", Button: "Close the connection", Text: "The client reconnects immediately, unless your backend rejects it."}, nil
 	}
+
 	list, err := call(ctx, f.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.ListConnections, &adminv1.ListConnectionsRequest{User: a.User, PageSize: 1})
 	return effect{
 		Title: "Disconnect " + a.User + "?", Button: "Disconnect " + a.User,
@@ -37,6 +38,7 @@ func disconnect(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	if a.Connection != "" {
 		req.Target = &routerv1.DisconnectRequest_ConnectionId{ConnectionId: a.Connection}
 	}
+
 	resp, err := call(ctx, f.Router, routerv1.NewRouterServiceClient, routerv1.RouterServiceClient.Disconnect, req)
 	return "Closed " + counted(uint64(resp.GetConnections()), "connection") + ".", err
 }
@@ -99,6 +101,7 @@ func publish(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	if err := json.Unmarshal([]byte(text), &object); err != nil {
 		return "", fmt.Errorf("the payload must be a JSON object: %w", err)
 	}
+
 	resp, err := call(ctx, f.Router, routerv1.NewRouterServiceClient, routerv1.RouterServiceClient.Publish,
 		&routerv1.PublishRequest{Topic: a.Topic, Event: a.Event, Payload: &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: text}}})
 	return "Published through router " + resp.GetOwner() + ".", err
@@ -116,6 +119,7 @@ func trace(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	ratio := 1.0
 	changed := 0
 	var errs []error
@@ -123,6 +127,7 @@ func trace(ctx context.Context, f Fleet, a *arguments) (string, error) {
 		if n.role == "presence" {
 			continue // messages do not enter the fleet there
 		}
+
 		_, err := call(ctx, n.connect, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.SetSampling,
 			&adminv1.SetSamplingRequest{Node: n.id, Topics: a.Topic, Ratio: &ratio, Duration: durationpb.New(a.duration())})
 		if err != nil {
@@ -146,6 +151,7 @@ func logLevel(ctx context.Context, f Fleet, a *arguments) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, n := range nodes {
 		if n.id != a.Node {
 			continue

@@ -59,6 +59,7 @@ func drainEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {
 	if err != nil {
 		return e, err
 	}
+
 	clients := uint64(0)
 	others := []string{}
 	for _, s := range p.GetShares() {
@@ -68,6 +69,7 @@ func drainEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {
 			others = append(others, s.GetEdge())
 		}
 	}
+
 	e.Text = fmt.Sprintf("%s %s %s%s%s.", counted(clients, "client"), verb(clients, "leaves", "leave"), a.Edge, within(p), and(" and reconnect to ", others))
 	e.Rows = [][2]string{
 		{"Clients", "Each client reconnects once."},
@@ -133,12 +135,14 @@ func rolloutEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {
 	if a.Rate <= 0 {
 		return e, errors.New("the rate must be positive")
 	}
+
 	clients := uint64(0)
 	for _, s := range p.GetShares() {
 		if s.GetGroup() == a.From {
 			clients += s.GetConnections()
 		}
 	}
+
 	e.Text = fmt.Sprintf("%s %s from %s to %s within %s.", counted(clients, "client"), verb(clients, "moves", "move"), a.From, a.To, seconds(float64(clients)/a.Rate))
 	e.Rows = [][2]string{{"Clients", "Each client reconnects once."}, {"New clients", "They connect to " + a.To + "."}}
 	return e, nil
@@ -206,6 +210,7 @@ func changeRollout(change func(*fleetv1.Rollout)) func(context.Context, Fleet, *
 		if err != nil {
 			return "", err
 		}
+
 		change(r)
 		text := fmt.Sprintf("The rollout from %s to %s continues.", r.GetFrom(), r.GetTo())
 		if r.GetPaused() {
@@ -250,6 +255,7 @@ func and(prefix string, names []string) string {
 	if more := len(names) - maxNamed; more > 0 {
 		names = append(names[:maxNamed:maxNamed], counted(uint64(more), "other edge"))
 	}
+
 	last := len(names) - 1
 	if last == 0 {
 		return prefix + names[0]

@@ -57,6 +57,7 @@ func New(o settings.Dashboard, deps Deps) (*Dashboard, error) {
 	if u, err := url.Parse(o.URL); err == nil && o.URL != "" {
 		deps.Hosts = append(slices.Clip(deps.Hosts), u.Hostname())
 	}
+
 	d := &Dashboard{deps: deps, sessions: newSessions(deps.Security.Keys), sockets: semaphore.NewWeighted(maxSockets)}
 	d.login = newLogin(o, deps, d.sessions)
 	d.topics = newFeeds(d.feed)
@@ -76,6 +77,7 @@ func (d *Dashboard) followKeys(ctx context.Context) error {
 		wait.Wake(replaced)
 	})
 	defer stopWatching()
+
 	for {
 		d.sessions.endInvalid()
 		select {

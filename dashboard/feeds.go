@@ -12,6 +12,8 @@ import (
 
 // feeds runs one function for each topic that pages have joined. All methods may be called
 // concurrently.
+//
+// A topic is in open exactly while it has a page. Its function may still run afterwards, but can publish nothing.
 type feeds struct {
 	run func(ctx context.Context, topic string)
 
@@ -41,6 +43,7 @@ func (f *feeds) join(ctx context.Context, topic string, page *socket) error {
 	if page.channels >= maxChannels {
 		return errors.New("too many channels joined")
 	}
+
 	joined := f.open[topic]
 	if joined == nil {
 		ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -48,6 +51,7 @@ func (f *feeds) join(ctx context.Context, topic string, page *socket) error {
 		f.open[topic] = joined
 		f.running.Go(func() { f.run(ctx, topic) })
 	}
+
 	joined.channels[page] = ""
 	page.channels++
 	return nil
@@ -96,6 +100,7 @@ func (f *feeds) publish(ctx context.Context, topic, event string, content any) {
 	for version := range phx.Versions {
 		frames[version], _ = version.Broadcast(b) // only binary payloads fail
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if joined := f.open[topic]; joined != nil && ctx.Err() == nil {

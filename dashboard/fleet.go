@@ -60,6 +60,7 @@ func (f Fleet) nodes(ctx context.Context) ([]node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []node
 	for _, m := range list.GetMembers() {
 		role := strings.ToLower(strings.TrimPrefix(m.GetRole().String(), "ROLE_"))
@@ -80,6 +81,7 @@ func call[Client, Req, Resp any](
 ) (resp Resp, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
 	defer cancel()
+
 	conn, err := to(ctx)
 	if err != nil {
 		return resp, err

@@ -32,10 +32,12 @@ var (
 func (s *socket) handle(ctx context.Context, m phx.Message) {
 	ctx, cancel := context.WithTimeout(s.user.credentials(ctx), callTimeout)
 	defer cancel()
+
 	topics := s.dashboard.topics
 	topic, _ := m.Topic.Text()
 	event, _ := m.Event.Text()
 	joined := topics.joinRef(topic, s)
+
 	switch {
 	case topic == "phoenix" && event == "heartbeat":
 		s.send(s.version.OK(phx.Null, m.Ref, m.Topic))
@@ -73,6 +75,7 @@ func (s *socket) reply(m phx.Message, response any, err error) wsframe.Frame {
 	if errors.Is(err, errUnmatched) {
 		m.JoinRef = phx.Null
 	}
+
 	status := phx.StatusOK
 	if err != nil {
 		if t, _ := response.(topicReply); t.Reason == "" {
@@ -80,6 +83,7 @@ func (s *socket) reply(m phx.Message, response any, err error) wsframe.Frame {
 		}
 		status = phx.StatusError
 	}
+
 	// Only binary responses fail.
 	frame, _ := s.version.Reply(phx.Reply{JoinRef: m.JoinRef, Ref: m.Ref, Topic: m.Topic, Status: status, Response: []byte(object(response))})
 	return frame
@@ -104,6 +108,7 @@ func (s *socket) join(ctx context.Context, topic string) (response any, err erro
 	case topic != topicFleet:
 		err = errUnmatched
 	}
+
 	if err == nil {
 		err = d.topics.join(ctx, topic, s)
 	}

@@ -24,6 +24,7 @@ func (i *idleConns) track(conn net.Conn, state http.ConnState) {
 	if state == http.StateIdle {
 		i.conns = append(i.conns, conn)
 	}
+
 	if len(i.conns) > maxIdle {
 		_ = i.conns[0].Close() // its responses are complete
 		i.conns = i.conns[1:]

@@ -52,6 +52,7 @@ func (d *Dashboard) joinTopic(ctx context.Context, topic string) (t topicReply, 
 	if strings.HasSuffix(topic, "*") { // the live tail would request the messages of many topics
 		return t, errors.New("enter the complete name of one topic")
 	}
+
 	trace, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.TracePublish, &adminv1.TracePublishRequest{Topic: topic})
 	if err != nil {
 		return t, err
@@ -59,11 +60,13 @@ func (d *Dashboard) joinTopic(ctx context.Context, topic string) (t topicReply, 
 	if t.Trace, err = protojson.Marshal(trace); err != nil {
 		return t, err
 	}
+
 	t.Presences = []listedPresence{}
 	counts, err := call(ctx, d.deps.Fleet.Presence, presencev1.NewPresenceServiceClient, presencev1.PresenceServiceClient.Count, &presencev1.CountRequest{Topics: []string{topic}})
 	if err != nil || len(counts.GetCounts()) == 0 || counts.GetCounts()[0].GetKeys() == 0 {
 		return t, err
 	}
+
 	t.Count = count{counts.GetCounts()[0].GetPresences(), counts.GetCounts()[0].GetKeys()}
 	t.Presence = true
 	list, err := call(ctx, d.deps.Fleet.Presence, presencev1.NewPresenceServiceClient, presencev1.PresenceServiceClient.List, &presencev1.ListRequest{Topic: topic, PageSize: 4 * maxPresences})
@@ -84,6 +87,7 @@ func listPresences(presences []*presencev1.Presence) []listedPresence {
 			last++
 		}
 		all[last].Devices++
+
 		var meta struct {
 			OnlineAt json.Number `json:"online_at"` // in seconds, as Phoenix recommends
 		}
@@ -124,15 +128,18 @@ type message struct {
 func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	conn, err := d.deps.Fleet.Router(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the stream has ended
+
 	stream, err := routerv1.NewRouterServiceClient(conn).Subscribe(ctx, &routerv1.SubscribeRequest{Topics: []*routerv1.TopicSubscription{{Pattern: topic}}})
 	if err != nil {
 		return err
 	}
+
 	second := time.Now()
 	sent, skipped := 0, 0
 	for {
@@ -144,6 +151,7 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 		if m == nil {
 			continue
 		}
+
 		if time.Since(second) >= time.Second {
 			second, sent = time.Now(), 0
 		}
@@ -152,6 +160,7 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 			skipped++
 			continue
 		}
+
 		text := m.GetPayload().GetJson()
 		event := message{Time: time.Now(), Event: m.GetEvent(), Payload: text[:min(len(text), maxText)], Bytes: len(text) + len(m.GetPayload().GetBinary()), Skipped: skipped}
 		if m.GetPublished() != nil {
@@ -188,6 +197,7 @@ func (d *Dashboard) joinUser(ctx context.Context, user string) (connections, err
 			all.Endings = append(all.Endings, text)
 		}
 	}
+
 	for _, c := range found {
 		one, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.GetConnection, &adminv1.GetConnectionRequest{ConnectionId: c.GetConnectionId()})
 		if err != nil {
@@ -231,6 +241,7 @@ func (d *Dashboard) search(ctx context.Context, text string) (results, error) {
 	if err != nil || text == "" {
 		return found, err
 	}
+
 	for _, n := range nodes {
 		if len(found.Processes) < maxFound && strings.Contains(n.id, text) {
 			found.Processes = append(found.Processes, process{n.id, n.role})
@@ -244,9 +255,11 @@ func (d *Dashboard) search(ctx context.Context, text string) (results, error) {
 		}
 		found.Topics = append(found.Topics, list.GetTopics()...)
 	}
+
 	slices.Sort(found.Topics)
 	found.Topics = slices.Compact(found.Topics)
 	found.Topics = found.Topics[:min(len(found.Topics), maxFound)]
+
 	if d.knowsUser(ctx, text) {
 		found.Users = append(found.Users, text)
 	}
@@ -259,6 +272,7 @@ func (d *Dashboard) knowsUser(ctx context.Context, user string) bool {
 	if err == nil && slices.Contains(online.GetOnline(), user) {
 		return true
 	}
+
 	list, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.ListConnections, &adminv1.ListConnectionsRequest{User: user, PageSize: 1})
 	if err != nil { // the page still offers to open the user
 		return false

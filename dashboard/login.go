@@ -55,6 +55,7 @@ func newLogin(o settings.Dashboard, deps Deps, s *sessions) *login {
 		mux.HandleFunc("GET /dashboard/login/oidc", l.startOIDC)
 		mux.HandleFunc("GET "+callbackPath, l.finishOIDC)
 	}
+
 	// Browsers send requests of other sites with the cookies of users.
 	sameSite := http.NewCrossOriginProtection()
 	if o.URL != "" {
@@ -97,6 +98,7 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		token = derive(l.open)
 		s = l.sessions.byToken(token)
 	}
+
 	// With a URL or an exposed port, only the option insecure allows a dashboard without a login.
 	localOnly := s != nil && s.anonymous && l.options.URL == ""
 	if err := hostcheck.Unproxied(r.Header); err != nil && localOnly && !hostcheck.Exposed(l.deps.Listener) {
@@ -105,6 +107,7 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		respond(w, http.StatusUnauthorized, sessionInfo{Reason: reason})
 		return
 	}
+
 	if s == nil {
 		reason := ""
 		switch {
@@ -117,6 +120,7 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		respond(w, http.StatusUnauthorized, sessionInfo{Login: l.methods(), Reason: reason})
 		return
 	}
+
 	respond(w, http.StatusOK, sessionInfo{Login: l.methods(), User: s.user, Scopes: s.scopes, Token: token, Fleet: l.deps.Name, Demo: l.deps.Demo})
 }
 
@@ -129,6 +133,7 @@ func (l *login) useKey(w http.ResponseWriter, r *http.Request) {
 		respond(w, http.StatusBadRequest, sessionInfo{Login: l.methods(), Reason: `the request must be {"key": "..."}`})
 		return
 	}
+
 	key, known := l.deps.Security.Keys().Find(request.Key)
 	switch {
 	case !known:
@@ -178,6 +183,7 @@ func (l *login) useTicket(w http.ResponseWriter, r *http.Request) {
 		l.ticket = ""
 	}
 	l.mu.Unlock()
+
 	if valid {
 		l.start(w, r, session{scopes: apikey.Scopes()})
 	}

@@ -56,6 +56,7 @@ func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 		}
 		secret = keyfile.Value(data)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.found == nil {
@@ -66,6 +67,7 @@ func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 		}
 		p.found = found
 	}
+
 	if p.client == nil || p.client.ClientSecret != secret {
 		p.client = &oauth2.Config{
 			ClientID: p.options.ClientID, ClientSecret: secret, Endpoint: p.found.Endpoint(),
@@ -81,6 +83,7 @@ func requestedScopes(p *oidc.Provider, o settings.OIDC) []string {
 	if own := strings.Fields(strings.Join(o.RequestScopes, " ")); len(own) > 0 {
 		return append([]string{oidc.ScopeOpenID}, slices.DeleteFunc(own, func(s string) bool { return s == oidc.ScopeOpenID })...)
 	}
+
 	scopes := []string{oidc.ScopeOpenID, "profile", "email"}
 	var metadata struct {
 		Supported []string `json:"scopes_supported"`
@@ -101,6 +104,7 @@ func (l *login) startOIDC(w http.ResponseWriter, r *http.Request) {
 		l.failOIDC(w, r, err)
 		return
 	}
+
 	state, nonce, verifier := rand.Text(), rand.Text(), oauth2.GenerateVerifier()
 	l.setPending(w, strings.Join([]string{state, nonce, verifier}, "."), int(pendingTime/time.Second))
 	http.Redirect(w, r, client.AuthCodeURL(state, oidc.Nonce(nonce), oauth2.S256ChallengeOption(verifier)), http.StatusFound)
@@ -122,12 +126,15 @@ func (l *login) finishOIDC(w http.ResponseWriter, r *http.Request) {
 		l.failOIDC(w, r, errors.New("the login took too long; try again"))
 		return
 	}
+
 	s, err := l.provider.exchange(r, strings.Split(cookie.Value, "."))
 	if err != nil {
 		l.failOIDC(w, r, err)
 		return
 	}
+
 	l.start(w, r, s)
+
 	// After a redirect, the browser would not send the cookie, because the provider is another
 	// site. A new page of this site does.
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -146,6 +153,7 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 	if err != nil {
 		return session{}, err
 	}
+
 	query := r.URL.Query()
 	if len(pending) != 3 || subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(pending[0])) != 1 {
 		return session{}, errors.New("the response belongs to another login; try again")
@@ -157,6 +165,7 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 		}
 		return session{}, err
 	}
+
 	nonce, verifier := pending[1], pending[2]
 	ctx, cancel := context.WithTimeout(r.Context(), providerTime)
 	defer cancel()
@@ -164,6 +173,7 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 	if err != nil {
 		return session{}, fmt.Errorf("the provider rejected the code: %w", err)
 	}
+
 	text, _ := tokens.Extra("id_token").(string)
 	token, err := found.Verifier(&oidc.Config{ClientID: client.ClientID}).Verify(ctx, text)
 	if err != nil {
@@ -172,6 +182,7 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(nonce)) != 1 {
 		return session{}, errors.New("the token of the provider belongs to another login; try again")
 	}
+
 	return p.sessionOf(ctx, token, func() (*oidc.UserInfo, error) {
 		if found.UserInfoEndpoint() == "" {
 			return nil, nil

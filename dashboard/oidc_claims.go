@@ -22,6 +22,7 @@ func (p *provider) sessionOf(ctx context.Context, token *oidc.IDToken, userInfo 
 	if err := user.add(token.Claims, p.options.Claim); err != nil {
 		return session{}, err
 	}
+
 	var incomplete error
 	if user.name == "" || len(user.values) == 0 {
 		info, err := userInfo()
@@ -36,6 +37,7 @@ func (p *provider) sessionOf(ctx context.Context, token *oidc.IDToken, userInfo 
 			incomplete = user.add(info.Claims, p.options.Claim)
 		}
 	}
+
 	s := session{user: cmp.Or(user.name, token.Subject), scopes: p.options.ScopesOf(user.values)}
 	if !apikey.Allow(s.scopes, apikey.Inspect) {
 		return session{}, errors.Join(fmt.Errorf("%s has no permission here: %s; see dashboard-oidc-scopes", s.user, user.explain(p.options.Claim)), incomplete)
@@ -57,6 +59,7 @@ func (u *profile) add(decode func(any) error, claim string) error {
 	if err := decode(&set); err != nil {
 		return fmt.Errorf("the claims of the provider are invalid: %w", err)
 	}
+
 	claims := grant.Grant{Claims: set}
 	// At many providers, users can enter any address. Some send the flag as a string.
 	verified := strings.Trim(string(claims.Claim("email_verified")), `"`) == "true"
@@ -64,6 +67,7 @@ func (u *profile) add(decode func(any) error, claim string) error {
 		u.name = cmp.Or(u.name, claims.Text("email"))
 	}
 	u.name = cmp.Or(u.name, claims.Text("preferred_username"))
+
 	u.omitted = u.omitted || claims.Claim("_claim_names."+claim) != nil
 	switch {
 	case claim == "email" && !verified:
@@ -80,6 +84,7 @@ func valuesOf(claim json.RawMessage) []string {
 	if err := json.Unmarshal(claim, &items); err != nil {
 		items = []json.RawMessage{claim}
 	}
+
 	var values []string
 	for _, item := range items {
 		var text string

@@ -49,18 +49,21 @@ type overview struct {
 func (o *overview) update(next fields) (changed fields, removed []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	changed = fields{}
 	for name, value := range next {
 		if o.complete > 0 || !bytes.Equal(value, o.current[name]) || name == "time" {
 			changed[name] = value
 		}
 	}
+
 	for name := range o.current {
 		if next[name] == nil {
 			removed = append(removed, name)
 		}
 	}
 	slices.Sort(removed)
+
 	o.complete = max(o.complete-1, 0)
 	o.current = next
 	o.received = time.Now()
@@ -79,6 +82,7 @@ func (o *overview) fail(err error) stale {
 			o.stale.Since = time.Now()
 		}
 	}
+
 	o.stale.Reason = reason(err)
 	o.notify()
 	return *o.stale
@@ -103,11 +107,13 @@ func (o *overview) wait(ctx context.Context) (fields, *stale) {
 			o.mu.Unlock()
 			return current, old
 		}
+
 		if o.changed == nil {
 			o.changed = make(chan struct{})
 		}
 		changed := o.changed
 		o.mu.Unlock()
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -136,11 +142,13 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 	defer cancel(nil)
 	timeout := time.AfterFunc(staleAfter, func() { cancel(fmt.Errorf("no overview for %s", staleAfter)) })
 	defer timeout.Stop()
+
 	conn, err := d.deps.Fleet.Presence(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the stream has ended
+
 	stream, err := fleetv1.NewOverviewServiceClient(conn).WatchOverview(ctx, &fleetv1.WatchOverviewRequest{})
 	for err == nil {
 		var resp *fleetv1.WatchOverviewResponse
@@ -149,6 +157,7 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 			break
 		}
 		timeout.Reset(staleAfter)
+
 		if d.deps.Revise != nil {
 			d.deps.Revise(resp.GetOverview())
 		}
@@ -156,12 +165,14 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 		if next, err = fieldsOf(rounded(resp.GetOverview())); err != nil {
 			return err
 		}
+
 		changed, removed := d.overview.update(next)
 		d.topics.publish(ctx, topicFleet, "overview", struct {
 			Changed fields   `json:"changed"`
 			Removed []string `json:"removed,omitempty"`
 		}{changed, removed})
 	}
+
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -175,6 +186,7 @@ func (d *Dashboard) joinFleet(ctx context.Context) (any, error) {
 		Timeline json.RawMessage `json:"timeline,omitempty"`
 		Stale    *stale          `json:"stale,omitempty"`
 	}{}
+
 	ctx, cancel := context.WithTimeout(ctx, fleetTimeout)
 	defer cancel()
 	reply.Overview, reply.Stale = d.overview.wait(ctx)
@@ -184,6 +196,7 @@ func (d *Dashboard) joinFleet(ctx context.Context) (any, error) {
 	if reply.Stale != nil {
 		return reply, nil
 	}
+
 	resp, err := call(ctx, d.deps.Fleet.Presence, fleetv1.NewOverviewServiceClient, fleetv1.OverviewServiceClient.GetTimeline, &fleetv1.GetTimelineRequest{})
 	if err != nil {
 		return nil, err

@@ -29,17 +29,20 @@ const (
 func (d *Dashboard) serve(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	mux := http.NewServeMux()
 	mux.Handle("/", d.login)
 	mux.Handle("GET /readyz", telemetry.Readiness(ctx.Err))
 	connect := func(w http.ResponseWriter, r *http.Request) { d.connect(ctx, w, r) }
 	mux.HandleFunc("/dashboard/socket/websocket", connect)
 	mux.HandleFunc("/dashboard/socket/websocket/{$}", connect)
+
 	server := &http.Server{
 		Handler: mux, ReadTimeout: requestTime, WriteTimeout: idleTime, IdleTimeout: keepAlive, MaxHeaderBytes: 32 << 10,
 		ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelWarn), ConnState: new(idleConns).track,
 	}
 	limiter := descriptors.NewLimiter(func() descriptors.Budget { return descriptors.Budget{Connections: maxConnections} }, nil)
+
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(limiter.Listen(d.deps.Listener)) }()
 	select {
@@ -47,6 +50,7 @@ func (d *Dashboard) serve(ctx context.Context) error {
 		return fmt.Errorf("dashboard: %w", err)
 	case <-ctx.Done():
 	}
+
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopPatience)
 	defer cancel()
 	if err := server.Shutdown(late); err != nil {
@@ -64,6 +68,7 @@ func (d *Dashboard) connect(ctx context.Context, w http.ResponseWriter, r *http.
 			user = d.sessions.byToken(token)
 		}
 	}
+
 	version, known := upgrade.Version(r.URL.Query().Get("vsn"), r.URL.Query().Has("vsn"))
 	switch {
 	case r.Method != http.MethodGet || !websocket.IsWebSocketUpgrade(r):
@@ -80,6 +85,7 @@ func (d *Dashboard) connect(ctx context.Context, w http.ResponseWriter, r *http.
 		return
 	}
 	defer d.sockets.Release(1)
+
 	upgrader := websocket.Upgrader{
 		HandshakeTimeout: requestTime, Subprotocols: []string{"phoenix"},
 		CheckOrigin: d.allowsOrigin, EnableCompression: !upgrade.KeepsContext(r.UserAgent()),
@@ -95,6 +101,7 @@ func (d *Dashboard) allowsOrigin(r *http.Request) bool {
 	if d.deps.Hosts.Check(r.Host) != nil { // the host is also an allowed origin, so this prevents DNS rebinding
 		return false
 	}
+
 	origin := canonical(r.Header.Get("Origin"))
 	if origin == "" {
 		return r.Header["Origin"] == nil

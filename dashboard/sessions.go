@@ -42,6 +42,7 @@ func (s *session) valid(keys *apikey.Keys) bool {
 	if s.key == "" {
 		return !s.anonymous || keys.Len() == 0
 	}
+
 	key, known := keys.Find(s.key)
 	lost := func(scope string) bool { return !apikey.Allow(key.Scopes, apikey.Scope(scope)) }
 	return known && len(key.Topics) == 0 && !slices.ContainsFunc(s.scopes, lost)
@@ -81,9 +82,11 @@ func (s *sessions) start(added session, lifetime time.Duration) (secret string) 
 	secret = rand.Text()
 	added.id = derive(derive(secret))
 	added.ended = make(chan struct{})
+
 	s.mu.Lock()
 	s.byID[added.id] = &added
 	s.mu.Unlock()
+
 	if lifetime > 0 {
 		time.AfterFunc(lifetime, func() { s.end(added.id) })
 	}
@@ -118,6 +121,7 @@ func (s *sessions) endInvalid() {
 	s.mu.Lock()
 	all := slices.Collect(maps.Values(s.byID))
 	s.mu.Unlock()
+
 	for _, one := range all {
 		if !one.valid(s.keys()) {
 			s.end(one.id)

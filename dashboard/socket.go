@@ -54,6 +54,7 @@ func (s *socket) run(ctx context.Context) {
 	drop := func() { _ = s.conn.Close() } // nothing more is sent
 	stopDropping := context.AfterFunc(ctx, func() { time.AfterFunc(stopPatience, drop) })
 	defer stopDropping()
+
 	reading, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.tasks.Go(func() { s.write(reading) })
 	s.tasks.Go(func() {
@@ -61,6 +62,7 @@ func (s *socket) run(ctx context.Context) {
 		code := s.read(ctx)
 		s.close(code)
 	})
+
 	select {
 	case <-reading.Done():
 	case <-ctx.Done():
@@ -70,6 +72,7 @@ func (s *socket) run(ctx context.Context) {
 	case <-s.slow:
 		s.close(websocket.CloseTryAgainLater)
 	}
+
 	wait.Sleep(reading, closeTime) // the page confirms the close
 	drop()
 	s.tasks.Wait()
@@ -96,14 +99,17 @@ func (s *socket) read(ctx context.Context) int {
 		if len(data) > maxMessage {
 			return websocket.CloseMessageTooBig
 		}
+
 		m, malformed := s.version.Decode(data, kind == websocket.BinaryMessage)
 		if err != nil || malformed != nil {
 			return websocket.CloseInternalServerErr
 		}
+
 		cost := int64(len(data) + messageCost)
 		if err := room.Acquire(ctx, cost); err != nil {
 			return websocket.CloseServiceRestart
 		}
+
 		maps.DeleteFunc(latest, func(_ phx.Term, turn context.Context) bool { return turn.Err() != nil })
 		earlier := latest[m.Topic]
 		turn, done := context.WithCancel(ctx)

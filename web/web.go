@@ -93,6 +93,7 @@ func load(root fs.FS) map[string]file {
 		files["/"+name] = newFile(name, content)
 		return nil
 	}
+
 	if err := fs.WalkDir(root, ".", visit); err != nil {
 		return nil // reading an embedded folder cannot fail
 	}
@@ -116,11 +117,13 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		info = h.info()
 		w.Header().Set(HeaderEdge, info.Edge)
 	}
+
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "method not allowed", http.StatusMethodNotAllowed)
 		return
 	}
+
 	name := r.URL.Path
 	if name == h.page {
 		name += index
@@ -168,6 +171,7 @@ func serveInfo(w http.ResponseWriter, info Info) {
 		http.Error(w, "internal error", http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", cacheNothing)
 	_, _ = w.Write(text) // fails only if the client has disconnected

@@ -46,12 +46,14 @@ func (o Dashboard) Validate(p Protection) error {
 	if o.Address == "" {
 		return nil
 	}
+
 	var problems conf.Problems
 	check := problems.Check
 	_, _, err := cluster.SplitHostPort(o.Address)
 	check(err == nil, "dashboard: %w", err)
 	check(o.URL == "" || isOrigin(o.URL),
 		"dashboard-url: %q must have a scheme and a host, and no path, such as https://skein.example.com", o.URL)
+
 	public := o.URL != "" || !cluster.Loopback(o.Address)
 	check(!public || p.Insecure || strings.HasPrefix(o.URL, "https://"),
 		"dashboard: %s: other machines can reach it without TLS; set dashboard-url to the https URL of a proxy, or set insecure if you trust the network", o.Address)
@@ -59,6 +61,7 @@ func (o Dashboard) Validate(p Protection) error {
 		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer", o.Address)
 	check(o.Issuer == "" || !p.APIKeys || p.TLS,
 		"dashboard-oidc-issuer: its users have no API key, so the dashboard needs a certificate to call the fleet; set tls-cert, tls-key and tls-ca")
+
 	problems.Add(o.validateOIDC())
 	return problems.Err()
 }
@@ -78,12 +81,14 @@ func (o Dashboard) validateOIDC() error {
 	if o.Issuer == "" {
 		return nil
 	}
+
 	var p conf.Problems
 	for _, required := range [][2]string{
 		{"dashboard-url", o.URL}, {"dashboard-oidc-client-id", o.ClientID}, {"dashboard-oidc-claim", o.Claim}, {"dashboard-oidc-scopes", strings.Join(o.Scopes, "")},
 	} {
 		p.Check(required[1] != "", "%s: OpenID Connect requires it", required[0])
 	}
+
 	for _, rule := range o.Scopes {
 		value, scope := cutRule(rule)
 		p.Check(value != "" && slices.Contains(apikey.Scopes(), scope),
