@@ -43,6 +43,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	cfg.ID = p.ID
 	deps, err := edge.NewDeps(cfg, p.Telemetry, p.Security, p.Limiter)
 	if err != nil {
@@ -51,6 +52,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	if cfg.Demo {
 		deps.Page = demoPage(p.ID, start.Config.Running)
 	}
+
 	err = p.Listen(ctx,
 		assembly.Port{For: assembly.Clients, Option: "listen", Address: cfg.Listen, Listener: &deps.Clients},
 		assembly.Port{For: assembly.Monitors, Option: "admin", Address: cfg.Admin, Listener: &deps.Admin},
@@ -59,6 +61,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	e, err := edge.New(cfg, deps)
 	if err != nil {
 		return err
@@ -67,6 +70,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	p.Telemetry.Log.InfoContext(ctx, "edge starts",
 		"listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
 	return p.Run(ctx, e, reloads)

@@ -45,6 +45,7 @@ func serve(ctx context.Context, start assembly.Start[presence.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := presence.New(cfg, presence.Deps{
 		Listener: d.Services, Membership: d.Members, Joined: d.Members.Joined, Security: d.Security,
 		Register: d.Register, Telemetry: d.Telemetry, DeletionCosts: costs.New, Discovery: xds.New(d.Telemetry.Log),
@@ -56,6 +57,7 @@ func serve(ctx context.Context, start assembly.Start[presence.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	if options := cfg.Dashboard; options.Address == "" {
 		return d.Run(ctx, daemon.With(s, reloads))
 	}
@@ -77,6 +79,7 @@ func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (l
 	if err != nil {
 		return nil, err
 	}
+
 	page, err := dashboard.New(options, dashboard.Deps{
 		Listener: listener, Fleet: dashboard.FleetOf(d.Members, d.Security.Dialer(d.Telemetry)), Name: cfg.Cluster,
 		Security: d.Security, Hosts: cfg.AllowedHosts, Log: log,

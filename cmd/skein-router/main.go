@@ -42,6 +42,7 @@ func serve(ctx context.Context, start assembly.Start[router.Config]) error {
 	if err != nil {
 		return err
 	}
+
 	s, err := router.New(cfg, router.Deps{
 		Listener: d.Services, HTTP: http, Membership: d.Members, Joined: d.Members.Joined, Security: d.Security,
 		Register: d.Register, Limiter: d.Limiter, Telemetry: d.Telemetry,
