@@ -32,7 +32,7 @@ type state uint8
 const (
 	connecting state = iota
 	securing         // in the handshake of TLS
-	shaking
+	upgrading
 	open
 	dropped
 )
@@ -61,7 +61,7 @@ type conn struct {
 
 // upgrade begins the handshake of WebSocket.
 func (c *conn) upgrade() error {
-	c.state = shaking
+	c.state = upgrading
 	return c.write(c.request())
 }
 

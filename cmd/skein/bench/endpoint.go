@@ -38,9 +38,11 @@ func (c *Common) endpoint(edge string) (*endpoint, error) {
 	e := &endpoint{host: u.Host, path: c.pathOf(u)}
 	switch u.Scheme {
 	case "ws", "http":
-		e.address, e.origin = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80")), "http://"+u.Host
+		e.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80"))
+		e.origin = "http://" + u.Host
 	case "wss", "https":
-		e.address, e.origin = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")), "https://"+u.Host
+		e.address = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443"))
+		e.origin = "https://" + u.Host
 		e.tls = c.tlsFor(u.Hostname())
 	default:
 		return nil, errEndpoint

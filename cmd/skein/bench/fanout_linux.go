@@ -67,7 +67,8 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		f.otherRuns++
 		return true
 	}
-	switch c.tally.take(index, s.seq) {
+	class := c.tally.take(index, s.seq)
+	switch class {
 	case outOfOrder:
 		f.disordered++
 	case duplicate:
@@ -122,7 +123,7 @@ func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.D
 	for _, c := range conns {
 		for i, p := range f.byTopic[c.topic] {
 			sent, _, _ := p.counts()
-			r.Lost += c.tally.lost(i, uint32(sent), p.was)
+			r.Lost += c.tally.lost(i, uint32(sent), p.wasAccepted)
 		}
 	}
 	if o.Rate > 0 {
@@ -185,7 +186,7 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 	if err == nil {
 		err = r.joinAll(ctx, 1)
 	}
-	if err := cmp.Or(err, r.first); err != nil {
+	if err := cmp.Or(err, r.firstFailure); err != nil {
 		return nil, err
 	}
 	result := &Result{Operation: "delivery", Connect: r.connect.result(time.Now()), Join: r.join.result(time.Now())}
@@ -217,7 +218,8 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	if err != nil {
 		return err
 	}
-	began, done := time.Now(), make(chan time.Time, 1)
+	began := time.Now()
+	done := make(chan time.Time, 1)
 	background.Go(func() {
 		p.run(ctx, o.Duration)
 		done <- time.Now()
@@ -239,7 +241,8 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 // collect handles deliveries until publishing has ended and all deliveries have arrived,
 // or until no delivery arrives for the grace time.
 func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Time) (ended time.Time, err error) {
-	got, changed := 0, r.loop.awake()
+	got := 0
+	changed := r.loop.awake()
 	for {
 		if err := r.loop.poll(5 * time.Millisecond); err != nil {
 			return ended, err
@@ -256,10 +259,12 @@ func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Tim
 			}
 		}
 		if r.fanout.got != got {
-			got, changed = r.fanout.got, r.loop.awake()
+			got = r.fanout.got
+			changed = r.loop.awake()
 		}
 		expected, acknowledged := r.fanout.progress(o.Sockets)
-		if acknowledged && got >= expected || r.loop.awake()-changed > o.Grace {
+		complete := acknowledged && got >= expected
+		if complete || r.loop.awake()-changed > o.Grace {
 			return ended, nil
 		}
 	}

@@ -45,7 +45,8 @@ func startFloor(ctx context.Context, common Common) (*floorChild, error) {
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("unexpected output %.200q", line), err, f.stop())
 	}
-	f.common.Edge, f.common.Pids = []string{address}, []string{"floor=" + strconv.Itoa(command.Process.Pid)}
+	f.common.Edge = []string{address}
+	f.common.Pids = []string{"floor=" + strconv.Itoa(command.Process.Pid)}
 	return f, nil
 }
 

@@ -100,7 +100,7 @@ func (f *floor) accept() {
 			f.conns = append(f.conns, make([]*floorConn, missing)...)
 		}
 		f.conns[fd] = &floorConn{fd: fd}
-		if f.watch(fd, syscall.EPOLL_CTL_ADD, syscall.EPOLLIN) != nil {
+		if err := f.watch(fd, syscall.EPOLL_CTL_ADD, syscall.EPOLLIN); err != nil {
 			f.drop(f.conns[fd])
 		}
 	}
@@ -130,8 +130,12 @@ func (f *floor) handle(c *floorConn, events uint32) {
 	n, err := rawRead(c.fd, f.buf)
 	switch {
 	case errors.Is(err, syscall.EAGAIN):
-	case err != nil || n == 0 || f.consume(c, f.buf[:n]) != nil:
+	case err != nil || n == 0:
 		f.drop(c)
+	default:
+		if err := f.consume(c, f.buf[:n]); err != nil {
+			f.drop(c)
+		}
 	}
 }
 
@@ -145,7 +149,8 @@ func (f *floor) consume(c *floorConn, b []byte) error {
 		key, _, _ = bytes.Cut(key, []byte("\r\n"))
 		f.write(c, fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
 			"Sec-WebSocket-Accept: %s\r\n\r\n", acceptance(string(key))))
-		b, c.open = rest, true
+		b = rest
+		c.open = true
 	}
 	for {
 		m, rest, complete, err := c.decoder.Next(b, wsframe.Limits{Frame: maxFrame, Message: maxFrame}, nil)
@@ -206,7 +211,8 @@ func (f *floor) write(c *floorConn, b []byte) {
 		return
 	}
 	n, err := rawWrite(c.fd, b)
-	if errors.Is(err, syscall.EAGAIN) || err == nil && n < len(b) {
+	partial := err == nil && n < len(b)
+	if errors.Is(err, syscall.EAGAIN) || partial {
 		c.out = append(c.out, b[n:]...)
 		_ = f.watch(c.fd, syscall.EPOLL_CTL_MOD, syscall.EPOLLIN|syscall.EPOLLOUT) // the next read returns the error of a broken socket
 	}

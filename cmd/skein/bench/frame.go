@@ -29,10 +29,14 @@ func next(b []byte) (f frame, size int, err error) {
 	if len(b) < 2 {
 		return f, 0, nil
 	}
+	reservedBits := b[0]&0x70 != 0
+	masked := b[1]&0x80 != 0
+	continued := b[0]&0x80 == 0
+	continuation := b[0]&0x0f == 0
 	switch {
-	case b[0]&0x70 != 0 || b[1]&0x80 != 0:
+	case reservedBits || masked:
 		return f, 0, errReserved
-	case b[0]&0x80 == 0 || b[0]&0x0f == 0:
+	case continued || continuation:
 		return f, 0, errFragmented
 	}
 	length, head := uint64(b[1]), 2

@@ -57,7 +57,8 @@ const longestStep = 100 * time.Millisecond
 // awake is the clock of timeouts. It omits the pauses of this process, after which unread messages would count as lost.
 func (l *loop) awake() time.Duration {
 	now := time.Now()
-	l.ran, l.ranAt = l.ran+min(now.Sub(l.ranAt), longestStep), now
+	l.ran += min(now.Sub(l.ranAt), longestStep)
+	l.ranAt = now
 	return l.ran
 }
 
@@ -141,14 +142,16 @@ func (l *loop) handle(c *conn) error {
 		if c.edge.tls == nil {
 			return c.upgrade()
 		}
-		c.state, c.secure = securing, newSecured(c)
+		c.secure = newSecured(c)
+		c.state = securing
 	}
 	var err error
 	switch {
 	case c.secure == nil:
 		err = l.read(c, c.receive)
 	case c.state == securing:
-		if err = c.secure.handshake(); err == nil {
+		err = c.secure.handshake()
+		if err == nil {
 			err = c.upgrade()
 		}
 	default:
@@ -168,7 +171,8 @@ func (l *loop) read(c *conn, from func([]byte) (int, error)) error {
 	if need := len(c.rest) + readSize; need > len(l.buf) {
 		l.buf = make([]byte, 2*need)
 	}
-	n, err := from(l.buf[copy(l.buf, c.rest):])
+	kept := copy(l.buf, c.rest)
+	n, err := from(l.buf[kept:])
 	if n > 0 {
 		l.now = time.Since(l.began)
 		err = cmp.Or(l.consume(c, l.buf[:len(c.rest)+n]), err)
@@ -181,12 +185,14 @@ func (l *loop) read(c *conn, from func([]byte) (int, error)) error {
 
 // consume handles all complete frames of b and stores the remaining bytes.
 func (l *loop) consume(c *conn, b []byte) error {
-	if c.state == shaking {
+	if c.state == upgrading {
 		n, err := c.response(b)
 		if n == 0 || err != nil {
 			return c.keep(b, err)
 		}
-		b, c.state, c.opened = b[n:], open, true
+		b = b[n:]
+		c.state = open
+		c.opened = true
 		l.onOpen(c)
 	}
 	for {

@@ -124,5 +124,6 @@ func replied(payload []byte) bool {
 	var reply struct {
 		Status string `json:"status"`
 	}
-	return json.Unmarshal(payload, &reply) == nil && reply.Status == "ok"
+	err := json.Unmarshal(payload, &reply)
+	return err == nil && reply.Status == "ok"
 }

@@ -45,7 +45,8 @@ func (c *Common) check(p *conf.Problems) {
 		_, err := c.endpoint(edge)
 		p.Check(err == nil, "edge: %v", err)
 	}
-	p.Check(c.Path != "" && (c.Path[0] == '/' || c.Path[0] == '?'), "path: does not begin with / or ?") // it can contain a token
+	validPath := c.Path != "" && (c.Path[0] == '/' || c.Path[0] == '?')
+	p.Check(validPath, "path: does not begin with / or ?") // it can contain a token
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
 	p.Check(c.Cooldown >= 0, "cooldown: must not be negative, got %s", c.Cooldown)
 	if _, err := parsePids(c.Pids); err != nil {

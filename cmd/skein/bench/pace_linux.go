@@ -33,7 +33,8 @@ func scheduled(rate float64, duration time.Duration) int { return max(1, int(rat
 // steady sends message k at the time k/rate. The publishers take turns. If the window of
 // a publisher is full, its message is omitted and the measured rate is lower.
 func (p *pace) steady(ctx context.Context, duration time.Duration) {
-	began, total := p.clock(), scheduled(p.rate, duration)
+	began := p.clock()
+	total := scheduled(p.rate, duration)
 	for k := 0; k < total && ctx.Err() == nil; {
 		now := p.clock()
 		due := min(total, 1+int((now-began).Seconds()*p.rate))
@@ -54,7 +55,8 @@ func (p *pace) flatOut(ctx context.Context, duration time.Duration) {
 	for end := p.clock() + duration; p.clock() < end && ctx.Err() == nil; {
 		sent := false
 		for i := range p.publishers {
-			sent = p.sendTo(i, p.window) || sent
+			hadRoom := p.sendTo(i, p.window)
+			sent = hadRoom || sent
 		}
 		if !sent {
 			wait.Sleep(ctx, 200*time.Microsecond)

@@ -126,7 +126,8 @@ func (r *presenceList) leave(key string, refs []string) {
 	if !r.leaving {
 		r.spuriousLeaves++
 	}
-	if r.refs[key] = without(old, refs); len(r.refs[key]) == 0 {
+	r.refs[key] = without(old, refs)
+	if len(r.refs[key]) == 0 {
 		delete(r.refs, key)
 	}
 }

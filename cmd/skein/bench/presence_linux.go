@@ -27,9 +27,10 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 	}
 	defer r.loop.close()
 	r.users = newUsers(o)
-	r.name, r.params = presenceTopic, r.users.params
+	r.name = presenceTopic
+	r.params = r.users.params
 	err = r.dial(ctx, o.Users, func(i int) (*conn, int) { return r.users.user(i), (i + i/o.Topics) % len(r.edges) })
-	if err := errors.Join(err, r.first); err != nil {
+	if err := errors.Join(err, r.firstFailure); err != nil {
 		return nil, err
 	}
 	target, self, err := r.watches()
@@ -37,22 +38,23 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 		return nil, err
 	}
 	result := &Result{Operation: "join", Connect: r.connect.result(time.Now())}
-	if err := errors.Join(r.joinAll(ctx, 1), r.first); err != nil {
+	if err := errors.Join(r.joinAll(ctx, 1), r.firstFailure); err != nil {
 		return nil, err
 	}
 	result.Join = r.join.result(time.Now())
-	complete, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.short(0) == 0 })
+	complete, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.wrongLists(0) == 0 })
 	if err != nil {
 		return nil, err
 	}
 	result.Presence = &PresenceResult{
-		Users: o.Users, Topics: o.Topics, Lists: len(r.users.lists), Incomplete: r.users.short(0),
+		Users: o.Users, Topics: o.Topics, Lists: len(r.users.lists), Incomplete: r.users.wrongLists(0),
 		CompleteSeconds: complete.Sub(r.join.began).Seconds(),
 	}
 	if err := r.wait(ctx, o.Cooldown); err != nil {
 		return nil, err
 	}
-	result.Processes, result.Client = target.stop(r.join.done, 0), self.stop(r.join.done, 0)[0]
+	result.Processes = target.stop(r.join.done, 0)
+	result.Client = self.stop(r.join.done, 0)[0]
 	holding()
 	if err := r.hold(ctx, o.Hold, result.Presence); err != nil {
 		return nil, err
@@ -66,7 +68,8 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 
 // hold waits while all users stay, and counts frames and calls.
 func (r *run) hold(ctx context.Context, d time.Duration, result *PresenceResult) error {
-	before, began := r.loop.bytes, time.Now()
+	before := r.loop.bytes
+	began := time.Now()
 	calls, _, _ := r.users.calls()
 	if err := r.wait(ctx, d); err != nil && ctx.Err() == nil {
 		return err
@@ -76,7 +79,8 @@ func (r *run) hold(ctx context.Context, d time.Duration, result *PresenceResult)
 	result.HeldCalls -= calls
 	users := float64(result.Users)
 	result.Frames, result.Bytes = r.loop.frames, r.loop.bytes
-	result.BytesPerClient, result.HeldBytesPerClient = float64(r.loop.bytes)/users, float64(r.loop.bytes-before)/users
+	result.BytesPerClient = float64(r.loop.bytes) / users
+	result.HeldBytesPerClient = float64(r.loop.bytes-before) / users
 	return nil
 }
 
@@ -90,23 +94,26 @@ func (r *run) disperse(ctx context.Context, o PresenceOptions, result *PresenceR
 	if err := r.leaveAll(ctx, o.ListTimeout, func(c *conn) bool { return c.list == nil }); err != nil {
 		return err
 	}
-	empty, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.short(o.Sample) == 0 })
+	empty, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.wrongLists(o.Sample) == 0 })
 	if err != nil {
 		return err
 	}
-	result.EmptySeconds, result.Ghosts = empty.Sub(began).Seconds(), r.users.short(o.Sample)
+	result.EmptySeconds = empty.Sub(began).Seconds()
+	result.Ghosts = r.users.wrongLists(o.Sample)
 	return r.leaveAll(ctx, o.ListTimeout, func(c *conn) bool { return c.list != nil })
 }
 
 // leaveAll lets the selected sockets leave their topic and waits for the replies.
 func (r *run) leaveAll(ctx context.Context, timeout time.Duration, selected func(*conn) bool) error {
-	before, requested := r.users.gone, 0
+	before := r.users.gone
+	requested := 0
 	for _, c := range r.loop.conns {
 		if c.state != open || !selected(c) {
 			continue
 		}
 		text := fmt.Appendf(nil, `["1",%q,%q,"phx_leave",{}]`, leaveRef, r.name(c.topic))
-		requested, c.leaving = requested+1, true
+		requested++
+		c.leaving = true
 		if err := c.write(appendFrame(nil, wsframe.Text, text)); err != nil {
 			c.drop()
 			r.closed(c, err)
@@ -124,7 +131,8 @@ func (r *run) leaveAll(ctx context.Context, timeout time.Duration, selected func
 // until handles events until done returns true or the timeout has passed. It returns the
 // time when it stopped.
 func (r *run) until(ctx context.Context, timeout time.Duration, done func() bool) (time.Time, error) {
-	for end := r.loop.awake() + timeout; ; {
+	end := r.loop.awake() + timeout
+	for {
 		now := time.Now()
 		if done() || r.loop.awake() > end {
 			return now, nil

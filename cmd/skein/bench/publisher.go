@@ -122,8 +122,8 @@ func (p *publisher) counts() (sent, ok, bad int) {
 	return len(p.outcomes), p.accepted, p.refused
 }
 
-// was reports whether a message was accepted.
-func (p *publisher) was(seq uint32) bool {
+// wasAccepted reports whether a message was accepted.
+func (p *publisher) wasAccepted(seq uint32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.outcomes[seq] == accepted

@@ -13,20 +13,20 @@ import (
 
 // run is one scenario against one target.
 type run struct {
-	common  Common
-	loop    *loop
-	began   time.Time
-	edges   []*endpoint
-	connect *phase
-	join    *phase
-	joins   int                      // number of topics that each socket joins
-	topicOf func(c *conn, n int) int // returns the n-th topic of a socket
-	name    func(topic int) string
-	params  func(c *conn) string // of a join, as JSON
-	fanout  *fanout              // nil if the scenario publishes nothing
-	users   *users               // nil if the scenario has no presence lists
-	lost    int                  // number of sockets that the server closed
-	first   error                // why the first of them was closed
+	common       Common
+	loop         *loop
+	began        time.Time
+	edges        []*endpoint
+	connect      *phase
+	join         *phase
+	joins        int                      // number of topics that each socket joins
+	topicOf      func(c *conn, n int) int // returns the n-th topic of a socket
+	name         func(topic int) string
+	params       func(c *conn) string // of a join, as JSON
+	fanout       *fanout              // nil if the scenario publishes nothing
+	users        *users               // nil if the scenario has no presence lists
+	lost         int                  // number of sockets that the server closed
+	firstFailure error                // why the first of them was closed
 }
 
 // clock returns the time since the run began, which is also the unit of stamps.
@@ -59,7 +59,9 @@ func newRun(common Common, sockets int) (*run, error) {
 	if r.loop, err = newLoop(r.began); err != nil {
 		return nil, err
 	}
-	r.loop.onOpen, r.loop.onMessage, r.loop.onClosed = r.opened, r.message, r.closed
+	r.loop.onOpen = r.opened
+	r.loop.onMessage = r.message
+	r.loop.onClosed = r.closed
 	return r, nil
 }
 
@@ -69,8 +71,8 @@ func (r *run) opened(c *conn) {
 }
 
 func (r *run) closed(c *conn, err error) {
-	if r.first == nil {
-		r.first = fmt.Errorf("socket %d to %s: %w", c.index, c.edge.address, err)
+	if r.firstFailure == nil {
+		r.firstFailure = fmt.Errorf("socket %d to %s: %w", c.index, c.edge.address, err)
 	}
 	switch {
 	case !c.opened:
@@ -83,15 +85,19 @@ func (r *run) closed(c *conn, err error) {
 
 // message handles one frame of a socket.
 func (r *run) message(c *conn, f frame) error {
-	if r.fanout != nil && r.fanout.delivery(c, f.payload, r.loop.now) {
-		return nil
+	if r.fanout != nil {
+		counted := r.fanout.delivery(c, f.payload, r.loop.now)
+		if counted {
+			return nil
+		}
 	}
 	if seq, ok := acceptedPush(f.payload); ok && c.pub != nil {
 		c.pub.end(seq, true, r.loop.now)
 		return nil
 	}
 	if r.users != nil {
-		if taken, err := r.users.take(c, f.payload); taken || err != nil {
+		taken, err := r.users.take(c, f.payload)
+		if taken || err != nil {
 			return err
 		}
 	}
@@ -138,18 +144,19 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 			return err
 		}
 		if r.connect.failed > 0 && r.connect.done == 0 && r.connect.failed >= r.common.Concurrency/2 {
-			return r.first // every attempt has failed, so the remaining sockets would fail, too
+			return r.firstFailure // every attempt has failed, so the remaining sockets would fail, too
 		}
 	}
 	if r.connect.done == 0 {
-		return r.first
+		return r.firstFailure
 	}
 	return nil
 }
 
 // joinAll joins the topics of all sockets.
 func (r *run) joinAll(ctx context.Context, perSocket int) error {
-	r.join, r.joins = startPhase(), perSocket
+	r.join = startPhase()
+	r.joins = perSocket
 	want := perSocket * r.open()
 	requested := 0
 	for next := 0; r.join.done+r.join.failed < want; {
@@ -172,14 +179,15 @@ func (r *run) joinAll(ctx context.Context, perSocket int) error {
 		}
 	}
 	if r.join.done == 0 {
-		return r.first
+		return r.firstFailure
 	}
 	return nil
 }
 
 // wait handles events for the duration d.
 func (r *run) wait(ctx context.Context, d time.Duration) error {
-	for end := time.Now().Add(d); ; {
+	end := time.Now().Add(d)
+	for {
 		left := time.Until(end)
 		if err := r.loop.poll(max(0, min(left, 100*time.Millisecond))); err != nil {
 			return err
@@ -212,9 +220,10 @@ func (r *run) finish(result *Result, target, self watch, operations int) {
 
 // conclude adds the state of the sockets to the result.
 func (r *run) conclude(result *Result) {
-	result.Sockets, result.Closed = r.open(), r.lost
-	if r.first != nil {
-		result.Problem = fmt.Sprintf("%d sockets ended; %v", r.lost, r.first)
+	result.Sockets = r.open()
+	result.Closed = r.lost
+	if r.firstFailure != nil {
+		result.Problem = fmt.Sprintf("%d sockets ended; %v", r.lost, r.firstFailure)
 	}
 }
 

@@ -27,10 +27,14 @@ func (t *tally) take(publisher, seq uint32) result {
 		return foreign
 	}
 	received, n := &t.received[publisher], uint64(seq)
-	switch next := received.Next(); {
-	case n > next+10_000_000: // a gap of millions is an invalid number
+	next := received.Next()
+	if n > next+10_000_000 { // a gap of millions is an invalid number
 		return foreign
-	case !received.Add(n):
+	}
+
+	added := received.Add(n)
+	switch {
+	case !added:
 		return duplicate
 	case n < next:
 		return outOfOrder

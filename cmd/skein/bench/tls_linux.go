@@ -54,7 +54,11 @@ func (s *secured) Read(b []byte) (int, error) {
 				return n, err
 			}
 		}
-		if s.pause == nil || !s.pause(errNoData) {
+		if s.pause == nil {
+			return 0, errNoData
+		}
+		resumed := s.pause(errNoData)
+		if !resumed {
 			return 0, errNoData
 		}
 	}

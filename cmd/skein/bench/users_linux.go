@@ -45,7 +45,8 @@ func (w *users) take(c *conn, payload []byte) (taken bool, err error) {
 			return true, nil // only its size counts
 		}
 		m, err := decode(payload)
-		if err != nil || m.event != "presence_state" && m.event != "presence_diff" {
+		otherEvent := m.event != "presence_state" && m.event != "presence_diff"
+		if err != nil || otherEvent {
 			return true, err
 		}
 		return true, c.list.take(m.event, m.payload)
@@ -60,9 +61,9 @@ func (w *users) take(c *conn, payload []byte) (taken bool, err error) {
 	return true, err
 }
 
-// short returns the number of lists that do not have the given number of users. 0 stands
+// wrongLists returns the number of lists that do not have the given number of users. 0 stands
 // for all users of the topic.
-func (w *users) short(users int) int {
+func (w *users) wrongLists(users int) int {
 	n := 0
 	for _, l := range w.lists {
 		want := l.want
