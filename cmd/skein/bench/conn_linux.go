@@ -38,6 +38,8 @@ const (
 )
 
 // conn is the socket of one client. It belongs to the loop, except for write.
+//
+// Its states follow each other in their order. It skips securing without TLS, and can be dropped in each of them.
 type conn struct {
 	edge      *endpoint
 	secure    *secured // nil without TLS
@@ -70,6 +72,7 @@ func (c *conn) request() []byte {
 	var key [16]byte
 	_, _ = rand.Read(key[:]) // never fails
 	c.key = base64.StdEncoding.EncodeToString(key[:])
+
 	path := c.edge.path + "?"
 	if strings.Contains(c.edge.path, "?") {
 		path = c.edge.path + "&"
@@ -95,6 +98,7 @@ func (c *conn) response(b []byte) (int, error) {
 		}
 		return 0, nil
 	}
+
 	first, _, _ := bytes.Cut(head, []byte("\r\n"))
 	if !bytes.HasPrefix(first, []byte("HTTP/1.1 101")) {
 		return 0, fmt.Errorf("upgrade rejected: %s", first)
@@ -142,15 +146,18 @@ func (c *conn) write(b []byte) error {
 func (c *conn) send(b []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	deadline := time.Time{}
 	for len(b) > 0 {
 		if c.state == dropped {
 			return errEnded
 		}
+
 		n, err := rawWrite(c.fd, b)
 		if n > 0 {
 			b = b[n:]
 		}
+
 		switch {
 		case err == nil:
 			continue
@@ -171,6 +178,7 @@ func (c *conn) drop() {
 	if c.secure != nil {
 		defer c.secure.abandon() // without the lock, because the handshake may try to send an alert
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.state != dropped {

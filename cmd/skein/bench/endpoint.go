@@ -31,10 +31,12 @@ func (c *Common) endpoint(edge string) (*endpoint, error) {
 	if !strings.Contains(edge, "://") {
 		return &endpoint{address: edge, host: edge, origin: "http://" + edge, path: c.pathOf(&url.URL{})}, nil
 	}
+
 	u, err := url.Parse(edge)
 	if err != nil || u.Hostname() == "" {
 		return nil, errEndpoint
 	}
+
 	e := &endpoint{host: u.Host, path: c.pathOf(u)}
 	switch u.Scheme {
 	case "ws", "http":
@@ -57,6 +59,7 @@ func (c *Common) pathOf(u *url.URL) string {
 	if own := strings.TrimSuffix(u.EscapedPath(), "/"); own != "" {
 		path = strings.TrimSuffix(own, "/websocket") + "/websocket" // like phoenix.js
 	}
+
 	queries := slices.DeleteFunc([]string{u.RawQuery, query}, func(q string) bool { return q == "" })
 	if len(queries) == 0 {
 		return path

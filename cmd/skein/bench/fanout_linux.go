@@ -38,6 +38,7 @@ func newFanout(o FanoutOptions) *fanout {
 	for t := range o.Topics {
 		f.heads = append(f.heads, broadcastHead(topicName(t)))
 	}
+
 	for i := range o.Publishers {
 		t := i % o.Topics
 		p := newPublisher(t, f.first+uint32(len(f.byTopic[t])), int(o.Payload))
@@ -57,6 +58,7 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		}
 		return false
 	}
+
 	s, err := parsePayload(payload[len(head):])
 	if err != nil {
 		f.foreign++
@@ -67,6 +69,7 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		f.otherRuns++
 		return true
 	}
+
 	class := c.tally.take(index, s.seq)
 	switch class {
 	case outOfOrder:
@@ -79,6 +82,7 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		return true
 	case inOrder:
 	}
+
 	f.got++
 	f.last = now
 	record(f.latency, now-s.sent)
@@ -112,6 +116,7 @@ func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.D
 		Delivered: f.got, Duplicated: f.duplicates, OutOfOrder: f.disordered, Foreign: f.foreign,
 		Seconds: whole.Seconds(), Latency: quantiles(f.latency), OtherRuns: f.otherRuns,
 	}
+
 	acknowledged := newHistogram()
 	for _, p := range f.publishers {
 		sent, ok, bad := p.counts()
@@ -120,12 +125,14 @@ func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.D
 		r.Unanswered += sent - ok - bad
 		p.recordWaits(acknowledged)
 	}
+
 	for _, c := range conns {
 		for i, p := range f.byTopic[c.topic] {
 			sent, _, _ := p.counts()
 			r.Lost += c.tally.lost(i, uint32(sent), p.wasAccepted)
 		}
 	}
+
 	if o.Rate > 0 {
 		r.Omitted = scheduled(o.Rate, o.Duration) - r.Published - r.Refused - r.Unanswered
 	}
@@ -173,6 +180,7 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 		return nil, err
 	}
 	defer r.loop.close()
+
 	r.fanout = newFanout(o)
 	err = r.dial(ctx, o.Topics*o.Sockets, func(i int) (*conn, int) {
 		c := &conn{topic: i % o.Topics}
@@ -189,10 +197,12 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 	if err := cmp.Or(err, r.firstFailure); err != nil {
 		return nil, err
 	}
+
 	result := &Result{Operation: "delivery", Connect: r.connect.result(time.Now()), Join: r.join.result(time.Now())}
 	if err := r.wait(ctx, o.Cooldown); err != nil {
 		return nil, err
 	}
+
 	if o.onPublish != nil {
 		o.onPublish()
 	}
@@ -205,6 +215,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
+
 	senders, err := r.senders(ctx, o, router, &background)
 	if err != nil {
 		return err
@@ -214,10 +225,12 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 		return err
 	}
 	p := &pace{r.fanout.publishers, senders, o.Rate, o.Window, r.clock, alarm}
+
 	target, self, err := r.watches()
 	if err != nil {
 		return err
 	}
+
 	began := time.Now()
 	done := make(chan time.Time, 1)
 	background.Go(func() {
@@ -228,6 +241,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	if err != nil {
 		return err
 	}
+
 	result.Fanout = r.fanout.result(r.loop.conns, o, ended.Sub(began), r.began.Add(r.fanout.last).Sub(began))
 	r.finish(result, target, self, r.fanout.got)
 	for _, p := range r.fanout.publishers {
@@ -250,6 +264,7 @@ func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Tim
 		if ctx.Err() != nil {
 			return ended, ctx.Err()
 		}
+
 		if ended.IsZero() {
 			select {
 			case ended = <-done:
@@ -258,6 +273,7 @@ func (r *run) collect(ctx context.Context, o FanoutOptions, done <-chan time.Tim
 				continue
 			}
 		}
+
 		if r.fanout.got != got {
 			got = r.fanout.got
 			changed = r.loop.awake()
@@ -281,6 +297,7 @@ func (r *run) senders(
 			bySocket[c.pub] = c
 		}
 	}
+
 	var client *grpc.ClientConn
 	if o.Via == viaGRPC {
 		var err error
@@ -289,6 +306,7 @@ func (r *run) senders(
 		}
 		context.AfterFunc(ctx, func() { _ = client.Close() }) // all streams have ended
 	}
+
 	var list []sender
 	for _, p := range r.fanout.publishers {
 		if o.Via == viaSocket {

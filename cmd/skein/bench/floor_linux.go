@@ -29,6 +29,7 @@ func startFloor(ctx context.Context, common Common) (*floorChild, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start: %w", err)
 	}
+
 	command := exec.CommandContext(ctx, program, FloorCommand()...) //nolint:gosec // this program itself
 	command.Stderr = os.Stderr
 	input, err1 := command.StdinPipe()
@@ -39,12 +40,14 @@ func startFloor(ctx context.Context, common Common) (*floorChild, error) {
 	if err := command.Start(); err != nil {
 		return nil, fmt.Errorf("start: %w", err)
 	}
+
 	f := &floorChild{command, input, common}
 	line, err := bufio.NewReader(output).ReadString('\n')
 	address, ok := strings.CutPrefix(strings.TrimSpace(line), floorGreeting)
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("unexpected output %.200q", line), err, f.stop())
 	}
+
 	f.common.Edge = []string{address}
 	f.common.Pids = []string{"floor=" + strconv.Itoa(command.Process.Pid)}
 	return f, nil

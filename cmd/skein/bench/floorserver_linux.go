@@ -42,6 +42,7 @@ func Floor(input int, out io.Writer) error {
 	if _, err := fmt.Fprintf(out, "%s127.0.0.1:%d\n", floorGreeting, port); err != nil {
 		return fmt.Errorf("floor: %w", err)
 	}
+
 	events := make([]syscall.EpollEvent, 1024)
 	for {
 		n, err := syscall.EpollWait(f.epoll, events, -1)
@@ -65,6 +66,7 @@ func (f *floor) listen(input int) (port int, err error) {
 	if f.epoll, err = syscall.EpollCreate1(syscall.EPOLL_CLOEXEC); err != nil {
 		return 0, err
 	}
+
 	if f.listener, err = syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0); err != nil {
 		return 0, err
 	}
@@ -74,6 +76,7 @@ func (f *floor) listen(input int) (port int, err error) {
 	if err := syscall.Listen(f.listener, 1024); err != nil {
 		return 0, err
 	}
+
 	name, err := syscall.Getsockname(f.listener)
 	if err != nil {
 		return 0, err
@@ -96,6 +99,7 @@ func (f *floor) accept() {
 			return
 		}
 		_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1) // errors are ignored, because this only affects the latency
+
 		if missing := fd + 1 - len(f.conns); missing > 0 {
 			f.conns = append(f.conns, make([]*floorConn, missing)...)
 		}
@@ -118,12 +122,14 @@ func (f *floor) handle(c *floorConn, events uint32) {
 	if c == nil {
 		return
 	}
+
 	if events&syscall.EPOLLOUT != 0 {
 		out := c.out
 		c.out = nil
 		_ = f.watch(c.fd, syscall.EPOLL_CTL_MOD, syscall.EPOLLIN) // the next read returns the error of a broken socket
 		f.write(c, out)
 	}
+
 	if events&^syscall.EPOLLOUT == 0 {
 		return
 	}
@@ -145,6 +151,7 @@ func (f *floor) consume(c *floorConn, b []byte) error {
 		if !complete { // clients send the request in one write
 			return errEnded
 		}
+
 		_, key, _ := bytes.Cut(head, []byte("Sec-WebSocket-Key: "))
 		key, _, _ = bytes.Cut(key, []byte("\r\n"))
 		f.write(c, fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
@@ -152,6 +159,7 @@ func (f *floor) consume(c *floorConn, b []byte) error {
 		b = rest
 		c.open = true
 	}
+
 	for {
 		m, rest, complete, err := c.decoder.Next(b, wsframe.Limits{Frame: maxFrame, Message: maxFrame}, nil)
 		switch {
@@ -180,6 +188,7 @@ func (f *floor) message(c *floorConn, text []byte) {
 		f.write(c, reply("1", string(ref), string(topic)))
 		return
 	}
+
 	m, err := decode(text)
 	if err != nil {
 		return
@@ -210,6 +219,7 @@ func (f *floor) write(c *floorConn, b []byte) {
 		c.out = append(c.out, b...)
 		return
 	}
+
 	n, err := rawWrite(c.fd, b)
 	partial := err == nil && n < len(b)
 	if errors.Is(err, syscall.EAGAIN) || partial {

@@ -29,6 +29,7 @@ func next(b []byte) (f frame, size int, err error) {
 	if len(b) < 2 {
 		return f, 0, nil
 	}
+
 	reservedBits := b[0]&0x70 != 0
 	masked := b[1]&0x80 != 0
 	continued := b[0]&0x80 == 0
@@ -39,18 +40,20 @@ func next(b []byte) (f frame, size int, err error) {
 	case continued || continuation:
 		return f, 0, errFragmented
 	}
+
 	length, head := uint64(b[1]), 2
 	switch {
 	case length == 126 && len(b) >= 4:
 		length, head = uint64(binary.BigEndian.Uint16(b[2:])), 4
 	case length == 127 && len(b) >= 10:
 		length, head = binary.BigEndian.Uint64(b[2:]), 10
-	case length >= 126:
+	case length >= 126: // the extended length is incomplete
 		return f, 0, nil
 	}
 	if length > maxFrame {
 		return f, 0, errHuge
 	}
+
 	size = head + int(length)
 	if len(b) < size {
 		return f, 0, nil

@@ -88,16 +88,19 @@ func (l *loop) dial(c *conn, to netip.AddrPort) error {
 		family = syscall.AF_INET
 		sockaddr = &syscall.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}
 	}
+
 	fd, err := syscall.Socket(family, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("socket: %w", err)
 	}
 	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1) // errors are ignored, because this only affects the latency
+
 	c.fd = fd
 	c.index = len(l.conns)
 	c.state = connecting
 	c.began = time.Now()
 	l.conns = append(l.conns, c)
+
 	if err := syscall.Connect(fd, sockaddr); err != nil && !errors.Is(err, syscall.EINPROGRESS) {
 		c.drop()
 		return fmt.Errorf("connect to %s: %w", to, err)
@@ -117,6 +120,7 @@ func (l *loop) poll(wait time.Duration) error {
 	if err != nil && !errors.Is(err, syscall.EINTR) {
 		return fmt.Errorf("epoll: %w", err)
 	}
+
 	for i := range max(n, 0) {
 		c := l.conns[l.events[i].Fd]
 		if c.state == dropped {
@@ -139,12 +143,14 @@ func (l *loop) handle(c *conn) error {
 		if err := syscall.EpollCtl(l.epoll, syscall.EPOLL_CTL_MOD, c.fd, &event); err != nil {
 			return fmt.Errorf("epoll: %w", err)
 		}
+
 		if c.edge.tls == nil {
 			return c.upgrade()
 		}
 		c.secure = newSecured(c)
 		c.state = securing
 	}
+
 	var err error
 	switch {
 	case c.secure == nil:
@@ -160,6 +166,7 @@ func (l *loop) handle(c *conn) error {
 			err = l.read(c, c.secure.tls.Read)
 		}
 	}
+
 	if errors.Is(err, errNoData) {
 		return nil
 	}
@@ -171,6 +178,7 @@ func (l *loop) read(c *conn, from func([]byte) (int, error)) error {
 	if need := len(c.rest) + readSize; need > len(l.buf) {
 		l.buf = make([]byte, 2*need)
 	}
+
 	kept := copy(l.buf, c.rest)
 	n, err := from(l.buf[kept:])
 	if n > 0 {
@@ -195,14 +203,17 @@ func (l *loop) consume(c *conn, b []byte) error {
 		c.opened = true
 		l.onOpen(c)
 	}
+
 	for {
 		f, size, err := next(b)
 		if size == 0 || err != nil {
 			return c.keep(b, err)
 		}
+
 		b = b[size:]
 		l.frames++
 		l.bytes += size
+
 		switch f.op {
 		case wsframe.Text, wsframe.Binary:
 			err = l.onMessage(c, f)
@@ -226,6 +237,7 @@ func (l *loop) sendHeartbeats() {
 	if due == 0 {
 		return
 	}
+
 	l.heartbeatAt = now
 	for range due {
 		l.heartbeatPos = (l.heartbeatPos + 1) % len(l.conns)

@@ -37,6 +37,7 @@ func appendPayload(dst []byte, s stamp, size int) []byte {
 	dst = strconv.AppendUint(dst, uint64(s.seq), 10)
 	dst = append(dst, `,"t":`...)
 	dst = strconv.AppendInt(dst, int64(s.sent), 10)
+
 	dst = append(dst, `,"x":"`...)
 	for len(dst)-start < size-2 {
 		dst = append(dst, 'x')
@@ -62,6 +63,7 @@ func number(b []byte, prefix string) (v uint64, rest []byte, ok bool) {
 	if len(b) <= len(prefix) || string(b[:len(prefix)]) != prefix {
 		return 0, b, false
 	}
+
 	i := len(prefix)
 	for ; i < len(b) && b[i]-'0' <= 9; i++ {
 		v = v*10 + uint64(b[i]-'0')
@@ -106,6 +108,7 @@ func decode(b []byte) (message, error) {
 	if len(fields) != 5 {
 		return message{}, fmt.Errorf("message: %d fields, want 5", len(fields))
 	}
+
 	var m message
 	for i, to := range []*string{&m.joinRef, &m.ref, &m.topic, &m.event} {
 		if err := json.Unmarshal(fields[i], to); err != nil { // null leaves it empty
@@ -121,6 +124,7 @@ func replied(payload []byte) bool {
 	if bytes.HasPrefix(payload, []byte(`{"status":"ok"`)) {
 		return true
 	}
+
 	var reply struct {
 		Status string `json:"status"`
 	}

@@ -45,6 +45,7 @@ func (c *Common) check(p *conf.Problems) {
 		_, err := c.endpoint(edge)
 		p.Check(err == nil, "edge: %v", err)
 	}
+
 	validPath := c.Path != "" && (c.Path[0] == '/' || c.Path[0] == '?')
 	p.Check(validPath, "path: does not begin with / or ?") // it can contain a token
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
@@ -125,9 +126,11 @@ func (o *FanoutOptions) Validate() error {
 	p.Check(o.Sockets > 0, "sockets: must be positive, got %d", o.Sockets)
 	p.Check(o.Publishers > 0, "publishers: must be positive, got %d", o.Publishers)
 	p.Check(slices.Contains([]string{viaSocket, viaGRPC}, o.Via), "via: %q is unknown; use socket or grpc", o.Via)
+
 	perTopic := (o.Publishers + max(1, o.Topics) - 1) / max(1, o.Topics)
 	p.Check(o.Via != viaSocket || perTopic <= o.Sockets,
 		"publishers: %d of one topic are more than its %d sockets", perTopic, o.Sockets)
+
 	p.Check(o.Rate >= 0, "rate: must not be negative, got %v", o.Rate)
 	p.Check(o.Window > 0, "window: must be positive, got %d", o.Window)
 	p.Check(o.Payload >= minPayload && o.Payload <= maxPayload, "payload: %s is not between %s and %s", o.Payload, conf.Size(minPayload), conf.Size(maxPayload))

@@ -41,12 +41,14 @@ func (p *pace) steady(ctx context.Context, duration time.Duration) {
 		for ; k < due; k++ {
 			p.sendTo(k%len(p.publishers), 1)
 		}
+
 		next := began + time.Duration(min(float64(k)/p.rate, duration.Seconds())*float64(time.Second))
 		if err := p.alarm.Sleep(next - p.clock()); err != nil && ctx.Err() == nil {
 			p.publishers[k%len(p.publishers)].fail(err)
 			return
 		}
 	}
+
 	wait.Sleep(ctx, began+duration-p.clock())
 }
 
@@ -71,6 +73,7 @@ func (p *pace) sendTo(i, n int) bool {
 	if n == 0 {
 		return false
 	}
+
 	stamps := make([]stamp, n)
 	for j := range stamps {
 		stamps[j] = publisher.begin(p.clock())

@@ -61,6 +61,7 @@ func (r *presenceList) take(event string, payload []byte) error {
 		r.state(state)
 		return nil
 	}
+
 	var d presenceDiff
 	if err := json.Unmarshal(payload, &d); err != nil {
 		return fmt.Errorf("presence_diff: %w", err)
@@ -69,6 +70,7 @@ func (r *presenceList) take(event string, payload []byte) error {
 		r.pending = append(r.pending, d)
 		return nil
 	}
+
 	for key, m := range d.Joins {
 		r.join(key, m.refs())
 	}
@@ -91,6 +93,7 @@ func (r *presenceList) state(state map[string]metas) {
 			r.leave(key, left)
 		}
 	}
+
 	r.synced = true
 	for _, d := range r.pending {
 		for key, m := range d.Joins {
@@ -108,6 +111,7 @@ func (r *presenceList) join(key string, refs []string) {
 	if !strings.HasPrefix(key, r.prefix) {
 		return
 	}
+
 	r.calls++
 	if _, before := r.met[key]; before && len(without(refs, r.refs[key])) > 0 {
 		r.spuriousJoins++
@@ -122,10 +126,12 @@ func (r *presenceList) leave(key string, refs []string) {
 	if !there {
 		return
 	}
+
 	r.calls++
 	if !r.leaving {
 		r.spuriousLeaves++
 	}
+
 	r.refs[key] = without(old, refs)
 	if len(r.refs[key]) == 0 {
 		delete(r.refs, key)

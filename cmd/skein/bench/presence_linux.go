@@ -26,6 +26,7 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 		return nil, err
 	}
 	defer r.loop.close()
+
 	r.users = newUsers(o)
 	r.name = presenceTopic
 	r.params = r.users.params
@@ -33,6 +34,7 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 	if err := errors.Join(err, r.firstFailure); err != nil {
 		return nil, err
 	}
+
 	target, self, err := r.watches()
 	if err != nil {
 		return nil, err
@@ -42,6 +44,7 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 		return nil, err
 	}
 	result.Join = r.join.result(time.Now())
+
 	complete, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.wrongLists(0) == 0 })
 	if err != nil {
 		return nil, err
@@ -50,11 +53,13 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 		Users: o.Users, Topics: o.Topics, Lists: len(r.users.lists), Incomplete: r.users.wrongLists(0),
 		CompleteSeconds: complete.Sub(r.join.began).Seconds(),
 	}
+
 	if err := r.wait(ctx, o.Cooldown); err != nil {
 		return nil, err
 	}
 	result.Processes = target.stop(r.join.done, 0)
 	result.Client = self.stop(r.join.done, 0)[0]
+
 	holding()
 	if err := r.hold(ctx, o.Hold, result.Presence); err != nil {
 		return nil, err
@@ -74,9 +79,11 @@ func (r *run) hold(ctx context.Context, d time.Duration, result *PresenceResult)
 	if err := r.wait(ctx, d); err != nil && ctx.Err() == nil {
 		return err
 	}
+
 	result.HeldSeconds = time.Since(began).Seconds()
 	result.HeldCalls, result.SpuriousJoins, result.SpuriousLeaves = r.users.calls()
 	result.HeldCalls -= calls
+
 	users := float64(result.Users)
 	result.Frames, result.Bytes = r.loop.frames, r.loop.bytes
 	result.BytesPerClient = float64(r.loop.bytes) / users
@@ -90,10 +97,12 @@ func (r *run) disperse(ctx context.Context, o PresenceOptions, result *PresenceR
 	for _, l := range r.users.lists {
 		l.leaving = true
 	}
+
 	began := time.Now()
 	if err := r.leaveAll(ctx, o.ListTimeout, func(c *conn) bool { return c.list == nil }); err != nil {
 		return err
 	}
+
 	empty, err := r.until(ctx, o.ListTimeout, func() bool { return r.users.wrongLists(o.Sample) == 0 })
 	if err != nil {
 		return err
@@ -111,6 +120,7 @@ func (r *run) leaveAll(ctx context.Context, timeout time.Duration, selected func
 		if c.state != open || !selected(c) {
 			continue
 		}
+
 		text := fmt.Appendf(nil, `["1",%q,%q,"phx_leave",{}]`, leaveRef, r.name(c.topic))
 		requested++
 		c.leaving = true
@@ -118,12 +128,14 @@ func (r *run) leaveAll(ctx context.Context, timeout time.Duration, selected func
 			c.drop()
 			r.closed(c, err)
 		}
+
 		if requested%r.common.Concurrency == 0 {
 			if err := r.loop.poll(0); err != nil {
 				return err
 			}
 		}
 	}
+
 	_, err := r.until(ctx, timeout, func() bool { return r.users.gone-before+r.lost >= requested })
 	return err
 }

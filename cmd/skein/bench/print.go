@@ -7,6 +7,7 @@ func (r *Report) Text() []any {
 	if r.Floor == nil {
 		return []any{r.Target.text()}
 	}
+
 	text := []any{"FLOOR: a minimal epoll server", r.Floor.text(), "", "TARGET", r.Target.text()}
 	if x := r.Ratios; x != nil {
 		ratios := [][2]string{}
@@ -28,8 +29,10 @@ func (r *Result) text() [][2]string {
 	line := func(what, format string, args ...any) {
 		lines = append(lines, [2]string{what, fmt.Sprintf(format, args...)})
 	}
+
 	r.Connect.print(line, "connect")
 	r.Join.print(line, "join")
+
 	if f := r.Fanout; f != nil {
 		line("published", "%d accepted, %d rejected, %d unacknowledged: %.0f/s", f.Published, f.Refused, f.Unanswered, f.PublishedPerSecond)
 		if f.Omitted > 0 {
@@ -43,8 +46,10 @@ func (r *Result) text() [][2]string {
 		line("latency", "%s", f.Latency)
 		line("acknowledged", "%s", f.Acknowledged)
 	}
+
 	r.Presence.print(line)
 	line("sockets", "%d open, %d closed by the server", r.Sockets, r.Closed)
+
 	for _, p := range append(r.Processes, r.Client) {
 		if p.Ended {
 			line(p.Name, "ended during the run")
@@ -56,6 +61,7 @@ func (r *Result) text() [][2]string {
 		}
 		line(p.Name, "%s", text)
 	}
+
 	if r.Problem != "" {
 		line("PROBLEM", "%s", r.Problem)
 	}
@@ -74,6 +80,7 @@ func (p *PresenceResult) print(line func(what, format string, args ...any)) {
 	if p == nil {
 		return
 	}
+
 	line("presence", "%d users in %d topics; %d lists followed, %d incomplete", p.Users, p.Topics, p.Lists, p.Incomplete)
 	line("complete", "after %.2f s", p.CompleteSeconds)
 	line("held", "%.1f s: %d calls of onJoin and onLeave; in all %d spurious joins, %d spurious leaves", p.HeldSeconds, p.HeldCalls, p.SpuriousJoins, p.SpuriousLeaves)

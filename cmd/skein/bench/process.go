@@ -26,6 +26,7 @@ func parsePids(values []string) ([]measured, error) {
 		if !named {
 			name, number = "", v
 		}
+
 		pid, err := strconv.Atoi(number)
 		if err != nil || pid <= 0 {
 			errs = append(errs, fmt.Errorf("%q is not PID or NAME=PID", v))
@@ -48,6 +49,7 @@ func readUsage(pid int) (usage, error) {
 	if err != nil {
 		return usage{}, fmt.Errorf("measure process %d: %w", pid, err)
 	}
+
 	name, err1 := p.Name()
 	times, err2 := p.Times()
 	memory, err3 := p.MemoryInfo()

@@ -79,6 +79,7 @@ func (p *publisher) end(seq uint64, ok bool, now time.Duration) {
 	if seq >= uint64(len(p.outcomes)) || p.outcomes[seq] != waiting {
 		return
 	}
+
 	p.inFlight--
 	p.times[seq] = now - p.times[seq]
 	if ok {
@@ -173,6 +174,7 @@ func (g *grpcSender) run(ctx context.Context, clock func() time.Duration) {
 		for len(batch) < limit && len(g.waiting) > 0 {
 			batch = append(batch, <-g.waiting)
 		}
+
 		if err := g.publish(ctx, batch, clock); err != nil {
 			if ctx.Err() == nil {
 				g.publisher.fail(err)
@@ -190,6 +192,7 @@ func (g *grpcSender) publish(ctx context.Context, batch []stamp, clock func() ti
 			Topic: topicName(g.publisher.topic), Event: event, Payload: &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: text}},
 		})
 	}
+
 	resp, err := g.client.PublishBatch(ctx, req)
 	if err != nil {
 		return fmt.Errorf("publish: %w", err)

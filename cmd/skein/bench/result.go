@@ -149,6 +149,7 @@ func compare(target, floor *Result) *Ratios {
 	if floor == nil {
 		return nil
 	}
+
 	var r Ratios
 	cpu, memory := target.sum()
 	floorCPU, floorMemory := floor.sum()

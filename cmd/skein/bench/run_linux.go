@@ -41,6 +41,7 @@ func newRun(common Common, sockets int) (*run, error) {
 	if uint64(sockets+spare) > limit.Cur {
 		return nil, fmt.Errorf("%d sockets need more than the limit of %d open files; raise it with ulimit -n, or run several processes", sockets, limit.Cur)
 	}
+
 	r := &run{
 		common: common, began: time.Now(), topicOf: func(c *conn, _ int) int { return c.topic },
 		name: topicName, params: func(*conn) string { return "{}" },
@@ -55,6 +56,7 @@ func newRun(common Common, sockets int) (*run, error) {
 		}
 		r.edges = append(r.edges, edge)
 	}
+
 	var err error
 	if r.loop, err = newLoop(r.began); err != nil {
 		return nil, err
@@ -74,6 +76,7 @@ func (r *run) closed(c *conn, err error) {
 	if r.firstFailure == nil {
 		r.firstFailure = fmt.Errorf("socket %d to %s: %w", c.index, c.edge.address, err)
 	}
+
 	switch {
 	case !c.opened:
 		r.connect.failed++
@@ -91,6 +94,7 @@ func (r *run) message(c *conn, f frame) error {
 			return nil
 		}
 	}
+
 	if seq, ok := acceptedPush(f.payload); ok && c.pub != nil {
 		c.pub.end(seq, true, r.loop.now)
 		return nil
@@ -101,6 +105,7 @@ func (r *run) message(c *conn, f frame) error {
 			return err
 		}
 	}
+
 	m, err := decode(f.payload)
 	if err != nil {
 		return err
@@ -132,6 +137,7 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
 		for begun < n && begun-r.connect.done-r.connect.failed < r.common.Concurrency {
 			c, edge := next(begun)
 			c.edge = r.edges[edge]
@@ -140,6 +146,7 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 			}
 			begun++
 		}
+
 		if err := r.loop.poll(10 * time.Millisecond); err != nil {
 			return err
 		}
@@ -147,6 +154,7 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 			return r.firstFailure // every attempt has failed, so the remaining sockets would fail, too
 		}
 	}
+
 	if r.connect.done == 0 {
 		return r.firstFailure
 	}
@@ -159,12 +167,14 @@ func (r *run) joinAll(ctx context.Context, perSocket int) error {
 	r.joins = perSocket
 	want := perSocket * r.open()
 	requested := 0
+
 	for next := 0; r.join.done+r.join.failed < want; {
 		for ; next < len(r.loop.conns)*perSocket && requested-r.join.done-r.join.failed < r.common.Concurrency; next++ {
 			c := r.loop.conns[next%len(r.loop.conns)]
 			if c.state != open {
 				continue
 			}
+
 			requested++
 			text := fmt.Appendf(nil, `["1",%q,%q,"phx_join",%s]`, joinRef, r.name(r.topicOf(c, c.requested)), r.params(c))
 			c.began = time.Now()
@@ -174,10 +184,12 @@ func (r *run) joinAll(ctx context.Context, perSocket int) error {
 				r.closed(c, err)
 			}
 		}
+
 		if err := r.wait(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}
+
 	if r.join.done == 0 {
 		return r.firstFailure
 	}
@@ -257,16 +269,19 @@ func join(ctx context.Context, o JoinOptions) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.topicOf = func(c *conn, n int) int { return (c.index*o.Joins + n) % o.Topics }
 	result := &Result{Operation: "connect and join"}
 	if err := r.dial(ctx, o.Sockets, func(i int) (*conn, int) { return &conn{}, i % len(r.edges) }); err != nil {
 		return nil, err
 	}
 	result.Connect = r.connect.result(time.Now())
+
 	if err := r.joinAll(ctx, o.Joins); err != nil {
 		return nil, err
 	}
 	result.Join = r.join.result(time.Now())
+
 	if err := r.wait(ctx, o.Cooldown+o.Hold); err != nil {
 		return nil, err
 	}
@@ -290,6 +305,7 @@ func against(ctx context.Context, common Common, report *Report, run scenario) e
 			return fmt.Errorf("floor: %w", err)
 		}
 	}
+
 	var err error
 	if report.Target, err = run(ctx, common, false); err != nil {
 		return err

@@ -26,6 +26,7 @@ func (t *tally) take(publisher, seq uint32) result {
 	if int(publisher) >= len(t.received) {
 		return foreign
 	}
+
 	received, n := &t.received[publisher], uint64(seq)
 	next := received.Next()
 	if n > next+10_000_000 { // a gap of millions is an invalid number
@@ -49,6 +50,7 @@ func (t *tally) lost(publisher int, sent uint32, accepted func(seq uint32) bool)
 	var all sequence.Set
 	all.AddRange(sequence.Range{End: uint64(sent)})
 	missing := all.Minus(t.received[publisher])
+
 	n := 0
 	for _, gap := range missing.Ranges() {
 		for seq := gap.First; seq < gap.End; seq++ {

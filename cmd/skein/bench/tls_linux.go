@@ -54,6 +54,7 @@ func (s *secured) Read(b []byte) (int, error) {
 				return n, err
 			}
 		}
+
 		if s.pause == nil {
 			return 0, errNoData
 		}

@@ -51,6 +51,7 @@ func (w *users) take(c *conn, payload []byte) (taken bool, err error) {
 		}
 		return true, c.list.take(m.event, m.payload)
 	}
+
 	if !c.leaving {
 		return false, nil
 	}
