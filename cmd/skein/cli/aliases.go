@@ -53,7 +53,8 @@ func resolveAliases(root *cobra.Command, args []string) ([]string, error) {
 	for _, a := range aliases {
 		words, flags := scan(root, args)
 		flags = slices.DeleteFunc(flags, func(i int) bool { return !a.hasFlag(args[i]) })
-		if !a.begins(args, words) || a.flag != "" && len(flags) == 0 {
+		lacksFlag := a.flag != "" && len(flags) == 0
+		if !a.begins(args, words) || lacksFlag {
 			continue
 		}
 		if a.advice != "" {
@@ -66,13 +67,17 @@ func resolveAliases(root *cobra.Command, args []string) ([]string, error) {
 
 func (a alias) hasFlag(arg string) bool {
 	takesValue := a.now != "" || a.advice != ""
-	return arg == a.flag || takesValue && strings.HasPrefix(arg, a.flag+"=")
+	withValue := takesValue && strings.HasPrefix(arg, a.flag+"=")
+	return arg == a.flag || withValue
 }
 
 // begins reports whether the first words are those of the command.
 func (a alias) begins(args []string, words []int) bool {
 	for i, word := range strings.Fields(a.command) {
-		if i == len(words) || word != "*" && word != args[words[i]] {
+		if i == len(words) {
+			return false
+		}
+		if word != "*" && word != args[words[i]] {
 			return false
 		}
 	}
@@ -111,7 +116,9 @@ func scan(cmd *cobra.Command, args []string) (words, flags []int) {
 			onlyWords = true
 		default:
 			flags = append(flags, i)
-			if f := cmd.Flag(strings.TrimPrefix(arg, "--")); arg == "-o" || f != nil && f.NoOptDefVal == "" {
+			f := cmd.Flag(strings.TrimPrefix(arg, "--"))
+			takesValue := f != nil && f.NoOptDefVal == ""
+			if arg == "-o" || takesValue {
 				i++
 			}
 		}

@@ -81,7 +81,8 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 	var known []string
 	add := func(to *[]*reloaded, id, service string) {
 		known = append(known, id)
-		if slices.Contains(ids, id) || len(ids) == 0 && !x.inRouter(fleet, id, service) {
+		byDefault := len(ids) == 0 && !x.inRouter(fleet, id, service)
+		if byDefault || slices.Contains(ids, id) {
 			*to = append(*to, &reloaded{Node: id, Service: service, Changed: []string{}, NeedsRestart: []string{}})
 		}
 	}
@@ -111,11 +112,14 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 		_ = calls.Wait() // each process has its own result
 	}
 	r := reloadView{Processes: slices.Concat(members, edges), Differences: []doctor.Comparison{}}
-	r.OK = !slices.ContainsFunc(r.Processes, func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged })
-	if fleet, _, err = examine(ctx, api); err != nil {
+	failed := func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged }
+	r.OK = !slices.ContainsFunc(r.Processes, failed)
+	fleet, _, err = examine(ctx, api)
+	if err != nil {
 		out.Note("warning: cannot compare the processes afterwards: " + err.Error())
 	}
-	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), func(c doctor.Comparison) bool { return len(c.Keys) == 0 })...)
+	equal := func(c doctor.Comparison) bool { return len(c.Keys) == 0 }
+	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), equal)...)
 	return r, nil
 }
 
@@ -125,8 +129,12 @@ func (x *examination) inRouter(fleet doctor.Fleet, id, service string) bool {
 	if !fleet.Local || service == "router" {
 		return false
 	}
+	if service == "presence" {
+		return true
+	}
+
 	own := x.responses.Processes[id].Node.GetConfiguration()
-	return service == "presence" || own != nil && slices.ContainsFunc(fleet.Routers, func(r doctor.Member) bool {
+	return own != nil && slices.ContainsFunc(fleet.Routers, func(r doctor.Member) bool {
 		return proto.Equal(own.GetLoaded(), x.responses.Processes[r.ID].Node.GetConfiguration().GetLoaded())
 	})
 }
@@ -137,7 +145,8 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 	before := x.responses.Processes[p.Node]
 	conn, problem := x.members[p.Node], before.Problem
 	if p.Service == "edge" {
-		conn, problem = x.forwarder(fleet, p.Node), "it is connected to no router that can forward a reload; send it SIGHUP"
+		conn = x.forwarder(fleet, p.Node)
+		problem = "it is connected to no router that can forward a reload; send it SIGHUP"
 	}
 	switch {
 	case before.Node != nil && before.Node.GetConfiguration() == nil:
@@ -151,7 +160,8 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 	defer cancel()
 	resp, err := adminv1.NewConfigServiceClient(conn).Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
 	result := resp.GetResult()
-	p.Changed, p.NeedsRestart = append(p.Changed, result.GetChanged()...), append(p.NeedsRestart, result.GetNeedsRestart()...)
+	p.Changed = append(p.Changed, result.GetChanged()...)
+	p.NeedsRestart = append(p.NeedsRestart, result.GetNeedsRestart()...)
 	switch code := status.Code(err); {
 	case code == codes.Unimplemented:
 		p.Result, p.Problem = reloadTooOld, old
@@ -199,7 +209,8 @@ func (r reloadView) text() []any {
 }
 
 func (p *reloaded) details() string {
-	changed, waiting := strings.Join(p.Changed, ", "), "restart it for "+strings.Join(p.NeedsRestart, ", ")
+	changed := strings.Join(p.Changed, ", ")
+	waiting := "restart it for " + strings.Join(p.NeedsRestart, ", ")
 	switch {
 	case p.Problem != "":
 		return reload.OneLine(p.Problem)

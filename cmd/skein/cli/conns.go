@@ -65,7 +65,8 @@ func connsQuery(
 ) (func(context.Context) (output.Report, error), error) {
 	if len(args) > 0 {
 		err := validateConnection(args[0])
-		if f.topic+f.user+f.edge != "" || f.slow > 0 || limited {
+		filtered := f.topic+f.user+f.edge != "" || f.slow > 0 || limited
+		if filtered {
 			err = errors.Join(err, errors.New("a connection and a filter: use either ID or flags"))
 		}
 		return func(ctx context.Context) (output.Report, error) { return getConn(ctx, api, args[0]) }, err
@@ -170,7 +171,8 @@ func (l conns) summary() string {
 		edge, _, _ := strings.Cut(c.Connection, "/")
 		listed[edge] = true
 	}
-	matched, searched := output.Counted(l.Matched, "connection"), output.Counted(l.Edges, "edge")
+	matched := output.Counted(l.Matched, "connection")
+	searched := output.Counted(l.Edges, "edge")
 	switch {
 	case l.Matched == 0 || len(listed) == int(l.Edges):
 		return matched + " on " + searched

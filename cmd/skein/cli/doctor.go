@@ -140,7 +140,8 @@ func ofOneProcess(reported []doctor.Refusals) []doctor.Refusals {
 	var all []doctor.Refusals
 	for _, r := range reported {
 		r.Node = "Skein"
-		if !slices.ContainsFunc(all, func(o doctor.Refusals) bool { return o.Reason == r.Reason && o.Example == r.Example }) {
+		same := func(o doctor.Refusals) bool { return o.Reason == r.Reason && o.Example == r.Example }
+		if !slices.ContainsFunc(all, same) {
 			all = append(all, r)
 		}
 	}

@@ -97,12 +97,12 @@ func logLevel(
 	if err != nil {
 		return fmt.Errorf("log level of %s: %w", id, err)
 	}
-	now := logView{Node: id, Level: level.GetLevel(), Configured: level.GetConfigured()}
+	view := logView{Node: id, Level: level.GetLevel(), Configured: level.GetConfigured()}
 	if level.GetUntil() != nil {
 		until := level.GetUntil().AsTime().Local()
-		now.Until = &until
+		view.Until = &until
 	}
-	return out.Print(now, now.String())
+	return out.Print(view, view.String())
 }
 
 // logView is the log level of a node, in JSON output.

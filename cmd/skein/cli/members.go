@@ -130,7 +130,8 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 			views["?"+f.Routers[i].ID] = true
 			continue
 		}
-		f.Routers[i].View, f.Routers[i].Edges = output.View(response.GetView()), len(response.GetEdges())
+		f.Routers[i].View = output.View(response.GetView())
+		f.Routers[i].Edges = len(response.GetEdges())
 		views[f.Routers[i].View] = true
 		for _, e := range response.GetEdges() {
 			line := edges[e.GetId()]
@@ -162,7 +163,8 @@ func (f *fleet) text() []any {
 
 // agreement is one line about the views of the routers.
 func (f *fleet) agreement() string {
-	unresponsive, views := []string{}, map[string][]string{}
+	unresponsive := []string{}
+	views := map[string][]string{}
 	for _, r := range f.Routers {
 		if r.Error != "" {
 			unresponsive = append(unresponsive, r.ID)

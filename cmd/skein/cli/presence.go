@@ -57,12 +57,13 @@ func presenceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 
 // checkPresence returns every mistake in the arguments.
 func checkPresence(args, users []string, count, watch bool) error {
+	hasMode := count || watch
 	switch {
 	case len(args) == 0 && len(users) == 0:
 		return errors.New("missing argument: TOPIC, or --user USER")
 	case len(args) > 0 && len(users) > 0:
 		return errors.New("use either TOPIC or --user")
-	case count && watch || len(users) > 0 && (count || watch):
+	case count && watch, len(users) > 0 && hasMode:
 		return errors.New("count, watch, user: use one of them")
 	case len(args) > 0:
 		return channel.ValidateTopic(args[0])
@@ -173,7 +174,8 @@ func watchPresence(ctx context.Context, out *output.Printer, c presenceClient, t
 	stream, err := c.Watch(ctx, &presencev1.WatchRequest{Topic: topic})
 	for err == nil {
 		var r *presencev1.WatchResponse
-		if r, err = stream.Recv(); err != nil {
+		r, err = stream.Recv()
+		if err != nil {
 			break
 		}
 		change := presenceChange{time.Now(), r.GetState(), newUsers(r.GetJoins()), newUsers(r.GetLeaves())}

@@ -23,7 +23,8 @@ import (
 const maxPayload = 8 << 20
 
 func publishCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
-	binary, options := false, &routerv1.PublishRequest{}
+	binary := false
+	options := &routerv1.PublishRequest{}
 	cmd := &cobra.Command{
 		Use:   "publish TOPIC EVENT [JSON]",
 		Short: "Publish a message to a topic",

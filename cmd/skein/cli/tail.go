@@ -135,7 +135,8 @@ func (t *tailer) run(ctx context.Context) error {
 		if !again || t.listener == nil {
 			return err
 		}
-		switch errs := t.listener.Failed(err); {
+		errs := t.listener.Failed(err)
+		switch {
 		case len(errs) == 0, len(errs) == 1 && t.silent: // a router that is starting confirms late
 		case t.listener.Moving():
 			return err
@@ -158,7 +159,8 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	client := routerv1.NewRouterServiceClient(t.api.Bounded(conn))
 	if t.listener == nil {
-		if t.printed, err = printHistories(ctx, t.out, client, t.request, t.amounts.last); err != nil {
+		t.printed, err = printHistories(ctx, t.out, client, t.request, t.amounts.last)
+		if err != nil {
 			return false, fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
 		t.listener = subscription.New(t.request.GetTopics(), returnTime, failure.New(t.api.FailureTimeout), t)
@@ -213,7 +215,8 @@ func (t *tailer) Gap(topic string) {
 // Message implements [subscription.Handler].
 func (t *tailer) Message(m *routerv1.Message) error {
 	t.printed++
-	return cmp.Or(printMessage(t.out, m), t.checkCount())
+	err := printMessage(t.out, m)
+	return cmp.Or(err, t.checkCount())
 }
 
 // printHistories prints the latest messages of each topic, and lets the request continue

@@ -79,9 +79,13 @@ func newFeed(api *command.Client, interval time.Duration) top.Feed {
 }
 
 func watchFleet(ctx context.Context, api *command.Client, interval time.Duration, show func(top.Sample)) error {
-	for worked := false; ; {
+	worked := false
+	for {
 		err := api.WithFleet(ctx, func(c command.Fleet) error {
-			return watchOnce(ctx, c, interval, func(s top.Sample) { worked = true; show(s) })
+			return watchOnce(ctx, c, interval, func(s top.Sample) {
+				worked = true
+				show(s)
+			})
 		})
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -80,7 +80,8 @@ func publicTLS(api *command.Client) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tls-ca: %w", err)
 	}
-	if !authorities.AppendCertsFromPEM(text) {
+	added := authorities.AppendCertsFromPEM(text)
+	if !added {
 		return nil, fmt.Errorf("tls-ca: %s contains no certificate", api.TLS.CA)
 	}
 	return &tls.Config{RootCAs: authorities, ServerName: api.TLS.Name, MinVersion: tls.VersionTLS12}, nil
