@@ -57,6 +57,7 @@ func resolveAliases(root *cobra.Command, args []string) ([]string, error) {
 		if !a.begins(args, words) || lacksFlag {
 			continue
 		}
+
 		if a.advice != "" {
 			return nil, command.Usage(root, fmt.Errorf("%s was removed; %s", strings.TrimSpace(a.command+" "+a.flag), a.advice))
 		}
@@ -91,10 +92,12 @@ func (a alias) rewrite(args []string, words, flags []int) []string {
 			args[i] = fmt.Sprintf(a.each, args[i])
 		}
 	}
+
 	if a.flag != "" {
 		flag := flags[0]
 		return slices.Replace(args, flag, flag+1, strings.Fields(a.now+strings.TrimPrefix(args[flag], a.flag))...)
 	}
+
 	for _, i := range slices.Backward(words[:length]) {
 		args = slices.Delete(args, i, i+1)
 	}

@@ -22,6 +22,7 @@ func benchCommand(out *output.Printer, api *command.Client, env *command.Env) *c
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(
 		joinCommand(out, api, env), fanoutCommand(out, api, env), benchPresenceCommand(out, api, env), floorCommand(),
 	)
@@ -36,6 +37,7 @@ func joinCommand(out *output.Printer, api *command.Client, env *command.Env) *co
 		Args:    command.Exactly(),
 		Example: "  skein bench join --sockets 10000 --topics 100 --pids edge=$(pidof skein-edge) --floor",
 	}
+
 	env.Bind(cmd, &options)
 	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.Join(ctx, options)
@@ -52,6 +54,7 @@ func fanoutCommand(out *output.Printer, api *command.Client, env *command.Env) *
 			"  skein bench fanout --topics 200 --sockets 10 --publishers 200 --rate 2000\n" +
 			"  skein bench fanout --publishers 8 --rate 0 --via grpc",
 	}
+
 	env.Bind(cmd, &options)
 	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.FanOut(ctx, options, api.Router)
@@ -67,6 +70,7 @@ func benchPresenceCommand(out *output.Printer, api *command.Client, env *command
 		Example: "  skein bench presence --users 10000 --topics 100 --edge 127.0.0.1:4000,127.0.0.1:4010 --hold 30s\n" +
 			"  skein bench presence --users 2000 --pids edge=$(pidof skein-edge)",
 	}
+
 	env.Bind(cmd, &options)
 	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.Presence(ctx, options, func() {
@@ -100,10 +104,12 @@ func scenario(
 			return err
 		}
 		common.Trust(config)
+
 		report, err := run(cmd.Context())
 		if err != nil {
 			return err
 		}
+
 		err = out.Print(report, report.Text()...)
 		if failed := report.Failed(); failed != "" {
 			return errors.Join(err, errors.New("bench: "+failed))

@@ -77,6 +77,7 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 	if err != nil {
 		return reloadView{}, err
 	}
+
 	var members, edges []*reloaded
 	var known []string
 	add := func(to *[]*reloaded, id, service string) {
@@ -86,6 +87,7 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 			*to = append(*to, &reloaded{Node: id, Service: service, Changed: []string{}, NeedsRestart: []string{}})
 		}
 	}
+
 	for _, m := range fleet.Routers {
 		add(&members, m.ID, "router")
 	}
@@ -95,11 +97,13 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 	for _, e := range fleet.Edges {
 		add(&edges, e.ID, "edge")
 	}
+
 	for _, id := range ids {
 		if !slices.Contains(known, id) {
 			return reloadView{}, fmt.Errorf("the fleet has no process %q, so nothing was reloaded; it has %s", id, strings.Join(known, ", "))
 		}
 	}
+
 	for _, phase := range [][]*reloaded{members, edges} {
 		var calls errgroup.Group
 		calls.SetLimit(command.MaxCalls)
@@ -111,9 +115,11 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 		}
 		_ = calls.Wait() // each process has its own result
 	}
+
 	r := reloadView{Processes: slices.Concat(members, edges), Differences: []doctor.Comparison{}}
 	failed := func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged }
 	r.OK = !slices.ContainsFunc(r.Processes, failed)
+
 	fleet, _, err = examine(ctx, api)
 	if err != nil {
 		out.Note("warning: cannot compare the processes afterwards: " + err.Error())
@@ -142,12 +148,14 @@ func (x *examination) inRouter(fleet doctor.Fleet, id, service string) bool {
 // reload reloads one process of the examined fleet, and fills in its result.
 func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloaded) {
 	const old = "this version cannot reload; restart it to apply a change"
+
 	before := x.responses.Processes[p.Node]
 	conn, problem := x.members[p.Node], before.Problem
 	if p.Service == "edge" {
 		conn = x.forwarder(fleet, p.Node)
 		problem = "it is connected to no router that can forward a reload; send it SIGHUP"
 	}
+
 	switch {
 	case before.Node != nil && before.Node.GetConfiguration() == nil:
 		p.Result, p.Problem = reloadTooOld, old
@@ -156,12 +164,14 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 		p.Result, p.Problem = reloadUnreachable, problem
 		return
 	}
+
 	ctx, cancel := x.api.CallContext(ctx)
 	defer cancel()
 	resp, err := adminv1.NewConfigServiceClient(conn).Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
 	result := resp.GetResult()
 	p.Changed = append(p.Changed, result.GetChanged()...)
 	p.NeedsRestart = append(p.NeedsRestart, result.GetNeedsRestart()...)
+
 	switch code := status.Code(err); {
 	case code == codes.Unimplemented:
 		p.Result, p.Problem = reloadTooOld, old
@@ -197,10 +207,12 @@ func (r reloadView) text() []any {
 		Result  string `col:"result"`
 		Details string `col:"details"`
 	}
+
 	var rows []row
 	for _, p := range r.Processes {
 		rows = append(rows, row{p.Node, p.Service, p.Result, p.details()})
 	}
+
 	text := []any{rows}
 	for _, d := range r.Differences {
 		text = append(text, "", "Warning: "+d.String())

@@ -46,6 +46,7 @@ func connsCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return out.Show(cmd.Context(), w, query)
 		},
 	}
+
 	cmd.Flags().StringVar(&f.topic, "topic", "", "only connections that joined this topic")
 	cmd.Flags().StringVar(&f.user, "user", "", "only connections of this user, named as in the token or by the connect handler")
 	cmd.Flags().StringVar(&f.edge, "edge", "", "only connections of this edge")
@@ -71,11 +72,13 @@ func connsQuery(
 		}
 		return func(ctx context.Context) (output.Report, error) { return getConn(ctx, api, args[0]) }, err
 	}
+
 	var p conf.Problems
 	p.Check(f.limit >= 1 && f.limit <= command.MaxConns, "limit: must be 1 to %d, got %d", command.MaxConns, f.limit)
 	if f.topic != "" {
 		p.Add(channel.ValidateTopic(f.topic))
 	}
+
 	return func(ctx context.Context) (output.Report, error) {
 		list, err := listConns(ctx, api, &adminv1.ListConnectionsRequest{
 			Topic: f.topic, User: f.user, MinQueueBytes: uint64(f.slow), Edge: f.edge, PageSize: f.limit, //nolint:gosec // never negative
@@ -171,6 +174,7 @@ func (l conns) summary() string {
 		edge, _, _ := strings.Cut(c.Connection, "/")
 		listed[edge] = true
 	}
+
 	matched := output.Counted(l.Matched, "connection")
 	searched := output.Counted(l.Edges, "edge")
 	switch {
@@ -187,10 +191,12 @@ func (l conns) text() []any {
 	if shown := uint64(len(l.Connections)); l.Matched > shown {
 		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, command.MaxConns)
 	}
+
 	text := []any{l.Connections, sum + "."}
 	for _, s := range l.Unresponsive {
 		text = append(text, fmt.Sprintf("No response from %s: %s", s.Edge, s.Reason))
 	}
+
 	switch {
 	case len(l.Endings) > 0:
 		text = append(text, "", "Latest rejections and endings of this user:", l.Endings)

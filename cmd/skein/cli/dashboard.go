@@ -33,6 +33,7 @@ func dashboardCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runDashboard(cmd.Context(), out, api, f) },
 	}
+
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:0", "host:port of the dashboard; port 0 chooses a free one, and other addresses than loopback need --insecure")
 	cmd.Flags().BoolVar(&f.noBrowser, "no-browser", false, "only print the URL")
 	cmd.Flags().BoolVar(&f.noLogin, "no-login", false, "let everyone who can connect use your credentials, for example on a port that only your container publishes")
@@ -50,6 +51,7 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 		return err
 	}
 	_ = conn.Close() // it was needed for the check only
+
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", f.listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
@@ -58,12 +60,14 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 		_ = listener.Close() // not used
 		return fmt.Errorf("listen: %s: other machines would connect without TLS; use a loopback address such as 127.0.0.1:6002, or --insecure if you trust the network", f.listen)
 	}
+
 	out.Detach()
 	ticket, path := "", "/dashboard/"
 	if !f.noLogin {
 		ticket = dashboard.NewTicket()
 		path = dashboard.TicketPath(ticket)
 	}
+
 	deps := dashboard.Deps{
 		Listener: listener, Ticket: ticket, Name: conn.Target(),
 		Fleet: dashboard.Fleet{
@@ -79,6 +83,7 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 	if err != nil {
 		return err
 	}
+
 	url := "http://" + listener.Addr().String() + path
 	greet := lifecycle.Func(func(ctx context.Context) error {
 		fmt.Fprintln(out.Stdout, url)
@@ -87,6 +92,7 @@ func runDashboard(ctx context.Context, out *output.Printer, api *command.Client,
 				fmt.Fprintf(out.Stderr, "skein: cannot open a browser (%v); open the URL yourself\n", err)
 			}
 		}
+
 		<-ctx.Done()
 		return nil
 	})

@@ -43,6 +43,7 @@ func doctorCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return out.PrintVerdict(d.Healthy, d, d.text()...)
 		},
 	}
+
 	cmd.Flags().DurationVar(&duration, "for", duration, "time that a finding must last, such as 5s; 0s reports all immediately")
 	return cmd
 }
@@ -73,11 +74,13 @@ func diagnose(ctx context.Context, api *command.Client, duration time.Duration) 
 		if err != nil {
 			return d, err
 		}
+
 		found := append(splits(ctx, api, fleet), doctor.Examine(fleet)...)
 		if !first {
 			found = doctor.Lasting(uncertain, found)
 		}
 		uncertain = found
+
 		all := slices.Concat(doctor.Reported(fleet), uncertain)
 		findings := slices.DeleteFunc(slices.Clone(all), isNote)
 		d = diagnosis{
@@ -86,6 +89,7 @@ func diagnose(ctx context.Context, api *command.Client, duration time.Duration) 
 			Notes:  slices.DeleteFunc(all, func(f doctor.Finding) bool { return !isNote(f) }),
 			single: fleet.Local && len(fleet.Edges) <= 1,
 		}
+
 		if len(uncertain) == 0 || time.Since(began) >= duration {
 			return d, nil
 		}
@@ -105,6 +109,7 @@ func (d diagnosis) headline() string {
 	case len(d.Notes) == 0:
 		return "Nothing is wrong"
 	}
+
 	for _, c := range checks.All() {
 		noted := slices.ContainsFunc(d.Notes, func(f doctor.Finding) bool { return string(f.Check) == c.Name })
 		if noted && c.Headline != "" {
@@ -119,15 +124,18 @@ func (d diagnosis) text() []any {
 	for i, f := range d.Findings {
 		text = append(text, fmt.Sprintf("%d. %s: %s", i+1, f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do, "")
 	}
+
 	checked := fmt.Sprintf("%s, %s and %s", output.Counted(d.Routers, "router"), output.Counted(d.Presence, "presence instance"), output.Counted(d.Edges, "edge"))
 	refusals := d.Refusals
 	if d.single {
 		checked, refusals = "Skein", ofOneProcess(refusals)
 	}
 	text = append(text, d.headline()+": checked "+checked+".")
+
 	for _, f := range d.Notes {
 		text = append(text, "", fmt.Sprintf("Note %s: %s", f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do)
 	}
+
 	text = append(text, stepsText(d.Steps)...)
 	if len(refusals) > 0 {
 		text = append(text, "", "Rejected in the last 10 minutes:", refusals)

@@ -20,6 +20,7 @@ func splits(ctx context.Context, api *command.Client, fleet doctor.Fleet) (all [
 	for _, r := range fleet.Routers {
 		routers = append(routers, command.Process{ID: r.ID, Address: r.Address})
 	}
+
 	own := command.IDs(routers)
 	for _, other := range api.OtherGroups(ctx, routers) {
 		a, b := strings.Join(own, ", "), strings.Join(other, ", ")
@@ -29,6 +30,7 @@ func splits(ctx context.Context, api *command.Client, fleet doctor.Fleet) (all [
 				"Doctor has checked only the first group.",
 			Advice: splitAdvice,
 		}))
+
 		same := func(r doctor.Report) bool { return r.Finding.Check == f.Check && r.Finding.Subject == f.Subject }
 		if !slices.ContainsFunc(fleet.Reports, same) {
 			all = append(all, f)

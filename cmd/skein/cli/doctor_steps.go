@@ -12,6 +12,7 @@ func stepsText(all []steps.Summary) []any {
 	if len(all) == 0 {
 		return nil
 	}
+
 	type row struct {
 		Step   string `col:"step"`
 		Worked uint64 `col:"worked"`
@@ -31,6 +32,7 @@ func stepsText(all []steps.Summary) []any {
 		}
 		rows = append(rows, row{s.Name, s.Worked, s.Failed, strings.Join(details, "; ")})
 	}
+
 	text := []any{"", "In the last 10 minutes:", rows}
 	if hint := firstUntried(all); hint != "" {
 		text = append(text, "", hint)

@@ -39,6 +39,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 		return doctor.Fleet{}, err
 	}
 	x.first = first
+
 	members := map[string]*adminv1.Member{}
 	for _, m := range resp.GetMembers() {
 		members[m.GetId()] = m
@@ -51,6 +52,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	}, api.Timeout, func(err error) string { return command.Plain(err).Error() })
 	x.members = all.Members
 	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
+
 	var rejections []doctor.Report
 	for id, conn := range all.Members {
 		if members[id].GetRole() == adminv1.Role_ROLE_PRESENCE && all.Processes[id].Problem == "" {
@@ -58,10 +60,12 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 			rejections = append(rejections, x.rejections(ctx, conn)...)
 		}
 	}
+
 	all.CallEdges(ctx)
 	fleet, summaries := steps.Fleet(x.responses)
 	x.steps = summaries
 	fleet.Reports = append(fleet.Reports, rejections...)
+
 	// A router omits itself from the members while another process has its id.
 	if id := resp.GetSelf(); len(members) > 0 && members[id].GetRole() != adminv1.Role_ROLE_ROUTER {
 		found := doctor.FindingOf(checks.SameID(id, "the router that doctor has called and another process"))
@@ -86,6 +90,7 @@ func (x *examination) loads(ctx context.Context, id string, conn command.Conn) {
 	if err != nil {
 		return
 	}
+
 	planner, err := fleetv1.NewRebalanceServiceClient(conn).Status(ctx, &fleetv1.StatusRequest{})
 	x.responses.Loads[id] = resp.GetFleet()
 	if err == nil {
@@ -101,6 +106,7 @@ func (x *examination) rejections(ctx context.Context, conn *grpc.ClientConn) (al
 	if err != nil {
 		return nil // another check reports an instance that does not respond
 	}
+
 	latest, _ := watch.Recv() // likewise
 	for _, p := range latest.GetOverview().GetProblems() {
 		if p.GetCheck() == checks.ClientsRejected.Name() {

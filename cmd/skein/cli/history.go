@@ -21,6 +21,7 @@ func historyCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Args:    command.Unknown,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(clearHistoryCommand(out, api))
 	return cmd
 }

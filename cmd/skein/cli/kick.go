@@ -40,6 +40,7 @@ func kickCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return api.With(cmd.Context(), api.Router, func(router command.Conn) error { return kick(cmd.Context(), out, router, t) })
 		},
 	}
+
 	cmd.Flags().StringVar(&t.user, "user", "", "user, named as in the token or by the connect handler")
 	cmd.Flags().StringVar(&t.connection, "connection", "", "id of a connection from skein conns")
 	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic, or of a prefix such as room:*, instead of connections")
@@ -59,6 +60,7 @@ func (t target) validate() error {
 			set++
 		}
 	}
+
 	switch {
 	case t.allUsers && t.topic == "":
 		errs = append(errs, errors.New("all-users: needs --topic TOPIC"))
@@ -67,6 +69,7 @@ func (t target) validate() error {
 	case set != 1:
 		errs = append(errs, errors.New("use one of --user USER and --connection ID, or --topic TOPIC --all-users"))
 	}
+
 	if t.connection != "" {
 		errs = append(errs, validateConnection(t.connection))
 	}
@@ -81,10 +84,12 @@ func kick(ctx context.Context, out *output.Printer, router command.Conn, t targe
 	if t.topic != "" {
 		return closeChannels(ctx, out, client, t)
 	}
+
 	req := &routerv1.DisconnectRequest{Target: &routerv1.DisconnectRequest_User{User: t.user}, Reason: t.reason}
 	if t.connection != "" {
 		req.Target = &routerv1.DisconnectRequest_ConnectionId{ConnectionId: t.connection}
 	}
+
 	resp, err := client.Disconnect(ctx, req)
 	if err != nil {
 		return fmt.Errorf("disconnect: %w", err)
@@ -102,6 +107,7 @@ func closeChannels(ctx context.Context, out *output.Printer, client routerv1.Rou
 	default:
 		req.Target = &routerv1.CloseChannelsRequest_User{User: t.user}
 	}
+
 	resp, err := client.CloseChannels(ctx, req)
 	if err != nil {
 		return fmt.Errorf("close channels: %w", err)

@@ -54,6 +54,7 @@ func logLevelCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			if len(args) == 1 {
 				return logLevel(cmd.Context(), out, api, args[0], nil)
 			}
+
 			args[1] = strings.Replace(strings.ToLower(args[1]), "warning", "warn", 1)
 			var p conf.Problems
 			p.Check(slices.Contains(logLevels(), args[1]), "level: %q is unknown; use debug, info, warn, error or reset", args[1])
@@ -61,6 +62,7 @@ func logLevelCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			if err := p.Err(); err != nil {
 				return command.Usage(cmd, err)
 			}
+
 			change := &adminv1.SetLogLevelRequest{Node: args[0], Level: args[1], Duration: durationpb.New(d)}
 			if args[1] == logReset {
 				change.Level = ""
@@ -68,6 +70,7 @@ func logLevelCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return logLevel(cmd.Context(), out, api, args[0], change)
 		},
 	}
+
 	cmd.Flags().DurationVar(&d, "for", d, "time after which the configured level applies again")
 	return cmd
 }
@@ -83,6 +86,7 @@ func logLevel(
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	client := adminv1.NewAdminServiceClient(api.Bounded(conn))
 	var level *adminv1.LogLevel
 	if change == nil {
@@ -97,6 +101,7 @@ func logLevel(
 	if err != nil {
 		return fmt.Errorf("log level of %s: %w", id, err)
 	}
+
 	view := logView{Node: id, Level: level.GetLevel(), Configured: level.GetConfigured()}
 	if level.GetUntil() != nil {
 		until := level.GetUntil().AsTime().Local()

@@ -36,6 +36,7 @@ func membersCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			})
 		},
 	}
+
 	w.Flags(cmd)
 	return cmd
 }
@@ -92,6 +93,7 @@ func listFleet(ctx context.Context, api *command.Client) (*fleet, error) {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	f := &fleet{Router: first.GetSelf(), Routers: []routerLine{}, Presence: []presenceLine{}, Edges: []edgeLine{}}
 	for _, m := range first.GetMembers() {
 		line := member{output.Words(m.GetState(), "STATE_"), version.Display(m.GetVersion()), m.GetAddress(), m.GetIncarnation(), output.Uptime(m.GetIncarnation(), time.Now())}
@@ -101,6 +103,7 @@ func listFleet(ctx context.Context, api *command.Client) (*fleet, error) {
 			f.Presence = append(f.Presence, presenceLine{m.GetId(), line})
 		}
 	}
+
 	responses, errs := command.AskEach(ctx, api, conn, command.RoutersOf(first), func(p command.Process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
 		if p.Address == "" {
 			return first, nil
@@ -108,6 +111,7 @@ func listFleet(ctx context.Context, api *command.Client) (*fleet, error) {
 		return c.ListMembers(ctx, &adminv1.ListMembersRequest{})
 	})
 	f.gather(responses, errs)
+
 	f.Separate = api.OtherGroups(ctx, f.routers())
 	f.Agree = f.Agree && len(f.Separate) == 0
 	return f, nil
@@ -130,6 +134,7 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 			views["?"+f.Routers[i].ID] = true
 			continue
 		}
+
 		f.Routers[i].View = output.View(response.GetView())
 		f.Routers[i].Edges = len(response.GetEdges())
 		views[f.Routers[i].View] = true
@@ -146,6 +151,7 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 			}
 		}
 	}
+
 	f.Agree = len(views) == 1
 	for _, line := range edges {
 		f.Edges = append(f.Edges, *line)
@@ -172,6 +178,7 @@ func (f *fleet) agreement() string {
 			views[r.View] = append(views[r.View], r.ID)
 		}
 	}
+
 	var parts []string
 	if len(views) == 1 {
 		for hash, ids := range views {
@@ -184,6 +191,7 @@ func (f *fleet) agreement() string {
 		}
 		parts = append(parts, "this is normal for a moment after a change.")
 	}
+
 	if len(unresponsive) > 0 {
 		parts = append(parts, "No response from "+strings.Join(unresponsive, ", ")+".")
 	}

@@ -36,6 +36,7 @@ func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runOutbox(cmd.Context(), out, api, cfg) },
 	}
+
 	env.Bind(cmd, &cfg)
 	check := &cobra.Command{
 		Use:     healthcheck.Command,
@@ -45,6 +46,7 @@ func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *
 		RunE:    func(cmd *cobra.Command, _ []string) error { return healthcheck.Check(cmd.Context(), cfg.Admin) },
 	}
 	check.Flags().AddFlag(cmd.Flag("admin"))
+
 	migrate := &cobra.Command{
 		Use:   "migrate",
 		Short: "Create the table and the trigger function, or update them while they are in use",
@@ -59,6 +61,7 @@ func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *
 		},
 	}
 	migrate.Flags().AddFlag(cmd.Flag("database"))
+
 	cmd.AddCommand(&cobra.Command{
 		Use:   "schema",
 		Short: "Print the SQL that creates the table and the trigger function",
@@ -76,10 +79,12 @@ func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cf
 	if err != nil {
 		return err
 	}
+
 	secure, err := api.Protection(tel, cfg.APIKeyFile)
 	if err != nil {
 		return err
 	}
+
 	deps := outbox.Deps{Timeout: api.Timeout, FailureTimeout: api.FailureTimeout, Telemetry: tel, Restartable: true}
 	defer func() {
 		for _, conn := range deps.Routers {
@@ -94,6 +99,7 @@ func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cf
 		}
 		deps.Routers = append(deps.Routers, conn)
 	}
+
 	reader, err := outbox.New(cfg.Options, deps)
 	if err != nil {
 		return err
@@ -101,6 +107,7 @@ func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cf
 	if cfg.Admin == "" {
 		return lifecycle.Run(ctx, tel, lifecycle.Func(reader.Claim), reader)
 	}
+
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Admin)
 	if err != nil {
 		return fmt.Errorf("admin: %w", err)

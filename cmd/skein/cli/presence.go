@@ -49,6 +49,7 @@ func presenceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			})
 		},
 	}
+
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the list, and then each change until ctrl-C")
 	cmd.Flags().BoolVar(&count, "count", false, "print only the number of users and channels")
 	cmd.Flags().StringArrayVar(&users, "user", nil, "report whether this user is online in any topic; repeat the flag for more. a,b means two users, unless one with this name is online")
@@ -106,6 +107,7 @@ func listPresence(ctx context.Context, out *output.Printer, c presenceClient, to
 		token = page.GetNextPageToken()
 		more = token != ""
 	}
+
 	return out.Print(append([]user{}, users...), output.RowsOr(users, fmt.Sprintf("No user is online in %q. Only namespaces with presence.key list their users.", topic)))
 }
 
@@ -117,6 +119,7 @@ func countPresence(ctx context.Context, out *output.Printer, c presenceClient, t
 	if len(resp.GetCounts()) != 1 {
 		return fmt.Errorf("count the users in %q through %s: the response has %s", topic, c.target, output.Counted(len(resp.GetCounts()), "count"))
 	}
+
 	n := resp.GetCounts()[0]
 	return out.Print(map[string]any{"topic": topic, "users": n.GetKeys(), "channels": n.GetPresences()},
 		fmt.Sprintf("%s with %s in %q.", output.Counted(n.GetKeys(), "user"), output.Counted(n.GetPresences(), "channel"), topic))
@@ -151,10 +154,12 @@ func online(ctx context.Context, out *output.Printer, c presenceClient, values [
 			users = append(users, value)
 		}
 	}
+
 	found, err := c.IsOnline(ctx, &presencev1.IsOnlineRequest{Keys: users})
 	if err != nil {
 		return fmt.Errorf("find the users through %s: %w", c.target, err)
 	}
+
 	var rows []onlineUser
 	for _, user := range splitUsers(values, found.GetOnline()) {
 		rows = append(rows, onlineUser{user, slices.Contains(found.GetOnline(), user)})
@@ -178,11 +183,13 @@ func watchPresence(ctx context.Context, out *output.Printer, c presenceClient, t
 		if err != nil {
 			break
 		}
+
 		change := presenceChange{time.Now(), r.GetState(), newUsers(r.GetJoins()), newUsers(r.GetLeaves())}
 		if err := out.PrintEach(change, change.text()...); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return nil //nolint:nilerr // ctrl-C ends the command
@@ -198,6 +205,7 @@ func (c presenceChange) text() []any {
 	if c.State {
 		sign = "="
 	}
+
 	text := []any{}
 	for _, side := range []struct {
 		sign  string

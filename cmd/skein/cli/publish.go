@@ -41,6 +41,7 @@ func publishCommand(out *output.Printer, api *command.Client, env *command.Env) 
 			return api.With(cmd.Context(), api.Router, func(router command.Conn) error { return publish(cmd.Context(), out, router, message) })
 		},
 	}
+
 	cmd.Flags().BoolVar(&binary, "binary", false, "send the payload unchanged as binary data")
 	cmd.Flags().StringVar(&options.IdempotencyKey, "idempotency-key", "", "publish the message only if the history of the topic has none with this key")
 	cmd.Flags().StringVar(&options.ExcludeUser, "exclude-user", "", "user whose channels do not receive the message")
@@ -55,6 +56,7 @@ func publish(ctx context.Context, out *output.Printer, router command.Conn, mess
 	if err != nil {
 		return fmt.Errorf("publish %q on %q: %w", message.GetEvent(), message.GetTopic(), err)
 	}
+
 	published := map[string]string{"topic": message.GetTopic(), "event": message.GetEvent(), "owner": resp.GetOwner()}
 	if resp.GetCursor() != "" {
 		published["cursor"] = resp.GetCursor()
@@ -77,6 +79,7 @@ func messageOf(env *command.Env, args []string, binary bool) (*routerv1.PublishR
 			payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 			err = checkObject(payload)
 		}
+
 		if binary {
 			message.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: payload}}
 		} else {
@@ -91,6 +94,7 @@ func readPayload(env *command.Env, arg string) ([]byte, error) {
 	if arg != "-" {
 		return []byte(arg), nil
 	}
+
 	payload, err := io.ReadAll(io.LimitReader(env.Stdin, maxPayload+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the payload: %w", err)

@@ -60,6 +60,7 @@ func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *
 		})
 		return flags, cobra.ShellCompDirectiveDefault
 	}
+
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		source := conf.Source{
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: env.Getenv, Environ: env.Environ, Alone: true,
@@ -68,11 +69,13 @@ func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *
 		if _, check := reload.CutCheck(args); check {
 			source.Stderr = out.Stderr // receives the warnings
 		}
+
 		if err := mode.run(cmd.Context(), source, printingTo(out)); !errors.Is(err, conf.ErrHelp) {
 			return err
 		}
 		return nil
 	}
+
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { env.HelpError = cmd.RunE(cmd, []string{"--help"}) })
 	return cmd
 }
@@ -85,6 +88,7 @@ func printingTo(out *output.Printer) server.Runner {
 		if output.Terminal(out.Stdout) {
 			hangups = whileTerminalIsOpen(ctx, hangups, out.Stdout, stop)
 		}
+
 		out.Detach()
 		return fleet.Run(ctx, hangups, out.Stdout, out.Stderr)
 	}

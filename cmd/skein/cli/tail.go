@@ -55,6 +55,7 @@ func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 						pattern, prefix+"*"))
 				}
 			}
+
 			if err == nil {
 				t := &tailer{out: out, api: api, request: request, amounts: amounts{last, count}}
 				err = t.run(cmd.Context())
@@ -65,6 +66,7 @@ func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return err
 		},
 	}
+
 	cmd.Flags().IntVar(&count, "count", 0, "number of messages to print before it ends; 0 continues until ctrl-C")
 	cmd.Flags().IntVar(&last, "last", 0, "number of messages of each topic to print from its history first")
 	return cmd
@@ -91,6 +93,7 @@ func tailRequest(patterns []string) (*routerv1.SubscribeRequest, error) {
 	if len(patterns) == 0 {
 		return nil, errors.New("missing argument: TOPIC")
 	}
+
 	request := &routerv1.SubscribeRequest{}
 	var errs []error
 	for _, pattern := range patterns {
@@ -106,6 +109,9 @@ func tailRequest(patterns []string) (*routerv1.SubscribeRequest, error) {
 type amounts struct{ last, count int }
 
 // tailer prints a subscription, and follows it to another router after a planned stop.
+//
+// The listener outlives each stream, so the histories are printed only once, and the next stream continues where
+// the previous one has ended.
 type tailer struct {
 	out     *output.Printer
 	api     *command.Client
@@ -135,6 +141,7 @@ func (t *tailer) run(ctx context.Context) error {
 		if !again || t.listener == nil {
 			return err
 		}
+
 		errs := t.listener.Failed(err)
 		switch {
 		case len(errs) == 0, len(errs) == 1 && t.silent: // a router that is starting confirms late
@@ -143,6 +150,7 @@ func (t *tailer) run(ctx context.Context) error {
 		default:
 			return errs[0]
 		}
+
 		if !wait.Sleep(ctx, returnPause) {
 			return err
 		}
@@ -157,6 +165,7 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 		return true, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	client := routerv1.NewRouterServiceClient(t.api.Bounded(conn))
 	if t.listener == nil {
 		t.printed, err = printHistories(ctx, t.out, client, t.request, t.amounts.last)
@@ -168,6 +177,7 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 	if err := t.checkCount(); err != nil {
 		return false, err
 	}
+
 	step := "subscribe"
 	_, err = t.listener.Listen(ctx, func(ctx context.Context, r *routerv1.SubscribeRequest) (subscription.Stream, error) {
 		stream, err := client.Subscribe(ctx, r)
@@ -176,6 +186,7 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 		}
 		return stream, err
 	})
+
 	t.silent = errors.Is(err, subscription.ErrSilent)
 	switch s, ofRouter := status.FromError(err); {
 	case !ofRouter:
@@ -228,6 +239,7 @@ func printHistories(
 	if last == 0 {
 		return 0, nil
 	}
+
 	for _, topic := range request.GetTopics() {
 		resp, err := client.History(ctx, &routerv1.HistoryRequest{Topic: topic.GetPattern(), PageSize: uint32(last)}) //nolint:gosec // checkLast limits it
 		if err != nil {
@@ -238,6 +250,7 @@ func printHistories(
 				return printed, err
 			}
 		}
+
 		printed += len(resp.GetMessages())
 		topic.Since = new(resp.GetCursor())
 	}
@@ -261,6 +274,7 @@ func printMessage(out *output.Printer, m *routerv1.Message) error {
 	if m.GetPublished() != nil {
 		published = m.GetPublished().AsTime().Local()
 	}
+
 	line := tailLine{Time: published, Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor(), Traceparent: m.GetTraceparent()}
 	text := cmp.Or(m.GetPayload().GetJson(), "{}")
 	if payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Binary); ok {

@@ -43,6 +43,7 @@ func topCommand(out *output.Printer, api *command.Client, env *command.Env) *cob
 			return top.Live(cmd.Context(), newFeed(api, interval), env.Stdin, out.Stdout)
 		},
 	}
+
 	cmd.Flags().BoolVar(&once, "once", false, "print the fleet once")
 	cmd.Flags().DurationVar(&interval, "interval", interval, "time between two updates")
 	return cmd
@@ -54,6 +55,7 @@ func fleetJSON(ctx context.Context, out *output.Printer, c command.Fleet) error 
 	if err != nil {
 		return fmt.Errorf("list the edges through %s: %w", c.Target, err)
 	}
+
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(resp.GetFleet())
 	if err != nil {
 		return fmt.Errorf("print: %w", err)
@@ -71,6 +73,7 @@ func newFeed(api *command.Client, interval time.Duration) top.Feed {
 			defer mu.Unlock()
 			show(s)
 		}
+
 		group, ctx := errgroup.WithContext(ctx)
 		group.Go(func() error { return watchFleet(ctx, api, interval, serial) })
 		watchMembers(ctx, api, serial)
@@ -93,6 +96,7 @@ func watchFleet(ctx context.Context, api *command.Client, interval time.Duration
 		if !worked {
 			return err
 		}
+
 		show(top.Sample{Problem: "presence does not respond: " + err.Error()})
 		if !wait.Sleep(ctx, time.Second) {
 			return ctx.Err()
@@ -107,6 +111,7 @@ func watchOnce(ctx context.Context, c command.Fleet, interval time.Duration, sho
 	if err != nil {
 		return fmt.Errorf("watch the fleet: %w", command.Plain(err))
 	}
+
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
@@ -130,6 +135,7 @@ func watchMembers(ctx context.Context, api *command.Client, show func(top.Sample
 				sample.Members = append(sample.Members, top.Member{Role: "presence", ID: m.ID, State: m.State})
 			}
 		}
+
 		show(sample)
 		if !wait.Sleep(ctx, membersEvery) {
 			return

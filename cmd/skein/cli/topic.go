@@ -36,6 +36,7 @@ func topicCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			})
 		},
 	}
+
 	w.Flags(cmd)
 	return cmd
 }
@@ -93,6 +94,7 @@ func (t topic) text() []any {
 		sum := fmt.Sprintf("A message would reach %s through %s:", output.Counted(t.Channels, "channel"), output.Counted(len(t.Receivers), "receiver"))
 		text = append(text, sum, "", t.Receivers)
 	}
+
 	for _, r := range t.Missed {
 		text = append(text, "", fmt.Sprintf("%s on %s would MISS it: %s does not know these subscribers. This is normal for a moment after a join.",
 			output.Counted(r.Channels, "channel"), r.ID, t.Owner))

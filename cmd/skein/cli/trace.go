@@ -54,6 +54,7 @@ func traceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 					return output.Report{Value: s, Text: s.text()}, err
 				})
 			}
+
 			change, err := f.change(args[0])
 			if w.Watch {
 				err = errors.Join(err, errors.New("watch: works without a topic only"))
@@ -64,6 +65,7 @@ func traceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return setSampling(cmd.Context(), out, api, f.node, change)
 		},
 	}
+
 	cmd.Flags().DurationVar(&f.span, "for", f.span, "time after which the configured share applies again")
 	cmd.Flags().Float64Var(&f.ratio, "ratio", f.ratio, "share of the messages to trace, such as 0.1 for 10 %")
 	cmd.Flags().BoolVar(&f.reset, "reset", false, "apply the configured share now")
@@ -79,6 +81,7 @@ func (f tracing) change(topic string) (*adminv1.SetSamplingRequest, error) {
 	if f.reset {
 		return &adminv1.SetSamplingRequest{Topics: topic}, p.Err()
 	}
+
 	p.Add(checkFor(f.span))
 	p.Check(f.ratio >= 0 && f.ratio <= 1, "ratio: must be 0 to 1, got %v", f.ratio) // also rejects NaN
 	return &adminv1.SetSamplingRequest{
@@ -104,6 +107,7 @@ func setSampling(
 	if err != nil {
 		return err
 	}
+
 	failed := slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" })
 	return out.PrintVerdict(!failed, s, s.text()...)
 }
@@ -118,10 +122,12 @@ func askSampling(
 		return s, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	all, err := choose(command.ProcessesOf(list), node)
 	if err != nil {
 		return s, err
 	}
+
 	current, errs := command.AskEach(ctx, api, conn, all, func(p command.Process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) {
 		return call(ctx, c, p.ID)
 	})
@@ -134,6 +140,7 @@ func askSampling(
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
+
 	if node == "" {
 		all = command.ProcessesOf(list)
 	}
@@ -148,6 +155,7 @@ func choose(all []command.Process, node string) ([]command.Process, error) {
 	if node == "" {
 		return slices.DeleteFunc(all, func(p command.Process) bool { return p.Role == adminv1.Role_ROLE_PRESENCE }), nil
 	}
+
 	i := slices.IndexFunc(all, func(p command.Process) bool { return p.ID == node })
 	switch {
 	case i < 0:
@@ -210,6 +218,7 @@ func (s sampling) text() []any {
 		}
 		rows = append(append(rows, n.Topics...), topicSampling{Node: n.Node, Topics: "(all others)", Ratio: n.Ratio})
 	}
+
 	text := []any{rows}
 	if len(without) > 0 {
 		text = append(text, fmt.Sprintf("Without a collector, and therefore without traces: %s. Set --otlp-endpoint there.", strings.Join(without, ", ")))

@@ -21,6 +21,7 @@ func spanLosses(
 	}
 	// The command has already named the routers and edges that fail, and traces do not depend on the others.
 	responses, _ := command.AskEach(ctx, api, conn, all, describe)
+
 	var fleet doctor.Fleet
 	for i, resp := range responses {
 		for _, f := range slices.Concat(resp.GetNode().GetFindings(), resp.GetNode().GetNotes()) {

@@ -37,6 +37,7 @@ func verifyCommand(out *output.Printer, api *command.Client, env *command.Env) *
 			"  skein verify --topic-prefix room:verify- --join-params '{\"token\":\"...\"}' --via socket -o json",
 		Args: command.Exactly(),
 	}
+
 	env.Bind(cmd, &options)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return runVerify(cmd.Context(), out, api, options)
@@ -49,6 +50,7 @@ func runVerify(ctx context.Context, out *output.Printer, api *command.Client, op
 	if err != nil {
 		return err
 	}
+
 	backend := func(ctx context.Context) (*client.Client, error) { return newBackend(ctx, api) }
 	line := output.NewProgress(out.Stderr, false)
 	result, err := verify.Run(ctx, options, verify.Deps{TLS: config, Backend: backend, Started: func() {
@@ -72,10 +74,12 @@ func publicTLS(api *command.Client) (*tls.Config, error) {
 	if api.TLS.CA == "" {
 		return nil, nil //nolint:nilnil // no configuration means the system's
 	}
+
 	authorities, err := x509.SystemCertPool()
 	if err != nil {
 		return nil, fmt.Errorf("read the authorities of the system: %w", err)
 	}
+
 	text, err := keyfile.PEM(api.TLS.CA)
 	if err != nil {
 		return nil, fmt.Errorf("tls-ca: %w", err)
@@ -95,6 +99,7 @@ func newBackend(ctx context.Context, api *command.Client) (*client.Client, error
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	addresses := []string{conn.Target()}
 	for _, p := range command.RoutersOf(list) {
 		if p.Address == "" {
@@ -105,6 +110,7 @@ func newBackend(ctx context.Context, api *command.Client) (*client.Client, error
 			_ = conn.Close() // the client opens its own
 		}
 	}
+
 	options, err := api.DialOptions()
 	if err != nil {
 		return nil, err
@@ -120,11 +126,13 @@ func verified(r *verify.Result) []any {
 	slices.SortStableFunc(subscribers, func(x, y verify.Subscriber) int {
 		return cmp.Compare(y.Lost+y.Duplicated+y.Reordered, x.Lost+x.Duplicated+x.Reordered)
 	})
+
 	shown := subscribers[:min(len(subscribers), maxVerifiedRows)]
 	text := []any{shown}
 	if more := len(subscribers) - len(shown); more > 0 {
 		text = append(text, fmt.Sprintf("and %s; -o json lists all.", output.Counted(more, "more client")))
 	}
+
 	text = append(text, "", fmt.Sprintf("%s published in %s, %d acknowledged.",
 		output.Counted(r.Published, "message"), time.Duration(r.Seconds*float64(time.Second)), r.Acknowledged))
 	text = append(text, reconnects(subscribers))
@@ -133,6 +141,7 @@ func verified(r *verify.Result) []any {
 	for _, reason := range slices.Sorted(maps.Keys(r.Errors)) {
 		text = append(text, fmt.Sprintf("Not acknowledged: %d, %s", r.Errors[reason], reason))
 	}
+
 	result := "OK"
 	if !r.OK {
 		result = "FAILED"
@@ -162,6 +171,7 @@ func resumes(r *verify.Result) []any {
 		text = append(text, fmt.Sprintf("Clients that lost a channel had all messages, or learned that they have to reload, after at most %s.",
 			time.Duration(r.CatchUp*float64(time.Second)).Round(time.Millisecond)))
 	}
+
 	topics := map[string]int{}
 	for _, s := range r.Subscribers {
 		for topic, n := range s.ReloadedTopics {
