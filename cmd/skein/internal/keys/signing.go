@@ -44,15 +44,17 @@ func writeKey(out *output.Printer, algorithm, path string, private, public []byt
 		return err
 	}
 	pub := ""
-	check, wrote := path, fmt.Sprintf("Wrote a secret to %s.", path)
+	forEdges := path
+	wrote := fmt.Sprintf("Wrote a secret to %s.", path)
 	if public != nil {
 		pub = path + ".pub"
 		if err := create(pub, public, 0o644); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}
-		check, wrote = pub, fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
+		forEdges = pub
+		wrote = fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
 	}
 	return out.Print(map[string]string{"alg": algorithm, "private": path, "public": pub}, wrote,
-		"Edges check tokens with:    --token-keys "+display.Command(check),
+		"Edges check tokens with:    --token-keys "+display.Command(forEdges),
 		fmt.Sprintf("Make a token with it:       skein token make --key %s --alg %s --sub ada", display.Command(path), algorithm))
 }

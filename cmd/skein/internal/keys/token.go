@@ -52,7 +52,8 @@ func tokenMakeCommand(out *output.Printer) *cobra.Command {
 			"  skein token make --key secret.key --sub ada --claim role=admin --claim 'teams=[1,2]'",
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			order.topicsGiven, order.pushGiven = cmd.Flags().Changed("topics"), cmd.Flags().Changed("push")
+			order.topicsGiven = cmd.Flags().Changed("topics")
+			order.pushGiven = cmd.Flags().Changed("push")
 			claims, err := order.all(time.Now())
 			if order.key == "" {
 				err = errors.Join(errors.New("missing flag: --key FILE; make a key with: skein keys token --out FILE"), err)

@@ -119,7 +119,8 @@ func explain(c token.Contents, userClaim string, now time.Time) *explanation {
 		return e
 	}
 	e.parsed = true
-	e.User, e.Expired = g.User, g.Expired(now)
+	e.User = g.User
+	e.Expired = g.Expired(now)
 	e.MayJoin, e.MayPush = g.Patterns()
 	if !g.Expires.IsZero() {
 		at := g.Expires.UTC()
@@ -183,7 +184,8 @@ func patterns(list []string) string {
 		return "no topic"
 	}
 	text := strings.Join(list, ", ")
-	if slices.ContainsFunc(list, func(p string) bool { return strings.Contains(strings.TrimSuffix(p, "*"), "*") }) {
+	hasInnerStar := func(p string) bool { return strings.Contains(strings.TrimSuffix(p, "*"), "*") }
+	if slices.ContainsFunc(list, hasInnerStar) {
 		text += " (a * is a wildcard only at the end)"
 	}
 	return text
@@ -193,7 +195,7 @@ func patterns(list []string) string {
 // times.
 func members(object json.RawMessage, now time.Time) [][2]string {
 	var all map[string]json.RawMessage
-	if json.Unmarshal(object, &all) != nil {
+	if err := json.Unmarshal(object, &all); err != nil {
 		return nil // the caller has already parsed it
 	}
 	known := []string{"alg", "typ", "kid", "iss", "sub", "aud", "exp", "nbf", "iat", "jti", "topics", "push"}
@@ -210,7 +212,7 @@ func members(object json.RawMessage, now time.Time) [][2]string {
 	var fields [][2]string
 	for _, name := range names {
 		var value bytes.Buffer
-		if json.Compact(&value, all[name]) == nil {
+		if err := json.Compact(&value, all[name]); err == nil {
 			fields = append(fields, [2]string{name, value.String() + inWords(name, all[name], now)})
 		}
 	}

@@ -35,7 +35,8 @@ func (p *Printer) Detach() {
 	for _, w := range []*io.Writer{&p.Stdout, &p.Stderr} {
 		if file, ok := (*w).(*os.File); ok {
 			pipe := proc.OpenOutput(file)
-			*w, p.pipes = pipe, append(p.pipes, pipe)
+			*w = pipe
+			p.pipes = append(p.pipes, pipe)
 		}
 	}
 }

@@ -47,11 +47,11 @@ func width(stream any) int {
 }
 
 // Show prints an update, unless it equals the last one.
-func (p *Progress) Show(l Update) {
-	line := l.Line
+func (p *Progress) Show(update Update) {
+	line := update.Line
 	if p.json {
 		var text strings.Builder
-		if encode(&text, l.View, "") != nil {
+		if err := encode(&text, update.View, ""); err != nil {
 			return // views are plain structs
 		}
 		line = strings.TrimSuffix(text.String(), "\n")
@@ -72,15 +72,15 @@ func (p *Progress) Show(l Update) {
 }
 
 // End keeps the last update on the screen, and prints a final message unless it is empty.
-func (p *Progress) End(word string) {
+func (p *Progress) End(message string) {
 	if p.json {
 		return
 	}
 	if p.width > 0 && p.last != "" {
 		fmt.Fprintln(p.out)
 	}
-	if word != "" {
-		fmt.Fprintln(p.out, word)
+	if message != "" {
+		fmt.Fprintln(p.out, message)
 	}
 }
 

@@ -55,7 +55,8 @@ func writeTable(w io.Writer, rows reflect.Value) {
 			empty = rows.Index(i).FieldByIndex(c.index).IsZero()
 		}
 		if !empty && !c.detail {
-			shown, head = append(shown, c), append(head, c.name)
+			shown = append(shown, c)
+			head = append(head, c.name)
 		}
 	}
 	t := table.NewWriter()

@@ -46,7 +46,8 @@ const (
 // Default opens only the public port. It logs only warnings and errors, so that the banner stays visible.
 func Default() Config {
 	c := defaults(append([]namespace.Namespace{rooms()}, namespace.Default()...))
-	c.Demo, c.LogLevel = true, slog.LevelWarn
+	c.Demo = true
+	c.LogLevel = slog.LevelWarn
 	return c
 }
 

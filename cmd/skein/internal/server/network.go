@@ -46,7 +46,8 @@ func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, 
 	if n.admin != nil {
 		n.admin = newAbruptListener(ctx, n.admin, p.process().Patience)
 	}
-	n.router, n.presence = newPort(p.id("router"), routerPort, p.production), newPort(p.id("presence"), presencePort, p.production)
+	n.router = newPort(p.id("router"), routerPort, p.production)
+	n.presence = newPort(p.id("presence"), presencePort, p.production)
 	return n, nil
 }
 

@@ -34,7 +34,8 @@ func (s *server) addOutbox(ctx context.Context) error {
 	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.Telemetry, Embedded: true}
 	deps.FailureTimeout = s.plan.router.FailureTimeout
 	if s.plan.production {
-		deps.Persistent, deps.Delay = true, returnTime
+		deps.Persistent = true
+		deps.Delay = returnTime
 	}
 	reader, err := outbox.New(s.plan.Options, deps)
 	if err != nil {
@@ -42,9 +43,11 @@ func (s *server) addOutbox(ctx context.Context) error {
 	}
 	s.outbox = reader
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
-		problem, advice := reader.Ready(ctx), "Check the database, and the option database."
+		problem := reader.Ready(ctx)
+		advice := "Check the database, and the option database."
 		if problem == nil {
-			problem, advice = reader.Stuck(), "Remove the cause, or delete this row. The later rows of its topic wait for it."
+			problem = reader.Stuck()
+			advice = "Remove the cause, or delete this row. The later rows of its topic wait for it."
 		}
 		if problem == nil || ctx.Err() != nil {
 			return nil
@@ -60,7 +63,8 @@ func (s *server) addOutbox(ctx context.Context) error {
 		defer conn.Close() //nolint:errcheck // the calls are complete
 		return reader.Claim(ctx)
 	})
-	s.components = slices.Insert(s.components, slices.Index(s.components, lifecycle.Component(s.router))+1, claim)
+	afterRouter := slices.Index(s.components, lifecycle.Component(s.router)) + 1
+	s.components = slices.Insert(s.components, afterRouter, claim)
 	return nil
 }
 

@@ -84,14 +84,17 @@ func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) 
 	var options settings.Dashboard
 	switch {
 	case n.dashboard != nil:
-		options, deps.Listener, deps.Security = p.presence.Dashboard, n.dashboard, s.Security
+		options = p.presence.Dashboard
+		deps.Listener = n.dashboard
+		deps.Security = s.Security
 	case s.dashboardSharesPort():
 		memory := rpc.ListenMemory()
 		proxy := dashboard.Proxy(memory)
 		for _, path := range []string{"/dashboard", "/dashboard/", "/assets/"} {
 			pages.Handle(path, proxy)
 		}
-		deps.Listener, deps.Demo = memory, p.Demo
+		deps.Listener = memory
+		deps.Demo = p.Demo
 	default:
 		return nil
 	}

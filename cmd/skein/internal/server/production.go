@@ -42,9 +42,13 @@ func DefaultProduction() Production {
 func (c *Production) plan() *plan {
 	p := c.Config.plan()
 	p.production = true
-	p.edge.ID, p.edge.Draining, p.edge.Public = p.id("edge"), c.Draining, c.Public
+	p.edge.ID = p.id("edge")
+	p.edge.Draining = c.Draining
+	p.edge.Public = c.Public
 	p.router.TLS = c.TLS
-	p.presence.TLS, p.presence.Insecure, p.presence.Dashboard = c.TLS, c.Insecure, c.Dashboard
+	p.presence.TLS = c.TLS
+	p.presence.Insecure = c.Insecure
+	p.presence.Dashboard = c.Dashboard
 	if p.router.HistoryMemory == 0 {
 		// A router of its own takes half. Here, the sockets need their share of the same memory.
 		p.router.HistoryMemory = conf.Size(resources.MemoryLimit() / 4) //nolint:gosec // far below the limit of int64
@@ -59,7 +63,8 @@ func (c *Production) Validate() error {
 	p.Add(c.plan().validate())
 	p.Check(c.TLS.Cert == "" || c.CA != "" || c.Public.Enabled(),
 		"tls-cert: protects only the API; set public-tls-cert and public-tls-key for the connections of clients")
-	keys, tls := len(c.Router.APIKeys) > 0, c.TLS.Enabled()
+	keys := len(c.Router.APIKeys) > 0
+	tls := c.TLS.Enabled()
 	for _, a := range c.apiPorts() {
 		if !exposed(a.address) {
 			continue
@@ -72,7 +77,8 @@ func (c *Production) Validate() error {
 	}
 	p.Check(!exposed(c.Admin) || c.Insecure,
 		"admin: %s: other machines could read profiles and drain this server without a key; use a loopback address, or set insecure if you trust the network", c.Admin)
-	shared := exposed(c.Address) || c.Address != "" && c.URL != ""
+	proxied := c.Address != "" && c.URL != ""
+	shared := exposed(c.Address) || proxied
 	p.Check(!shared || !c.Insecure || keys || c.Issuer != "", // without insecure, presence reports it
 		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer", c.Address)
 	return p.Err()
@@ -90,9 +96,14 @@ func (p *plan) unsigned() []conf.Warning {
 	}
 	local := slices.ContainsFunc(targets, func(target string) bool {
 		u, err := url.Parse(target)
-		return err == nil && (u.Scheme == "http" || u.Scheme == "https") && cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
+		if err != nil {
+			return false
+		}
+		isHTTP := u.Scheme == "http" || u.Scheme == "https"
+		return isHTTP && cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
 	})
-	if !p.production || !local || len(p.router.HandlerSecret) > 0 || p.router.HandlerSecretFile != "" {
+	hasSecret := len(p.router.HandlerSecret) > 0 || p.router.HandlerSecretFile != ""
+	if !p.production || !local || hasSecret {
 		return nil
 	}
 	return []conf.Warning{{

@@ -120,7 +120,8 @@ func (f *Reloading) Admin() string { return f.current().Admin }
 // checkFiles reads the secrets and the certificates, and checks the addresses of the handlers.
 func (p *plan) checkFiles(ctx context.Context) error {
 	withoutHandlers := edge.Config{Sockets: p.edge.Sockets} // the router reports their addresses
-	errs, quiet := []error{edge.CheckSecrets(ctx, withoutHandlers), router.CheckSecrets(ctx, p.router)}, telemetry.Nop().Log
+	errs := []error{edge.CheckSecrets(ctx, withoutHandlers), router.CheckSecrets(ctx, p.router)}
+	quiet := telemetry.Nop().Log
 	for _, use := range handleraddr.Uses(p.Settings) {
 		if strings.HasPrefix(use.Address, "xds:") {
 			errs = append(errs, fmt.Errorf("%s: only skein-router supports %s; use grpc://HOST:PORT", use.Option, use.Address))

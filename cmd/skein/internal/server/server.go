@@ -87,7 +87,8 @@ func (s *server) assemble() error {
 			ID: at.id, Incarnation: cluster.NewIncarnation(), Role: role, State: cluster.StateJoining, Address: at.address, Version: version.Version,
 		})
 	}
-	routers, presences := member(cluster.RoleRouter, n.router), member(cluster.RolePresence, n.presence)
+	routers := member(cluster.RoleRouter, n.router)
+	presences := member(cluster.RolePresence, n.presence)
 	s.solo.Router, s.solo.Presence = n.router.inner(), n.presence.inner()
 	if p.production {
 		s.solo.Copies = solo.NewCopies(s.Telemetry.Log)
@@ -129,8 +130,11 @@ func (s *server) edgeDeps() (edge.Deps, error) {
 		return edge.Deps{}, err
 	}
 	n := s.network
-	deps.Clients, deps.Admin, deps.Solo = n.clients, n.admin, s.solo
-	deps.Dial, deps.Seeds = n.dial, seeds.Static{n.router.address}
+	deps.Clients = n.clients
+	deps.Admin = n.admin
+	deps.Solo = s.solo
+	deps.Dial = n.dial
+	deps.Seeds = seeds.Static{n.router.address}
 	deps.Probe = nil // there is no other router to find
 	if !s.plan.production {
 		deps.Memory, deps.CPUs = 0, 0 // they may belong to the program of a test
@@ -168,7 +172,11 @@ func await(ctx context.Context, done func() bool) bool {
 
 // greet reports the addresses as soon as the edge accepts clients, and the outbox will not end the process.
 func (s *server) greet(ctx context.Context, out io.Writer) {
-	if !s.awaitEdge(ctx) || s.outbox != nil && !s.plan.production && !await(ctx, s.outbox.Tried) {
+	ready := s.awaitEdge(ctx)
+	if ready && s.outbox != nil && !s.plan.production {
+		ready = await(ctx, s.outbox.Tried)
+	}
+	if !ready {
 		return
 	}
 	for _, w := range s.plan.unsigned() {
