@@ -31,6 +31,7 @@ func keysAPICommand(out *output.Printer) *cobra.Command {
 			return printAPIKey(out, key, made)
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&scopes, "scopes", nil, "calls that the key allows, separated by commas; required")
 	cmd.Flags().StringSliceVar(&topics, "topics", nil, "topics that the key allows, such as lobby or room:*; empty allows all")
 	return cmd

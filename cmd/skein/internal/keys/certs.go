@@ -47,6 +47,7 @@ func keysCertsCommand(out *output.Printer) *cobra.Command {
 			if err != nil {
 				return command.Usage(cmd, err)
 			}
+
 			certs, err := order.fill(lifetime, time.Now())
 			if err != nil {
 				return err
@@ -54,6 +55,7 @@ func keysCertsCommand(out *output.Printer) *cobra.Command {
 			return printCerts(out, certs, order)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&order.dir, "dir", order.dir, "folder for certificates and private keys")
 	flags.StringVar(&order.authority, "authority", "", "folder of ca.crt and ca.key; empty uses --dir")
@@ -114,11 +116,13 @@ func (o certRequest) fill(lifetime time.Duration, now time.Time) ([]madeCert, er
 	if err != nil {
 		return nil, err
 	}
+
 	for _, dir := range []string{o.dir, cmp.Or(o.trust, o.dir)} {
 		if err := signer.Trust(dir); err != nil {
 			return nil, fmt.Errorf("certificates: %w", err)
 		}
 	}
+
 	list := []madeCert{{Name: "ca", File: filepath.Join(folder, "ca.crt"), Until: signer.Until(), Did: did}}
 	for _, name := range o.names {
 		hosts := authority.Canonical(append([]string{name}, o.hosts...))
@@ -137,6 +141,7 @@ func printCerts(out *output.Printer, certs []madeCert, o certRequest) error {
 	for i := range certs {
 		certs[i].Date = certs[i].Until.UTC().Format(time.DateOnly)
 	}
+
 	text := []any{certs}
 	if certs[0].Did == authority.Made {
 		key := filepath.Join(cmp.Or(o.authority, o.dir), "ca.key")

@@ -35,6 +35,7 @@ func Command(out *output.Printer, api *command.Client) *cobra.Command {
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(
 		keysGossipCommand(out), keysListCommand(out, api), keysRotateCommand(out, api),
 		keysCertsCommand(out), keysAPICommand(out), keysTokenCommand(out),
@@ -55,6 +56,7 @@ func keysGossipCommand(out *output.Printer) *cobra.Command {
 			if path == "" {
 				return out.Print(map[string]string{"key": key}, output.Verbatim(file))
 			}
+
 			if err := create(path, []byte(file), 0o600); err != nil {
 				return err
 			}
@@ -62,6 +64,7 @@ func keysGossipCommand(out *output.Printer) *cobra.Command {
 				fmt.Sprintf("Wrote %s. Give each router and presence instance its own copy, in a folder that it can write to.", path))
 		},
 	}
+
 	cmd.Flags().StringVar(&path, "out", "", "new file for the key; empty prints the key")
 	return cmd
 }
@@ -79,6 +82,7 @@ func create(path string, text []byte, mode os.FileMode) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(text)
 	err = errors.Join(err, f.Close())
 	if err != nil {
@@ -125,6 +129,7 @@ func rotate(ctx context.Context, out *output.Printer, router command.Conn) error
 	if err != nil {
 		return fmt.Errorf("rotate keys: %w", err)
 	}
+
 	done := rotated{resp.GetKey(), resp.GetStopped(), keysOf(resp.GetMembers())}
 	text := []any{done.Members}
 	if done.Stopped == "" {
@@ -133,6 +138,7 @@ func rotate(ctx context.Context, out *output.Printer, router command.Conn) error
 	if err := out.Print(done, text...); err != nil {
 		return err
 	}
+
 	if done.Stopped != "" {
 		return fmt.Errorf("the rotation stopped at step %s; the fleet still works. Solve the problem above and run the command again", done.Stopped)
 	}

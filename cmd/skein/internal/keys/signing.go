@@ -33,6 +33,7 @@ func keysTokenCommand(out *output.Printer) *cobra.Command {
 			return writeKey(out, algorithm, path, private, public)
 		},
 	}
+
 	cmd.Flags().StringVar(&algorithm, "alg", "HS256", "signature algorithm: HS256, RS256, PS256 or ES256, each also with 384 or 512, or EdDSA")
 	cmd.Flags().StringVar(&path, "out", "", "new file for the secret or private key; required")
 	return cmd
@@ -43,6 +44,7 @@ func writeKey(out *output.Printer, algorithm, path string, private, public []byt
 	if err := create(path, private, 0o600); err != nil {
 		return err
 	}
+
 	pub := ""
 	forEdges := path
 	wrote := fmt.Sprintf("Wrote a secret to %s.", path)
@@ -54,6 +56,7 @@ func writeKey(out *output.Printer, algorithm, path string, private, public []byt
 		forEdges = pub
 		wrote = fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
 	}
+
 	return out.Print(map[string]string{"alg": algorithm, "private": path, "public": pub}, wrote,
 		"Edges check tokens with:    --token-keys "+display.Command(forEdges),
 		fmt.Sprintf("Make a token with it:       skein token make --key %s --alg %s --sub ada", display.Command(path), algorithm))

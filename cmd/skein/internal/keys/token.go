@@ -27,6 +27,7 @@ func TokenCommand(out *output.Printer, api *command.Client, env *command.Env) *c
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(tokenMakeCommand(out), tokenExplainCommand(out, api, env))
 	return cmd
 }
@@ -64,6 +65,7 @@ func tokenMakeCommand(out *output.Printer) *cobra.Command {
 			return tokenMake(out, order, claims)
 		},
 	}
+
 	flags := cmd.Flags()
 	flags.StringVar(&order.key, "key", "", "file with a private key (PEM or JWK) or a secret; required")
 	flags.StringVar(&order.algorithm, "alg", "", "signature algorithm, such as HS256, ES256 or EdDSA; empty selects one for the key")
@@ -86,6 +88,7 @@ func tokenMake(out *output.Printer, order tokenRequest, claims map[string]any) e
 	if err := keyfile.CheckFile(order.key, text); err != nil {
 		return fmt.Errorf("%s: %w", order.key, err)
 	}
+
 	signer, err := token.NewSigner(text, order.algorithm)
 	if err != nil {
 		return fmt.Errorf("%s: %w", order.key, err)
@@ -105,12 +108,14 @@ func (o tokenRequest) all(now time.Time) (map[string]any, error) {
 			claims[name] = value
 		}
 	}
+
 	set("sub", o.subject, o.subject != "")
 	set("iss", o.issuer, o.issuer != "")
 	set("aud", o.audience, len(o.audience) > 0)
 	set("topics", append([]string{}, o.topics...), o.topicsGiven) // [] and not null: no topic
 	set("push", append([]string{}, o.push...), o.pushGiven)
 	set("exp", now.Add(o.lifetime).Unix(), o.lifetime != 0)
+
 	for _, c := range o.claims {
 		name, value, ok := strings.Cut(c, "=")
 		if !ok || name == "" {
@@ -121,6 +126,7 @@ func (o tokenRequest) all(now time.Time) (map[string]any, error) {
 			claims[name] = json.RawMessage(value)
 		}
 	}
+
 	text, err := json.Marshal(claims)
 	if err != nil {
 		return nil, err

@@ -41,6 +41,7 @@ func tokenExplainCommand(out *output.Printer, api *command.Client, env *command.
 			if err := rules.Validate(); err != nil {
 				return command.Usage(cmd, err)
 			}
+
 			text := args[0]
 			if text == "-" {
 				read, err := io.ReadAll(io.LimitReader(env.Stdin, maxToken+1))
@@ -52,6 +53,7 @@ func tokenExplainCommand(out *output.Printer, api *command.Client, env *command.
 			return tokenExplain(cmd.Context(), out, api, rules, text)
 		},
 	}
+
 	flags := cmd.Flags()
 	// The parser of lists would print a secret with quotes in its error.
 	flags.Func("key", "`files` with keys that check the signature, separated by commas", func(list string) error {
@@ -77,6 +79,7 @@ func tokenExplain(ctx context.Context, out *output.Printer, api *command.Client,
 	if err != nil {
 		return fmt.Errorf("this is not a JWT: %w", err)
 	}
+
 	e := explain(contents, rules.UserClaim, time.Now())
 	if rules.Enabled() {
 		ctx, cancel := api.CallContext(ctx)
@@ -87,6 +90,7 @@ func tokenExplain(ctx context.Context, out *output.Printer, api *command.Client,
 		}
 		e.check(err)
 	}
+
 	err = out.Print(e, e.text(contents)...)
 	if err == nil && e.Verified != nil && !*e.Verified {
 		return errBadToken
@@ -118,6 +122,7 @@ func explain(c token.Contents, userClaim string, now time.Time) *explanation {
 		e.Reason = err.Error()
 		return e
 	}
+
 	e.parsed = true
 	e.User = g.User
 	e.Expired = g.Expired(now)
@@ -183,6 +188,7 @@ func patterns(list []string) string {
 	case len(list) == 0:
 		return "no topic"
 	}
+
 	text := strings.Join(list, ", ")
 	hasInnerStar := func(p string) bool { return strings.Contains(strings.TrimSuffix(p, "*"), "*") }
 	if slices.ContainsFunc(list, hasInnerStar) {
@@ -198,6 +204,7 @@ func members(object json.RawMessage, now time.Time) [][2]string {
 	if err := json.Unmarshal(object, &all); err != nil {
 		return nil // the caller has already parsed it
 	}
+
 	known := []string{"alg", "typ", "kid", "iss", "sub", "aud", "exp", "nbf", "iat", "jti", "topics", "push"}
 	names := slices.SortedFunc(maps.Keys(all), func(a, b string) int {
 		i, j := slices.Index(known, a), slices.Index(known, b)
@@ -209,6 +216,7 @@ func members(object json.RawMessage, now time.Time) [][2]string {
 		}
 		return strings.Compare(a, b)
 	})
+
 	var fields [][2]string
 	for _, name := range names {
 		var value bytes.Buffer
@@ -224,10 +232,12 @@ func inWords(name string, value json.RawMessage, now time.Time) string {
 	if name != "exp" && name != "nbf" && name != "iat" {
 		return ""
 	}
+
 	g, err := grant.Parse(fmt.Appendf(nil, `{"exp":%s}`, value))
 	if err != nil || g.Expires.IsZero() {
 		return ""
 	}
+
 	at := g.Expires.UTC()
 	when := "now"
 	if d := at.Sub(now.Truncate(time.Second)); d > 0 {

@@ -99,6 +99,7 @@ func (p *Printer) write(w io.Writer, r Report, indent string) error {
 			writeText(&out, part)
 		}
 	}
+
 	if _, err := w.Write(out.Bytes()); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
@@ -114,6 +115,7 @@ func encode(w io.Writer, value any, indent string) error {
 	if err := encoder.Encode(value); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
+
 	_, err := io.WriteString(w, display.JSON(out.String()))
 	return err
 }
@@ -141,11 +143,13 @@ func writeText(w io.Writer, part any) {
 		writeFields(w, x)
 		return
 	}
+
 	v := reflect.Indirect(reflect.ValueOf(part))
 	if v.Kind() == reflect.Slice {
 		writeTable(w, v)
 		return
 	}
+
 	var fields [][2]string
 	for _, c := range columns(v.Type()) {
 		if value := v.FieldByIndex(c.index); !c.optional || !value.IsZero() {

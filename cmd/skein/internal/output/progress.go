@@ -39,6 +39,7 @@ func width(stream any) int {
 	if !ok || !term.IsTerminal(f.Fd()) {
 		return 0
 	}
+
 	w, _, err := term.GetSize(f.Fd())
 	if err != nil || w < 2 {
 		return 80
@@ -56,15 +57,18 @@ func (p *Progress) Show(update Update) {
 		}
 		line = strings.TrimSuffix(text.String(), "\n")
 	}
+
 	if line == p.last {
 		return
 	}
 	p.last = line
+
 	line = display.Text(line)
 	if p.json || p.width == 0 {
 		fmt.Fprintln(p.out, line)
 		return
 	}
+
 	if runes := []rune(line); len(runes) >= p.width {
 		line = string(runes[:p.width-2]) + "…" // a line that wraps could not be replaced
 	}

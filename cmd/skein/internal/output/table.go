@@ -19,6 +19,7 @@ func writeFields(w io.Writer, fields [][2]string) {
 	for _, f := range fields {
 		width = max(width, len(f[0]))
 	}
+
 	for _, f := range fields {
 		fmt.Fprintf(w, "%-*s  %s\n", width, display.Text(f[0]), display.Text(f[1]))
 	}
@@ -47,6 +48,7 @@ func writeTable(w io.Writer, rows reflect.Value) {
 	if rows.Len() == 0 {
 		return
 	}
+
 	var shown []column
 	head := table.Row{}
 	for _, c := range columns(rows.Type().Elem()) {
@@ -59,12 +61,14 @@ func writeTable(w io.Writer, rows reflect.Value) {
 			head = append(head, c.name)
 		}
 	}
+
 	t := table.NewWriter()
 	style := table.StyleDefault
 	style.Options = table.OptionsNoBordersAndSeparators
 	style.Box.PaddingLeft, style.Box.PaddingRight = "", "  "
 	style.Format.Header = format.FormatUpper
 	t.SetStyle(style)
+
 	t.AppendHeader(head)
 	for i := range rows.Len() {
 		row := table.Row{}
@@ -78,6 +82,7 @@ func writeTable(w io.Writer, rows reflect.Value) {
 		}
 		t.AppendRow(row)
 	}
+
 	for line := range strings.Lines(t.Render() + "\n") {
 		fmt.Fprintln(w, strings.TrimRight(line, " \n"))
 	}
@@ -92,6 +97,7 @@ func cell(v reflect.Value) any {
 		}
 		v = v.Elem()
 	}
+
 	var shown string
 	switch x := v.Interface().(type) {
 	case time.Time:
@@ -106,6 +112,7 @@ func cell(v reflect.Value) any {
 		}
 		shown = fmt.Sprint(x)
 	}
+
 	if shown == "" {
 		return "-"
 	}

@@ -34,9 +34,11 @@ func (p *Printer) Show(ctx context.Context, w Watcher, query func(context.Contex
 		}
 		return p.write(p.Stdout, r, "  ")
 	}
+
 	if w.interval <= 0 {
 		return errors.New("interval: must be positive, such as 2s")
 	}
+
 	for {
 		r, err := query(ctx)
 		if ctx.Err() != nil {
@@ -45,6 +47,7 @@ func (p *Printer) Show(ctx context.Context, w Watcher, query func(context.Contex
 		if err != nil {
 			r = retrying(err)
 		}
+
 		if err := p.showAgain(r); err != nil {
 			return err
 		}
@@ -61,6 +64,7 @@ func (p *Printer) showAgain(r Report) error {
 	if p.JSON {
 		return p.write(p.Stdout, r, "")
 	}
+
 	var out bytes.Buffer
 	if Terminal(p.Stdout) {
 		out.WriteString("\x1b[H\x1b[2J") // in one write with the text, so that nothing flickers
@@ -70,6 +74,7 @@ func (p *Printer) showAgain(r Report) error {
 		return err
 	}
 	fmt.Fprintln(&out)
+
 	if _, err := p.Stdout.Write(out.Bytes()); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}

@@ -23,6 +23,7 @@ func banner(cfg *Config, n *network, program string) string {
 	var b strings.Builder
 	public := browsable(n.clients.Addr())
 	fmt.Fprintf(&b, "\nSkein %s is up.\n\n", version.Version)
+
 	switch problem := cfg.demoProblem(); {
 	case cfg.Demo && problem != "":
 		fmt.Fprintf(&b, "  Demo       http://%s  (it cannot join its room: %s)\n", public, problem)
@@ -45,6 +46,7 @@ func banner(cfg *Config, n *network, program string) string {
 	if cfg.Database != "" { // A variable that was meant for skein outbox also sets it.
 		b.WriteString("  Outbox     publishes and deletes the rows of skein_outbox, because database is set, unless another Skein reads them\n")
 	}
+
 	b.WriteString("\nTry next:\n\n")
 	for _, command := range commands(cfg, n) {
 		fmt.Fprintf(&b, "  %s %s\n", display.Command(program), command)
@@ -63,6 +65,7 @@ func commands(cfg *Config, n *network) []string {
 		}
 		return []string{fmt.Sprintf("dev --grpc %s --presence-grpc %s   # also opens the ports that the other commands use", usualGRPC, usualPresenceGRPC)}
 	}
+
 	router := flag("--router", n.router.address, usualGRPC)
 	list := []string{
 		"tail 'room:*'" + router,

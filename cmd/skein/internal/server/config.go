@@ -90,6 +90,7 @@ func (c *Config) plan() *plan {
 		edge:   orDefault(c.Edge, edge.Default), router: orDefault(c.Router, router.Default), presence: orDefault(c.Presence, presence.Default),
 	}
 	p.Options = orDefault(c.Options, outbox.DefaultOptions)
+
 	e := &p.edge
 	e.Listen = c.Listen
 	e.Admin = c.Admin
@@ -101,6 +102,7 @@ func (c *Config) plan() *plan {
 	e.Settings = c.Settings
 	e.Config = c.Config
 	e.Delay, e.Spread = 0, 0
+
 	p.router.Settings = c.Settings
 	p.presence.List = c.Router.List // both replace the same keys when they reload
 	return p

@@ -40,12 +40,14 @@ func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, 
 	if err != nil {
 		return nil, err
 	}
+
 	if presencePort != nil { // presence stops last, when its callers have nothing left to learn
 		presencePort = newAbruptListener(ctx, presencePort, 0)
 	}
 	if n.admin != nil {
 		n.admin = newAbruptListener(ctx, n.admin, p.process().Patience)
 	}
+
 	n.router = newPort(p.id("router"), routerPort, p.production)
 	n.presence = newPort(p.id("presence"), presencePort, p.production)
 	return n, nil
@@ -95,6 +97,7 @@ func (n *network) addresses(p *plan) addresses {
 		}
 		return browsable(l.Addr())
 	}
+
 	scheme := "ws://"
 	if p.edge.Public.Enabled() {
 		scheme = "wss://"
@@ -129,6 +132,7 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 		p.Listener = rpc.ListenMemory() // nothing connects to it
 		return p
 	}
+
 	if guarded {
 		p.Listener = markingListener{tcp, grpccall.MarkBackend}
 	}

@@ -27,10 +27,12 @@ func (s *server) addOutbox(ctx context.Context) error {
 	if s.plan.Database == "" {
 		return nil
 	}
+
 	conn, err := s.network.dial(s.network.router.id)
 	if err != nil {
 		return err
 	}
+
 	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.Telemetry, Embedded: true}
 	deps.FailureTimeout = s.plan.router.FailureTimeout
 	if s.plan.production {
@@ -42,6 +44,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 		return err
 	}
 	s.outbox = reader
+
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
 		problem := reader.Ready(ctx)
 		advice := "Check the database, and the option database."
@@ -52,12 +55,14 @@ func (s *server) addOutbox(ctx context.Context) error {
 		if problem == nil || ctx.Err() != nil {
 			return nil
 		}
+
 		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
 		return checks.OutboxFailing.Findings(checks.Details{
 			Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(line, "?"),
 			Meaning: "Rows wait in the table, and clients receive them later.", Advice: advice,
 		})
 	})
+
 	// The claim outlasts the edge, so that no other fleet takes over during a long drain.
 	var claim lifecycle.Component = lifecycle.Func(func(ctx context.Context) error {
 		defer conn.Close() //nolint:errcheck // the calls are complete

@@ -33,6 +33,7 @@ func (s *server) pages() *http.ServeMux {
 	if !s.plan.Demo {
 		return pages
 	}
+
 	info := web.Info{Edge: s.plan.edge.ID, Version: version.Version}
 	pages.Handle("/", web.Handler(func() web.Info { return info }))
 	pages.HandleFunc("GET /demo.json", func(w http.ResponseWriter, _ *http.Request) {
@@ -51,6 +52,7 @@ func (c *Config) demoProblem() string {
 	if c.Connect == admit.ConnectToken {
 		return "connect is token, and the demo has no token"
 	}
+
 	set, err := namespace.NewSet(c.Effective())
 	if err != nil {
 		return err.Error()
@@ -98,6 +100,7 @@ func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) 
 	default:
 		return nil
 	}
+
 	page, err := dashboard.New(options, deps)
 	if err != nil {
 		return fmt.Errorf("dashboard: %w", err)

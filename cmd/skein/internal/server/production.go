@@ -33,6 +33,7 @@ func DefaultProduction() Production {
 	c.GRPC = usualGRPC
 	c.HTTP = "127.0.0.1:5002"
 	c.PresenceGRPC = usualPresenceGRPC
+
 	// Clients have no other edge, so a long drain is a long outage. Pushes still get the time that
 	// handlers have by default.
 	c.Delay, c.Deadline = 0, 5*time.Second
@@ -63,6 +64,7 @@ func (c *Production) Validate() error {
 	p.Add(c.plan().validate())
 	p.Check(c.TLS.Cert == "" || c.CA != "" || c.Public.Enabled(),
 		"tls-cert: protects only the API; set public-tls-cert and public-tls-key for the connections of clients")
+
 	keys := len(c.Router.APIKeys) > 0
 	tls := c.TLS.Enabled()
 	for _, a := range c.apiPorts() {
@@ -75,8 +77,10 @@ func (c *Production) Validate() error {
 		p.Check(tls || c.Insecure,
 			"%s: %s: other machines would call it without TLS; set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", a.option, a.address)
 	}
+
 	p.Check(!exposed(c.Admin) || c.Insecure,
 		"admin: %s: other machines could read profiles and drain this server without a key; use a loopback address, or set insecure if you trust the network", c.Admin)
+
 	proxied := c.Address != "" && c.URL != ""
 	shared := exposed(c.Address) || proxied
 	p.Check(!shared || !c.Insecure || keys || c.Issuer != "", // without insecure, presence reports it
@@ -94,6 +98,7 @@ func (p *plan) unsigned() []conf.Warning {
 	for _, n := range p.Effective() {
 		targets = append(targets, n.Handler)
 	}
+
 	local := slices.ContainsFunc(targets, func(target string) bool {
 		u, err := url.Parse(target)
 		if err != nil {
@@ -102,6 +107,7 @@ func (p *plan) unsigned() []conf.Warning {
 		isHTTP := u.Scheme == "http" || u.Scheme == "https"
 		return isHTTP && cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
 	})
+
 	hasSecret := len(p.router.HandlerSecret) > 0 || p.router.HandlerSecretFile != ""
 	if !p.production || !local || hasSecret {
 		return nil

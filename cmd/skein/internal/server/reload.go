@@ -103,6 +103,7 @@ func (f *Reloading) Run(ctx context.Context, hangups <-chan os.Signal, out, stde
 	if err != nil {
 		return err
 	}
+
 	reloads, err := f.reloads(s, hangups)
 	if err != nil {
 		s.Close()
@@ -122,11 +123,13 @@ func (p *plan) checkFiles(ctx context.Context) error {
 	withoutHandlers := edge.Config{Sockets: p.edge.Sockets} // the router reports their addresses
 	errs := []error{edge.CheckSecrets(ctx, withoutHandlers), router.CheckSecrets(ctx, p.router)}
 	quiet := telemetry.Nop().Log
+
 	for _, use := range handleraddr.Uses(p.Settings) {
 		if strings.HasPrefix(use.Address, "xds:") {
 			errs = append(errs, fmt.Errorf("%s: only skein-router supports %s; use grpc://HOST:PORT", use.Option, use.Address))
 		}
 	}
+
 	if p.edge.Public.Enabled() {
 		_, err := tlsfiles.LoadPublic(p.edge.Public, quiet)
 		errs = append(errs, err)

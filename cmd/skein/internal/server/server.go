@@ -64,6 +64,7 @@ func newServer(ctx context.Context, current func() *plan, stderr io.Writer) (*se
 	if err != nil {
 		return nil, err
 	}
+
 	s := &server{Process: process, plan: p, current: current, solo: p.process()}
 	s.network, err = listen(ctx, process, p)
 	if err == nil {
@@ -89,10 +90,12 @@ func (s *server) assemble() error {
 	}
 	routers := member(cluster.RoleRouter, n.router)
 	presences := member(cluster.RolePresence, n.presence)
+
 	s.solo.Router, s.solo.Presence = n.router.inner(), n.presence.inner()
 	if p.production {
 		s.solo.Copies = solo.NewCopies(s.Telemetry.Log)
 	}
+
 	var err error
 	s.presence, err = presence.New(p.presence, presence.Deps{
 		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.Security,
@@ -101,6 +104,7 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
+
 	s.router, err = router.New(p.router, router.Deps{
 		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.Security,
 		Limiter: s.Limiter, Telemetry: s.Telemetry, Solo: s.solo,
@@ -108,6 +112,7 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
+
 	deps, err := s.edgeDeps()
 	if err != nil {
 		return err
@@ -118,6 +123,7 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
+
 	s.Limiter.Share(s.edge.Accepted, p.ownFiles())
 	s.components = []lifecycle.Component{presences, routers, s.presence, s.router, s.edge, lifecycle.Func(s.stopInOrder)}
 	return s.addDashboard(pages, presences)
@@ -129,6 +135,7 @@ func (s *server) edgeDeps() (edge.Deps, error) {
 	if err != nil {
 		return edge.Deps{}, err
 	}
+
 	n := s.network
 	deps.Clients = n.clients
 	deps.Admin = n.admin
@@ -149,6 +156,7 @@ func (s *server) run(ctx context.Context, out io.Writer, further ...lifecycle.Co
 		<-ctx.Done()
 		return nil
 	})
+
 	err := s.Run(ctx, slices.Concat(s.components, []lifecycle.Component{greet}, further)...)
 	if err == nil && !s.plan.production && s.plan.Output != outputJSON {
 		fmt.Fprintln(out, "Stopped.")
@@ -179,9 +187,11 @@ func (s *server) greet(ctx context.Context, out io.Writer) {
 	if !ready {
 		return
 	}
+
 	for _, w := range s.plan.unsigned() {
 		s.Telemetry.Log.WarnContext(ctx, "check the configuration", "option", w.Option, "problem", w.Text, "fix", w.Fix)
 	}
+
 	a := s.network.addresses(s.plan)
 	s.Telemetry.Log.InfoContext(ctx, "server is ready", "version", version.Version, "addresses", a)
 	switch {
