@@ -36,7 +36,8 @@ func (s *Set) AddRange(r Range) {
 	from := sort.Search(len(s.ranges), func(i int) bool { return s.ranges[i].End >= r.First })
 	to := from
 	for ; to < len(s.ranges) && s.ranges[to].First <= r.End; to++ {
-		r.First, r.End = min(r.First, s.ranges[to].First), max(r.End, s.ranges[to].End)
+		r.First = min(r.First, s.ranges[to].First)
+		r.End = max(r.End, s.ranges[to].End)
 	}
 	s.ranges = slices.Replace(s.ranges, from, to, r)
 }

@@ -75,21 +75,23 @@ func (h *history) add(s Sample, at time.Time) {
 		h.problem = s.Problem
 	}
 	if s.Members != nil {
-		h.members, h.agreement, h.phase = s.Members, s.Agreement, s.Phase
+		h.members = s.Members
+		h.agreement = s.Agreement
+		h.phase = s.Phase
 	}
 	if s.Fleet == nil {
 		return
 	}
 	h.fleet, h.at = s.Fleet, at
 	alive := map[string]bool{}
-	for _, now := range s.Fleet.GetEdges() {
-		alive[now.GetId()] = true
-		e := h.edges[now.GetId()]
-		if e == nil || e.last.GetIncarnation() != now.GetIncarnation() {
-			e = &edge{last: now}
-			h.edges[now.GetId()] = e
+	for _, report := range s.Fleet.GetEdges() {
+		alive[report.GetId()] = true
+		e := h.edges[report.GetId()]
+		if e == nil || e.last.GetIncarnation() != report.GetIncarnation() {
+			e = &edge{last: report}
+			h.edges[report.GetId()] = e
 		}
-		e.add(now)
+		e.add(report)
 	}
 	maps.DeleteFunc(h.edges, func(id string, _ *edge) bool { return !alive[id] })
 }
@@ -111,7 +113,8 @@ func (e *edge) add(now *fleetv1.Edge) {
 // totals returns the sums of the rates of all edges.
 func (h *history) totals() (in, out float64) {
 	for _, e := range h.edges {
-		in, out = in+e.in.now(), out+e.out.now()
+		in += e.in.now()
+		out += e.out.now()
 	}
 	return in, out
 }

@@ -29,8 +29,9 @@ func Live(ctx context.Context, feed Feed, in io.Reader, out io.Writer) error {
 	})
 	_, err := program.Run()
 	cancel()
-	if fed := group.Wait(); fed != nil && !errors.Is(fed, context.Canceled) {
-		return fed
+	feedErr := group.Wait()
+	if feedErr != nil && !errors.Is(feedErr, context.Canceled) {
+		return feedErr
 	}
 	if err != nil && !errors.Is(err, tea.ErrProgramKilled) && !errors.Is(err, tea.ErrInterrupted) {
 		return fmt.Errorf("terminal: %w", err)

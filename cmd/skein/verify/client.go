@@ -75,7 +75,8 @@ const heartbeatRef = "heartbeat"
 // live keeps the client connected until ctx ends.
 func (c *client) live(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; tries++ {
-		if conn := c.connect(ctx); conn != nil {
+		conn := c.connect(ctx)
+		if conn != nil {
 			tries = 0
 			c.serve(ctx, conn)
 		}
@@ -209,7 +210,8 @@ func (c *client) serve(ctx context.Context, conn *websocket.Conn) {
 	var err error
 	for err == nil {
 		var data []byte
-		if data, err = s.read(); err == nil {
+		data, err = s.read()
+		if err == nil {
 			err = c.handle(data)
 		}
 	}
@@ -270,19 +272,20 @@ type reply struct {
 
 // handle processes one message.
 func (c *client) handle(data []byte) error {
-	var join, ref, name, what string
+	var join, ref, name, eventName string
 	var payload json.RawMessage
-	if err := json.Unmarshal(data, &[]any{&join, &ref, &name, &what, &payload}); err != nil {
+	if err := json.Unmarshal(data, &[]any{&join, &ref, &name, &eventName, &payload}); err != nil {
 		return fmt.Errorf("invalid message: %w", err)
 	}
-	topic, ok := c.run.topicIndex(name)
-	if ok && len(ref) > 1 && ref[1] == ':' {
-		c.advance(topic, ref, what)
+	topic, ownTopic := c.run.topicIndex(name)
+	refIsCursor := len(ref) > 1 && ref[1] == ':'
+	if ownTopic && refIsCursor {
+		c.advance(topic, ref, eventName)
 	}
-	switch what {
+	switch eventName {
 	case event:
 		var m numbered
-		if err := json.Unmarshal(payload, &m); err == nil && ok {
+		if err := json.Unmarshal(payload, &m); err == nil && ownTopic {
 			if m.Publisher == publisherOf(c.index) {
 				c.ownArrive.Store(true)
 			}
@@ -293,17 +296,17 @@ func (c *client) handle(data []byte) error {
 		if err := json.Unmarshal(payload, &r); err != nil {
 			return fmt.Errorf("invalid reply: %w", err)
 		}
-		if ok && ref == renewalRef && r.Status != "ok" {
+		if ownTopic && ref == renewalRef && r.Status != "ok" {
 			c.renewLater(topic, join)
 		}
 		c.replied(ref, r)
 	case "skein:token_expired":
-		if ok {
+		if ownTopic {
 			c.renew(topic, join)
 		}
 	case "phx_error", "phx_close":
-		if ok {
-			c.channelEnded(topic, join, what+" "+string(payload))
+		if ownTopic {
+			c.channelEnded(topic, join, eventName+" "+string(payload))
 		}
 	}
 	return nil
@@ -311,12 +314,14 @@ func (c *client) handle(data []byte) error {
 
 // advance records the position of a message. It must follow the latest one. Only the event
 // skein:cursor may skip positions: those of messages that are not for this client.
-func (c *client) advance(topic int, cursor, what string) {
+func (c *client) advance(topic int, cursor, eventName string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ch := &c.channels[topic]
 	at, ok := position.ParsePosition(cursor)
-	if ch.joined && what == event && (!ok || at != (position.Position{Epoch: ch.at.Epoch, Offset: ch.at.Offset + 1})) {
+	next := position.Position{Epoch: ch.at.Epoch, Offset: ch.at.Offset + 1}
+	follows := ok && at == next
+	if ch.joined && eventName == event && !follows {
 		c.gaps++
 	}
 	ch.cursor, ch.at = cursor, at
@@ -360,7 +365,8 @@ func (c *client) replied(ref string, r reply) {
 			c.rejected = fmt.Errorf("%s has no history: %w", c.run.topic(topic), errNoHistory)
 			return
 		}
-		recovered, c.channels[topic].cursor = response.Skein.Recovered, response.Skein.Cursor
+		recovered = response.Skein.Recovered
+		c.channels[topic].cursor = response.Skein.Cursor
 		c.channels[topic].at, _ = position.ParsePosition(response.Skein.Cursor)
 		if !recovered {
 			c.reloads[c.run.topic(topic)]++
@@ -416,7 +422,8 @@ func (c *client) rejections() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var network net.Error
-	if c.rejected == nil || errors.As(c.rejected, &network) && network.Timeout() {
+	timedOut := errors.As(c.rejected, &network) && network.Timeout()
+	if c.rejected == nil || timedOut {
 		return 0
 	}
 	return 1
@@ -429,7 +436,9 @@ func (c *client) result() (s Subscriber, answers int) {
 	s = c.run.deliveries.result(c.index, publisherName, c.run.topic)
 	s.Client, s.Edge = c.index+1, c.edge
 	s.Connected = !slices.ContainsFunc(c.channels, func(ch channel) bool { return !ch.joined })
-	s.Reconnects, s.Closed, s.ReloadedTopics = c.reconnects, maps.Clone(c.closed), maps.Clone(c.reloads)
+	s.Reconnects = c.reconnects
+	s.Closed = maps.Clone(c.closed)
+	s.ReloadedTopics = maps.Clone(c.reloads)
 	for _, n := range c.reloads {
 		s.Reloads += n
 	}

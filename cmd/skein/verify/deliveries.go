@@ -128,7 +128,9 @@ func (d *deliveries) round(subscriber int) (waits bool) {
 			continue
 		}
 		if r.rounds == stalledRounds {
-			r.overdue, r.awaited, r.rounds = r.awaited, acknowledged, 0
+			r.overdue = r.awaited
+			r.awaited = acknowledged
+			r.rounds = 0
 		}
 		r.rounds++
 		waits = true
@@ -167,10 +169,12 @@ func (d *deliveries) join(subscriber, topic int, recovered bool, now time.Time) 
 			}
 		} else {
 			r.end(r.from) // a reload replaces everything before it
-			r.from, r.missing = d.flows[i].sent, 0
+			r.from = d.flows[i].sent
+			r.missing = 0
 		}
 		if !r.subscribed {
-			r.subscribed, r.first = true, r.from
+			r.subscribed = true
+			r.first = r.from
 		}
 		s.progress(r, now)
 	}
@@ -190,7 +194,8 @@ func (s *subscriber) progress(r *received, now time.Time) {
 		return
 	}
 	r.incomplete = false
-	if s.incomplete--; s.incomplete == 0 {
+	s.incomplete--
+	if s.incomplete == 0 {
 		s.catchUp = max(s.catchUp, now.Sub(s.interrupted))
 	}
 }
@@ -236,8 +241,9 @@ func (d *deliveries) deliver(subscriber, publisher, topic int, n uint64, now tim
 		r.endWait() // the flow was late, and has not stalled
 	}
 	next := r.next()
+	isNew := r.current.Add(n)
 	switch {
-	case !r.current.Add(n):
+	case !isNew:
 		s.duplicated++
 	case n < next && n >= r.from:
 		r.reordered.Add(n)

@@ -92,7 +92,8 @@ func (o *Options) endpoint(edge string) (string, error) {
 	case "https":
 		u.Scheme = "wss"
 	}
-	if u.Scheme != "ws" && u.Scheme != "wss" || u.Host == "" {
+	otherScheme := u.Scheme != "ws" && u.Scheme != "wss"
+	if otherScheme || u.Host == "" {
 		return "", fmt.Errorf("edge: %q is neither HOST:PORT nor a URL such as wss://chat.example.com/socket", edge)
 	}
 	if u.Path == "" || u.Path == "/" {

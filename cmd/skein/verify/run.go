@@ -122,7 +122,8 @@ func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 	r.publish(ctx, backend)
 	published := time.Since(began)
 	r.ending.Store(true)
-	return r.result(r.awaitResults(connected), published), nil
+	results := r.awaitResults(connected)
+	return r.result(results, published), nil
 }
 
 func newRun(o Options, deps Deps) *run {
@@ -166,7 +167,8 @@ func (r *run) topicIndex(name string) (int, bool) {
 
 // awaitJoins waits until every client has joined every topic.
 func (r *run) awaitJoins(ctx context.Context) error {
-	for end := r.clock.now() + joinTimeout; ; {
+	end := r.clock.now() + joinTimeout
+	for {
 		var waiting error
 		rejected := 0
 		for _, c := range r.clients {
@@ -180,7 +182,8 @@ func (r *run) awaitJoins(ctx context.Context) error {
 			return nil
 		case rejected >= len(r.clients) || r.clock.now() > end:
 			return fmt.Errorf("%w\nName the edges or their load balancer with --edge, and set --socket-params, --join-params and --topic-prefix if the topics are protected", waiting)
-		case !wait.Sleep(ctx, 20*time.Millisecond):
+		}
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return errors.New("interrupted before all clients had joined")
 		}
 	}
@@ -270,16 +273,17 @@ func (r *run) refuse(via, reason string) {
 func (r *run) awaitResults(ctx context.Context) []Subscriber {
 	results := make([]Subscriber, len(r.clients))
 	before := make([]int, len(r.clients)) // heartbeat replies before the wait for missing messages
-	last, changed := counts{}, r.clock.now()
+	last := counts{}
+	changed := r.clock.now()
 	for first := true; ; first = false {
-		now := r.deliveries.soFar()
-		progress := first || now.received != last.received || now.acknowledged != last.acknowledged
+		totals := r.deliveries.soFar()
+		progress := first || totals.received != last.received || totals.acknowledged != last.acknowledged
 		if progress {
-			last, changed = now, r.clock.now()
+			last, changed = totals, r.clock.now()
 		}
 		quiet := r.clock.now() - changed
 		r.mu.Lock()
-		replied := now.acknowledged+r.failed >= now.sent || quiet >= replyTimeout
+		replied := totals.acknowledged+r.failed >= totals.sent || quiet >= replyTimeout
 		r.mu.Unlock()
 		done := true
 		for i, c := range r.clients {
@@ -288,9 +292,10 @@ func (r *run) awaitResults(ctx context.Context) []Subscriber {
 				before[i] = answers
 			}
 			arrived := s.Connected && s.Lost == 0 && replied
-			expired := answers-before[i] > arrivalRounds || quiet >= silenceTimeout ||
-				!s.Connected && quiet >= reconnectTimeout
-			if arrived || expired && results[i].Client == 0 {
+			stayedAway := !s.Connected && quiet >= reconnectTimeout
+			expired := answers-before[i] > arrivalRounds || quiet >= silenceTimeout || stayedAway
+			expiredWithoutResult := expired && results[i].Client == 0
+			if arrived || expiredWithoutResult {
 				results[i] = s
 			}
 			done = done && results[i].Client != 0
@@ -329,7 +334,8 @@ func (r *run) result(subscribers []Subscriber, published time.Duration) *Result 
 // The first calls of several callers are distributed over the interval; index is the
 // number of the caller.
 func pace(ctx context.Context, rate float64, index, callers int, send func(n int)) {
-	began, first := time.Now(), float64(index)/float64(callers)
+	began := time.Now()
+	first := float64(index) / float64(callers)
 	for n := 0; ; n++ {
 		at := time.Duration((float64(n) + first) / rate * float64(time.Second))
 		if !wait.Sleep(ctx, time.Until(began.Add(at))) {

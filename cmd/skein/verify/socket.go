@@ -57,7 +57,8 @@ func (s *socket) write(frame any) {
 		return
 	}
 	s.writing.set(&s.run.clock, writeTimeout)
-	s.failed = s.conn.WriteJSON(frame) != nil
+	err := s.conn.WriteJSON(frame)
+	s.failed = err != nil
 	if !s.failed {
 		s.writing.clear()
 	}
