@@ -21,6 +21,7 @@ func (s *Set) Add(n uint64) bool {
 		s.ranges[last].End++ // the usual case: the next number of the stream
 		return true
 	}
+
 	if s.Contains(n) {
 		return false
 	}
@@ -33,6 +34,8 @@ func (s *Set) AddRange(r Range) {
 	if r.First >= r.End {
 		return
 	}
+
+	// r absorbs the ranges that it overlaps or touches.
 	from := sort.Search(len(s.ranges), func(i int) bool { return s.ranges[i].End >= r.First })
 	to := from
 	for ; to < len(s.ranges) && s.ranges[to].First <= r.End; to++ {
@@ -57,6 +60,7 @@ func (s *Set) Minus(other Set) Set {
 		for next < len(other.ranges) && other.ranges[next].End <= r.First {
 			next++
 		}
+
 		for i := next; i < len(other.ranges) && other.ranges[i].First < r.End; i++ {
 			if o := other.ranges[i]; o.First > r.First {
 				left = append(left, Range{r.First, o.First})

@@ -82,6 +82,7 @@ func (h *history) add(s Sample, at time.Time) {
 	if s.Fleet == nil {
 		return
 	}
+
 	h.fleet, h.at = s.Fleet, at
 	alive := map[string]bool{}
 	for _, report := range s.Fleet.GetEdges() {
@@ -105,6 +106,7 @@ func (e *edge) add(now *fleetv1.Edge) {
 	if took <= 0 {
 		return
 	}
+
 	rate := func(before, now uint64) float64 { return max(0, float64(now)-float64(before)) / took.Seconds() }
 	e.in = e.in.add(rate(before.GetPublishes(), now.GetPublishes()))
 	e.out = e.out.add(rate(before.GetDeliveries(), now.GetDeliveries()))
@@ -143,11 +145,13 @@ func sparkline(r rates, width int) string {
 	if len(r) > width {
 		r = r[len(r)-width:]
 	}
+
 	heights := []rune(bars)
 	top := 0.0
 	for _, v := range r {
 		top = max(top, v)
 	}
+
 	var b strings.Builder
 	b.WriteString(strings.Repeat(" ", width-len(r)))
 	for _, v := range r {

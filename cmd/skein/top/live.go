@@ -21,12 +21,14 @@ func Live(ctx context.Context, feed Feed, in io.Reader, out io.Writer) error {
 	defer cancel()
 	program := tea.NewProgram(model{history: newHistory(), screen: screen{width: 80, height: 24, theme: colours()}},
 		tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out))
+
 	var group errgroup.Group
 	group.Go(func() error {
 		err := feed(ctx, func(s Sample) { program.Send(s) })
 		program.Send(tea.Quit()) // unlike program.Quit, it waits until the program has started
 		return err
 	})
+
 	_, err := program.Run()
 	cancel()
 	feedErr := group.Wait()
@@ -86,12 +88,14 @@ const plainWidth = 120
 func Plain(ctx context.Context, feed Feed, out io.Writer, once bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	h := newHistory()
 	shown := false
 	show := func() {
 		shown = true
 		fmt.Fprintln(out, h.render(screen{width: plainWidth}))
 	}
+
 	err := feed(ctx, func(s Sample) {
 		h.add(s, time.Now())
 		switch {
@@ -105,6 +109,7 @@ func Plain(ctx context.Context, feed Feed, out io.Writer, once bool) error {
 			cancel()
 		}
 	})
+
 	if once && !shown && h.fleet != nil {
 		show()
 	}

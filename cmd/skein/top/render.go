@@ -78,12 +78,14 @@ func namer(edges []*edge) func(*edge) string {
 		}
 		return id, id
 	}
+
 	uses := map[string]int{}
 	for _, e := range edges {
 		start, end := parts(e)
 		uses[start]++
 		uses[end]++
 	}
+
 	return func(e *edge) string {
 		start, end := parts(e)
 		if uses[end] < uses[start] {
@@ -115,6 +117,7 @@ func (h *history) render(s screen) string {
 	lines := h.head(s)
 	edges := h.sorted(s.busiest)
 	chosen, spark := fit(columns(namer(edges)), s.width)
+
 	header := make([]string, 0, len(chosen)+1)
 	for _, c := range chosen {
 		header = append(header, c.cell(c.title))
@@ -123,6 +126,7 @@ func (h *history) render(s screen) string {
 		header = append(header, "TREND")
 	}
 	lines = append(lines, s.theme.dim.Render(cut(strings.Join(header, strings.Repeat(" ", gap)), s.width)))
+
 	room := len(edges)
 	if s.height > 0 {
 		room = max(1, s.height-len(lines)-1) // one for the footer
@@ -135,6 +139,7 @@ func (h *history) render(s screen) string {
 	if len(edges) == 0 {
 		lines = append(lines, s.theme.dim.Render(cut("No edge reports.", s.width)))
 	}
+
 	if s.height > 0 {
 		foot := "q quit   s sort   ↑↓ scroll"
 		if hidden := len(edges) - len(shown); hidden > 0 {
@@ -159,6 +164,7 @@ func (h *history) head(s screen) []string {
 		line += h.at.Format("   15:04:05")
 	}
 	lines := []string{s.theme.title.Render(cut(line, s.width))}
+
 	members := h.memberLine()
 	lines = append(lines, cut(members, s.width))
 	if h.agreement != "" {
@@ -184,12 +190,14 @@ func (h *history) memberLine() string {
 		}
 		byRole[m.Role] = append(byRole[m.Role], text)
 	}
+
 	part := func(role string) string {
 		if len(byRole[role]) == 0 {
 			return role + " unknown"
 		}
 		return role + " " + strings.Join(byRole[role], ", ")
 	}
+
 	line := part("routers") + "   " + part("presence")
 	if elected := h.fleet.GetElected(); elected != "" {
 		line += "   elected " + elected
@@ -205,6 +213,7 @@ func (e *edge) line(chosen []column, spark int, s screen) string {
 	for _, c := range chosen {
 		cells = append(cells, c.cell(c.text(e)))
 	}
+
 	line := strings.Join(cells, strings.Repeat(" ", gap))
 	if spark < minSpark {
 		return strings.TrimRight(cut(line, s.width), " ")

@@ -97,6 +97,7 @@ func (c *client) connect(ctx context.Context) *websocket.Conn {
 		c.fail(err)
 		return nil
 	}
+
 	conn, response, err := dialer.DialContext(ctx, address, nil)
 	if err != nil {
 		if response != nil {
@@ -121,6 +122,7 @@ func (c *client) joinLocked(topic int) {
 	c.joins++
 	ref := fmt.Sprintf("j%d.%d", topic, c.joins) // pushes have refs without letters
 	c.channels[topic] = channel{ref: ref, cursor: c.channels[topic].cursor, at: c.channels[topic].at}
+
 	params := c.run.joinParams
 	if c.run.options.Resume {
 		params = resumeParams(params, c.channels[topic].cursor)
@@ -134,6 +136,7 @@ func resumeParams(params json.RawMessage, cursor string) json.RawMessage {
 	if cursor != "" {
 		since = strconv.Quote(cursor)
 	}
+
 	members := strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(string(params)), "}")) // Validate has checked that it is an object
 	if members != "{" {
 		members += ","
@@ -148,6 +151,7 @@ func (c *client) push(topic int) {
 	if !c.channels[topic].joined {
 		return
 	}
+
 	n := c.run.deliveries.send(publisherOf(c.index), topic)
 	ref := strconv.FormatUint(n*uint64(len(c.channels))+uint64(topic), 10) //nolint:gosec // a topic's index
 	c.sendLocked(c.channels[topic].ref, ref, c.run.topic(topic), event, payload(publisherOf(c.index), n))
@@ -193,6 +197,7 @@ func (c *client) sendLocked(joinRef, ref, topic, event string, payload json.RawM
 	if c.socket == nil {
 		return
 	}
+
 	frame := []any{nil, ref, topic, event, payload}
 	if joinRef != "" {
 		frame[0] = joinRef
@@ -206,6 +211,7 @@ func (c *client) serve(ctx context.Context, conn *websocket.Conn) {
 	open, end := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { s.watch(open) })
+
 	c.opened(s)
 	var err error
 	for err == nil {
@@ -215,6 +221,7 @@ func (c *client) serve(ctx context.Context, conn *websocket.Conn) {
 			err = c.handle(data)
 		}
 	}
+
 	end()
 	watcher.Wait()
 	if ctx.Err() == nil { // otherwise the run is over
@@ -277,11 +284,13 @@ func (c *client) handle(data []byte) error {
 	if err := json.Unmarshal(data, &[]any{&join, &ref, &name, &eventName, &payload}); err != nil {
 		return fmt.Errorf("invalid message: %w", err)
 	}
+
 	topic, ownTopic := c.run.topicIndex(name)
 	refIsCursor := len(ref) > 1 && ref[1] == ':'
 	if ownTopic && refIsCursor {
 		c.advance(topic, ref, eventName)
 	}
+
 	switch eventName {
 	case event:
 		var m numbered
@@ -333,6 +342,7 @@ func (c *client) replied(ref string, r reply) {
 		c.answered()
 		return
 	}
+
 	if number, err := strconv.ParseUint(ref, 10, 64); err == nil {
 		topics := uint64(len(c.channels))
 		if r.Status == "ok" {
@@ -342,6 +352,7 @@ func (c *client) replied(ref string, r reply) {
 		}
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	topic := slices.IndexFunc(c.channels, func(ch channel) bool { return ch.ref == ref })
@@ -353,6 +364,7 @@ func (c *client) replied(ref string, r reply) {
 		c.rejoinLocked(topic)
 		return
 	}
+
 	recovered := false
 	if c.run.options.Resume {
 		var response struct {
@@ -372,6 +384,7 @@ func (c *client) replied(ref string, r reply) {
 			c.reloads[c.run.topic(topic)]++
 		}
 	}
+
 	c.channels[topic].joined = true
 	c.run.deliveries.join(c.index, topic, recovered, time.Now())
 }
@@ -383,6 +396,7 @@ func (c *client) channelEnded(topic int, ref, why string) {
 	if c.channels[topic].ref != ref {
 		return // an earlier channel of the topic
 	}
+
 	c.leaveLocked(topic)
 	c.closed[why]++
 	c.rejoinLocked(topic)
@@ -433,6 +447,7 @@ func (c *client) rejections() int {
 func (c *client) result() (s Subscriber, answers int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	s = c.run.deliveries.result(c.index, publisherName, c.run.topic)
 	s.Client, s.Edge = c.index+1, c.edge
 	s.Connected = !slices.ContainsFunc(c.channels, func(ch channel) bool { return !ch.joined })

@@ -116,17 +116,20 @@ func (d *deliveries) acknowledge(publisher, topic int, n uint64) {
 func (d *deliveries) round(subscriber int) (waits bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	s := &d.subscribers[subscriber]
 	for i := range s.flows {
 		r := &s.flows[i]
 		if !r.joined || !d.receives(subscriber, i) {
 			continue
 		}
+
 		acknowledged := d.flows[i].acknowledged.Next()
 		if r.next() >= r.awaited {
 			r.awaited = acknowledged // these usually arrive before the next round, so they need no heartbeat yet
 			continue
 		}
+
 		if r.rounds == stalledRounds {
 			r.overdue = r.awaited
 			r.awaited = acknowledged
@@ -157,6 +160,7 @@ func (r *received) endWait() { r.awaited, r.rounds, r.overdue = 0, 0, 0 }
 func (d *deliveries) join(subscriber, topic int, recovered bool, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	s := &d.subscribers[subscriber]
 	for i := topic * d.publishers; i < (topic+1)*d.publishers; i++ {
 		r := &s.flows[i]
@@ -172,6 +176,7 @@ func (d *deliveries) join(subscriber, topic int, recovered bool, now time.Time) 
 			r.from = d.flows[i].sent
 			r.missing = 0
 		}
+
 		if !r.subscribed {
 			r.subscribed = true
 			r.first = r.from
@@ -193,6 +198,7 @@ func (s *subscriber) progress(r *received, now time.Time) {
 	if !r.incomplete || !r.joined || r.current.Next() < r.missing {
 		return
 	}
+
 	r.incomplete = false
 	s.incomplete--
 	if s.incomplete == 0 {
@@ -205,12 +211,14 @@ func (s *subscriber) progress(r *received, now time.Time) {
 func (d *deliveries) leave(subscriber, topic int, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	s := &d.subscribers[subscriber]
 	for i := topic * d.publishers; i < (topic+1)*d.publishers; i++ {
 		r := &s.flows[i]
 		if !r.joined {
 			continue
 		}
+
 		r.joined = false
 		if d.resume {
 			if s.incomplete == 0 {
@@ -230,16 +238,19 @@ func (d *deliveries) leave(subscriber, topic int, now time.Time) {
 func (d *deliveries) deliver(subscriber, publisher, topic int, n uint64, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	i := topic*d.publishers + publisher
 	s := &d.subscribers[subscriber]
 	r := &s.flows[i]
 	if !r.joined || n >= d.flows[i].sent {
 		return
 	}
+
 	s.ownArrive = s.ownArrive || publisher == publisherOf(subscriber)
 	if n >= r.current.Next() {
 		r.endWait() // the flow was late, and has not stalled
 	}
+
 	next := r.next()
 	isNew := r.current.Add(n)
 	switch {
@@ -266,8 +277,10 @@ func (d *deliveries) missing(subscriber, i int, end uint64) (lost, whileReconnec
 	if missing.Len() == 0 { // the common case
 		return missing, missing
 	}
+
 	missing = missing.Minus(r.earlier)
 	missing = missing.Intersect(d.flows[i].acknowledged)
+
 	var owed sequence.Set
 	owed.Union(r.owed)
 	if r.joined {
@@ -285,6 +298,7 @@ type counts struct {
 func (d *deliveries) soFar() (c counts) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	for i := range d.flows {
 		f := &d.flows[i]
 		c.sent += int(f.sent) //nolint:gosec // counts messages of one run
@@ -304,6 +318,7 @@ func (d *deliveries) soFar() (c counts) {
 func (d *deliveries) result(subscriber int, publisher, topic func(int) string) Subscriber {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	s := &d.subscribers[subscriber]
 	result := Subscriber{Duplicated: s.duplicated, CatchUp: s.catchUp.Seconds()}
 	for i := range s.flows {
@@ -314,6 +329,7 @@ func (d *deliveries) result(subscriber int, publisher, topic func(int) string) S
 		result.Lost += lost.Len()
 		result.Missed += whileReconnecting.Len()
 		result.Reordered += reordered.Len()
+
 		for _, l := range lost.Ranges() {
 			if len(result.Losses) == maxLosses {
 				break

@@ -58,6 +58,7 @@ func (o *Options) Validate() error {
 		_, err := o.endpoint(e)
 		p.Add(err)
 	}
+
 	p.Check(o.Subscribers > 0, "subscribers: must be positive, got %d", o.Subscribers)
 	p.Check(o.Topics > 0, "topics: must be positive, got %d", o.Topics)
 	p.Check(o.Subscribers*o.Topics <= maxChannels, "subscribers, topics: %d subscribers in %d topics are more than %d channels", o.Subscribers, o.Topics, maxChannels)
@@ -67,6 +68,7 @@ func (o *Options) Validate() error {
 	for _, via := range o.Via {
 		p.Check(via == viaSocket || via == viaGRPC, "via: %q is unknown; use socket or grpc", via)
 	}
+
 	_, err := url.ParseQuery(o.Params)
 	p.Check(err == nil, "socket-params: %w", err)
 	var params map[string]any
@@ -86,6 +88,7 @@ func (o *Options) endpoint(edge string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("edge: %w", err)
 	}
+
 	switch u.Scheme {
 	case "http":
 		u.Scheme = "ws"
@@ -96,10 +99,12 @@ func (o *Options) endpoint(edge string) (string, error) {
 	if otherScheme || u.Host == "" {
 		return "", fmt.Errorf("edge: %q is neither HOST:PORT nor a URL such as wss://chat.example.com/socket", edge)
 	}
+
 	if u.Path == "" || u.Path == "/" {
 		u.Path = "/socket"
 	}
 	u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/websocket") + "/websocket" // like phoenix.js
+
 	params, err := url.ParseQuery(o.Params)
 	if err != nil {
 		return "", fmt.Errorf("socket-params: %w", err)

@@ -76,6 +76,7 @@ func (r *Result) conclude() {
 			away++
 		}
 	}
+
 	var problems []string
 	for _, p := range []struct {
 		count int
@@ -94,6 +95,7 @@ func (r *Result) conclude() {
 	if r.Acknowledged == 0 {
 		problems = append(problems, "no message was acknowledged")
 	}
+
 	r.OK = len(problems) == 0
 	r.Summary = "every connected subscriber received every acknowledged message once and in order"
 	if r.Resume {

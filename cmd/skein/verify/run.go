@@ -101,6 +101,7 @@ func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer disconnect()
+
 	var backend *skein.Client
 	if r.options.via(viaGRPC) {
 		var err error
@@ -109,6 +110,7 @@ func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 		}
 		defer backend.Close() //nolint:errcheck // all calls have ended
 	}
+
 	for _, c := range r.clients {
 		background.Go(func() { c.live(connected) })
 	}
@@ -116,11 +118,13 @@ func (r *run) execute(ctx context.Context, deps Deps) (*Result, error) {
 	if err := r.awaitJoins(ctx); err != nil {
 		return nil, err
 	}
+
 	deps.Started()
 	began := time.Now()
 	background.Go(func() { r.observe(connected, deps.Progress) })
 	r.publish(ctx, backend)
 	published := time.Since(began)
+
 	r.ending.Store(true)
 	results := r.awaitResults(connected)
 	return r.result(results, published), nil
@@ -133,6 +137,7 @@ func newRun(o Options, deps Deps) *run {
 	}
 	publishers := publisherOf(min(o.Subscribers, socketPublishers))
 	r.deliveries = newDeliveries(o.Topics, publishers, o.Subscribers, o.Resume)
+
 	for i := range o.Subscribers {
 		edge := o.Edge[i%len(o.Edge)]
 		address, _ := o.endpoint(edge)      // Validate has checked it
@@ -177,6 +182,7 @@ func (r *run) awaitJoins(ctx context.Context) error {
 				rejected += c.rejections()
 			}
 		}
+
 		switch {
 		case waiting == nil:
 			return nil
@@ -205,6 +211,7 @@ func (r *run) observe(ctx context.Context, report func(Progress)) {
 		for _, c := range r.clients {
 			c.probe()
 		}
+
 		c := r.deliveries.soFar()
 		report(Progress{time.Since(began), r.connected(), len(r.clients), c.sent, c.received, c.lost})
 	}
@@ -225,10 +232,12 @@ func (r *run) publish(ctx context.Context, grpc *skein.Client) {
 	calls := context.WithoutCancel(ctx)
 	ctx, cancel := context.WithTimeout(ctx, r.options.Duration)
 	defer cancel()
+
 	rate := r.options.Rate
 	if grpc != nil && r.options.via(viaSocket) {
 		rate /= 2
 	}
+
 	var publishers sync.WaitGroup
 	defer publishers.Wait()
 	if r.options.via(viaSocket) {
@@ -239,6 +248,7 @@ func (r *run) publish(ctx context.Context, grpc *skein.Client) {
 			})
 		}
 	}
+
 	if grpc != nil {
 		// A topic whose owner is unreachable must not delay the remaining topics.
 		for topic := range r.options.Topics {
@@ -281,16 +291,19 @@ func (r *run) awaitResults(ctx context.Context) []Subscriber {
 		if progress {
 			last, changed = totals, r.clock.now()
 		}
+
 		quiet := r.clock.now() - changed
 		r.mu.Lock()
 		replied := totals.acknowledged+r.failed >= totals.sent || quiet >= replyTimeout
 		r.mu.Unlock()
+
 		done := true
 		for i, c := range r.clients {
 			s, answers := c.result()
 			if progress || !s.Connected {
 				before[i] = answers
 			}
+
 			arrived := s.Connected && s.Lost == 0 && replied
 			stayedAway := !s.Connected && quiet >= reconnectTimeout
 			expired := answers-before[i] > arrivalRounds || quiet >= silenceTimeout || stayedAway
@@ -300,6 +313,7 @@ func (r *run) awaitResults(ctx context.Context) []Subscriber {
 			}
 			done = done && results[i].Client != 0
 		}
+
 		if done || !wait.Sleep(ctx, clockStep) {
 			return results
 		}
@@ -320,6 +334,7 @@ func (r *run) result(subscribers []Subscriber, published time.Duration) *Result 
 		Resume: r.options.Resume, Seconds: math.Round(published.Seconds()*10) / 10,
 		Published: c.sent, Acknowledged: c.acknowledged, Subscribers: subscribers,
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	result.Errors = maps.Clone(r.errors) // replies can still arrive

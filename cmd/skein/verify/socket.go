@@ -56,6 +56,7 @@ func (s *socket) write(frame any) {
 	if s.failed {
 		return
 	}
+
 	s.writing.set(&s.run.clock, writeTimeout)
 	err := s.conn.WriteJSON(frame)
 	s.failed = err != nil

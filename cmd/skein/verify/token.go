@@ -37,12 +37,14 @@ func (c *client) renew(topic int, joinRef string) {
 	if ch := c.channels[topic]; c.run.options.TokenFile == "" || ch.ref != joinRef || !ch.joined {
 		return
 	}
+
 	token, err := c.run.token()
 	if err != nil {
 		c.rejected = err
 		c.renewLater(topic, joinRef)
 		return
 	}
+
 	payload, _ := json.Marshal(map[string]string{"token": token}) //nolint:errchkjson // cannot fail for strings
 	c.sendLocked(joinRef, renewalRef, c.run.topic(topic), "skein:token", payload)
 }
