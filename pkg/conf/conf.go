@@ -186,7 +186,8 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	if l, ok := cfg.(warned); ok {
 		l.loaded(warnings, givenNames(opts, set, flagged), ignored)
 	}
-	return File{path, file.content}, newError(append(problems, lines(cfg.Validate(), opts)...), warnings, opts)
+	problems = append(problems, lines(cfg.Validate(), opts)...)
+	return File{path, file.content}, newError(problems, warnings, opts)
 }
 
 // givenNames returns the names of the options that any source has set.
@@ -207,7 +208,8 @@ func newError(problems []string, warnings []Warning, opts []*option) error {
 	}
 	bad := &Error{}
 	for _, problem := range problems {
-		if problem = conceal(problem, opts); !slices.Contains(bad.Problems, problem) {
+		problem = conceal(problem, opts)
+		if !slices.Contains(bad.Problems, problem) {
 			bad.Problems = append(bad.Problems, problem)
 		}
 	}

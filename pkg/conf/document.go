@@ -30,13 +30,18 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 		shared := map[string][]string{}
 		for _, o := range section.options {
 			row := fmt.Sprintf("| `--%s` | `%s` | `%s` | %s | %s |\n", o.name, envName(o.name), o.key, code(o.shown()), o.meaning())
-			if first := r.claim(row, program); first == program {
+			first := r.claim(row, program)
+			if first == program {
 				rows.WriteString(row)
 			} else {
 				shared[first] = append(shared[first], code("--"+o.name))
 			}
-			if o.isTable() && r.claim(o.markdown(), program) == program {
-				below.WriteString(o.markdown())
+
+			if o.isTable() {
+				firstWithKeys := r.claim(o.markdown(), program)
+				if firstWithKeys == program {
+					below.WriteString(o.markdown())
+				}
 			}
 		}
 		fmt.Fprintf(&b, "### %s\n\n", section.title)

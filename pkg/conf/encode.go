@@ -11,7 +11,11 @@ func mapping(opts []*option) *yaml.Node {
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	for _, o := range opts {
 		m, key := root, o.key
-		for parent, rest, nested := strings.Cut(key, "."); nested; parent, rest, nested = strings.Cut(key, ".") {
+		for {
+			parent, rest, nested := strings.Cut(key, ".")
+			if !nested {
+				break
+			}
 			m, key = below(m, parent), rest
 		}
 		m.Content = append(m.Content, scalar(key, 0), o.node())

@@ -20,7 +20,9 @@ var foreignVariable = regexp.MustCompile(`^SKEIN_(PRESENCE|OUTPUT|API_KEY_FILE|D
 func (s Source) lookup(option string) (variable, value string) {
 	for _, name := range allNames(option) {
 		variable = envName(name)
-		if value = s.Getenv(variable); value != "" && (name == option || variable != callTimeout) {
+		value = s.Getenv(variable)
+		applies := name == option || variable != callTimeout
+		if value != "" && applies {
 			return variable, value
 		}
 	}
@@ -50,7 +52,10 @@ func (s Source) unknownVariables(opts []*option) []Warning {
 		case !ours:
 			warnings = append(warnings, misspelledOTel(variable)...)
 		case meant != "":
-			if _, given := s.lookup(meant); given == "" && slices.Contains(own, meant) && (!s.Alone || variable == callTimeout) {
+			_, given := s.lookup(meant)
+			missing := given == "" && slices.Contains(own, meant)
+			misleading := !s.Alone || variable == callTimeout
+			if missing && misleading {
 				warnings = append(warnings, Warning{
 					Option: variable, Text: "applies only to the calls of the skein command", Fix: "For this service, set " + envName(meant) + ".", Minor: true,
 				})
@@ -117,8 +122,9 @@ func (s Source) strayCharacters(opts []*option) []Warning {
 	for _, o := range opts {
 		variable, value := s.lookup(o.name)
 		bare := strings.TrimSpace(value)
+		quoted := len(bare) > 1 && strings.ContainsAny(bare[:1], `"'`) && bare[0] == bare[len(bare)-1]
 		switch {
-		case len(bare) > 1 && strings.ContainsAny(bare[:1], `"'`) && bare[0] == bare[len(bare)-1]:
+		case quoted:
 			warnings = append(warnings, Warning{
 				Option: variable, Text: "has quotes around it, which are part of the value", Fix: "Remove the quotes.",
 			})

@@ -31,7 +31,9 @@ func readFile(path string, opts []*option, getenv func(string) string) *fileRead
 
 func readText(text, path string, opts []*option, getenv func(string) string) *fileReader {
 	r := newFileReader(path, opts)
-	r.content, r.others, r.getenv = text, map[string]string{}, getenv
+	r.content = text
+	r.others = map[string]string{}
+	r.getenv = getenv
 	for _, other := range otherOptions(opts) {
 		r.names = append(r.names, snake(other))
 		for _, name := range allNames(other) {
@@ -61,9 +63,11 @@ func syntaxError(err error) string {
 func (r *fileReader) documents(decoder *yaml.Decoder) error {
 	for {
 		var doc yaml.Node
-		if err := decoder.Decode(&doc); errors.Is(err, io.EOF) {
+		err := decoder.Decode(&doc)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		r.substitute(doc.Content[0], r.others)
@@ -118,8 +122,9 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 		key, value := m.Content[i], followed(m.Content[i+1])
 		full, name := prefix+snake(key.Value), shown+key.Value
 		o, known := r.byKey[full]
+		strayJoinRule := r.others != nil && full == "join" && slices.Contains([]string{"open", "token", "handler"}, value.Value)
 		switch {
-		case r.others != nil && full == "join" && slices.Contains([]string{"open", "token", "handler"}, value.Value):
+		case strayJoinRule:
 			// It is also an option of routers, so the namespace would silently stay open.
 			r.problem(key, `"join: %s" is a rule of a namespace; indent it like the key topics. For a router with this host name, add its port`, value.Value)
 		case !known && r.others[full] != "":
@@ -157,7 +162,8 @@ func (r *fileReader) value(o *option, name string, key, value *yaml.Node) {
 	case o.isTable():
 		r.table(o, name, value)
 	case value.Kind == yaml.ScalarNode:
-		if parsed, err := o.parse(r.text(name, value)); err != nil {
+		text := r.text(name, value)
+		if parsed, err := o.parse(text); err != nil {
 			r.problem(key, "%s: %v", name, err)
 		} else {
 			r.given = append(r.given, given{o, parsed})
@@ -165,7 +171,8 @@ func (r *fileReader) value(o *option, name string, key, value *yaml.Node) {
 	case value.Kind == yaml.SequenceNode && o.isList():
 		var items []string
 		for _, item := range value.Content {
-			if item = followed(item); item.Kind != yaml.ScalarNode {
+			item = followed(item)
+			if item.Kind != yaml.ScalarNode {
 				r.problem(item, "%q takes a list of plain values", name)
 				return
 			}

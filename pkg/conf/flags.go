@@ -20,7 +20,8 @@ func flags(opts []*option) *pflag.FlagSet {
 			if name == o.name {
 				f.Shorthand = o.tag.Get("short") // only for the help; sift replaces it
 			}
-			f.DefValue, f.Hidden = o.shown(), name != o.name
+			f.DefValue = o.shown()
+			f.Hidden = name != o.name
 			if o.Type() == "bool" {
 				f.NoOptDefVal = "true"
 			}
@@ -67,7 +68,8 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		if !isFlag || name == "" {
 			flag, _, _ := strings.Cut(arg, "=")
 			if strings.HasPrefix(arg, "-") {
-				arg, secret = flag, takesSecret(fs.Lookup(flag[1:]))
+				arg = flag
+				secret = takesSecret(fs.Lookup(flag[1:]))
 			} else if secret {
 				arg = hidden
 			}
@@ -77,13 +79,17 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		name, _, hasValue := strings.Cut(name, "=")
 		f := fs.Lookup(name)
 		secret = takesSecret(f)
-		wantsValue := !hasValue && (f == nil || f.NoOptDefVal == "")
+		mayTakeValue := f == nil || f.NoOptDefVal == ""
+		wantsValue := !hasValue && mayTakeValue
 		if f == nil {
 			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
 		} else {
 			known = append(known, arg)
 		}
-		if !wantsValue || i+1 == len(args) || f == nil && strings.HasPrefix(args[i+1], "-") {
+		if !wantsValue || i+1 == len(args) {
+			continue
+		}
+		if f == nil && strings.HasPrefix(args[i+1], "-") { // the unknown flag may be a boolean one
 			continue
 		}
 		i++
@@ -111,7 +117,8 @@ func explainFlag(fs *pflag.FlagSet, name string) string {
 func spelledOut(fs *pflag.FlagSet, arg string) string {
 	for _, f := range visible(fs) {
 		value, found := strings.CutPrefix(arg, "-"+f.Shorthand)
-		if found && f.Shorthand != "" && (value == "" || value[0] == '=') {
+		endsThere := value == "" || value[0] == '='
+		if found && f.Shorthand != "" && endsThere {
 			return "--" + f.Name + value
 		}
 	}

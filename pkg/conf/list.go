@@ -24,7 +24,7 @@ func (o *option) parseList(text string) (reflect.Value, error) {
 		return o.list(o.split(text)), nil
 	}
 	var items []string
-	if yaml.Unmarshal([]byte(text), &items) != nil {
+	if err := yaml.Unmarshal([]byte(text), &items); err != nil {
 		return reflect.Value{}, errors.New(`begins with [, but is not a list such as ["a", "b"]`)
 	}
 	return o.list(items), nil
@@ -35,7 +35,8 @@ func inBrackets(text string) bool {
 	rest, opens := strings.CutPrefix(text, "[")
 	host, after, _ := strings.Cut(rest, "]")
 	address, _ := netip.ParseAddr(host)
-	isAddress := address.Is6() || strings.HasPrefix(after, ":") && !strings.HasSuffix(after, "]")
+	hasPort := strings.HasPrefix(after, ":") && !strings.HasSuffix(after, "]")
+	isAddress := address.Is6() || hasPort
 	return opens && !isAddress
 }
 
@@ -57,7 +58,8 @@ func (o *option) list(items []string) reflect.Value {
 			parts = o.split(item)
 		}
 		for _, part := range parts {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				list = append(list, part)
 			}
 		}

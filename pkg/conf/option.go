@@ -68,7 +68,8 @@ func named(opts []*option, name string) *option {
 func walk(v reflect.Value, parent option, below string) []*option {
 	var all []*option
 	for i := range v.NumField() {
-		f, name := v.Type().Field(i), v.Type().Field(i).Tag.Get("conf")
+		f := v.Type().Field(i)
+		name := f.Tag.Get("conf")
 		parent := parent
 		parent.reload = cmp.Or(f.Tag.Get("reload"), parent.reload)
 		switch {

@@ -118,11 +118,14 @@ func (o *option) tableRules(rules map[string]string, content func(path string) s
 	defaults := columns(blank(o.field.Type()))
 	for i, name := range o.rowNames() {
 		row, key := o.field.Index(i), rowKey(o.key, name)
-		rules[key], all = digest(""), append(all, key)
+		rules[key] = digest("")
+		all = append(all, key)
 		e, inherits := inheritingOf(row)
 		for j, c := range columns(row) {
-			given := c.exact() != defaults[j].exact() || inherits && e.gives(c.name)
-			if j > 0 && given && (o.reload == reloadAll || c.reload != "") {
+			overrides := inherits && e.gives(c.name)
+			given := c.exact() != defaults[j].exact() || overrides
+			reloadable := o.reload == reloadAll || c.reload != ""
+			if j > 0 && given && reloadable {
 				rules[key+"."+c.key] = c.digest(content)
 				all = append(all, key+c.key+rules[key+"."+c.key])
 			}

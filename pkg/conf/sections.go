@@ -70,7 +70,8 @@ func sections[T any](all []T, name func(T) string) []section[T] {
 		if name(o) == firstOption {
 			at = 0
 		}
-		found[i].title, found[i].options = headings[i].title, slices.Insert(found[i].options, at, o)
+		found[i].title = headings[i].title
+		found[i].options = slices.Insert(found[i].options, at, o)
 	}
 	used := found[:0]
 	for _, s := range found {

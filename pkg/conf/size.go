@@ -32,7 +32,8 @@ func (s Size) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (s *Size) UnmarshalText(text []byte) error {
-	number, unit := strings.ToLower(strings.TrimSpace(string(text))), Size(1)
+	number := strings.ToLower(strings.TrimSpace(string(text)))
+	unit := Size(1)
 	if strings.HasSuffix(number, "i") { // as in Kubernetes
 		number += "b"
 	}
@@ -46,7 +47,8 @@ func (s *Size) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(strings.TrimPrefix(whole, "+"), 10, 64)
 	share, errShare := strconv.ParseFloat("0."+fraction, 64)
 	rest := Size(math.Round(share * float64(unit)))
-	if err != nil || errShare != nil || hasFraction && unit == 1 || n > uint64((math.MaxInt-rest)/unit) { //nolint:gosec // positive
+	splitsByte := hasFraction && unit == 1
+	if err != nil || errShare != nil || splitsByte || n > uint64((math.MaxInt-rest)/unit) { //nolint:gosec // positive
 		return errors.New("must be a size such as 64KiB, 1MB or 4096")
 	}
 	*s = Size(n)*unit + rest //nolint:gosec // checked above

@@ -19,7 +19,11 @@ type File struct {
 func (f File) Keys() []string {
 	var keys []string
 	decoder := yaml.NewDecoder(strings.NewReader(f.Text))
-	for doc := new(yaml.Node); decoder.Decode(doc) == nil; doc = new(yaml.Node) {
+	for {
+		doc := new(yaml.Node)
+		if err := decoder.Decode(doc); err != nil {
+			break
+		}
 		keys = appendKeys(keys, "", doc.Content[0])
 	}
 	return keys

@@ -60,7 +60,8 @@ func readRows(o *option, path, name string, list *yaml.Node) (reflect.Value, []s
 			element := reflect.New(o.field.Type().Elem()).Elem()
 			r := newFileReader(path, columns(element))
 			r.row(element, single, fmt.Sprintf("%s[%d]", name, i))
-			rows, problems = reflect.Append(rows, element), append(problems, r.problems...)
+			rows = reflect.Append(rows, element)
+			problems = append(problems, r.problems...)
 		}
 	}
 	return rows, slices.Compact(problems)
@@ -72,7 +73,8 @@ func expand(element *yaml.Node, columns []*option) []*yaml.Node {
 	var copies []*yaml.Node
 	for i := 0; i+1 < len(element.Content); i += 2 {
 		key, list := snake(element.Content[i].Value), followed(element.Content[i+1])
-		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, func(c *option) bool { return c.tag.Get("each") == "true" && c.key == key }) {
+		expandsKey := func(c *option) bool { return c.tag.Get("each") == "true" && c.key == key }
+		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, expandsKey) {
 			continue
 		}
 		for _, item := range list.Content {
@@ -95,14 +97,14 @@ func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
 	} else {
 		r.problem(item, "%q takes keys with values", shown)
 	}
-	inherits, ok := inheritingOf(element)
+	heir, inherits := inheritingOf(element)
 	for _, g := range r.given {
 		g.option.field.Set(g.value)
 		if needed := g.option.tag.Get("needs"); needed != "" && r.seen[needed] == 0 {
 			r.problem(item, "%s.%s: %s is required", shown, g.option.key, needed)
 		}
-		if ok {
-			inherits.setGiven(g.option.name, true)
+		if inherits {
+			heir.setGiven(g.option.name, true)
 		}
 	}
 	setDefaults(element)
@@ -167,9 +169,12 @@ func flow(table reflect.Value) string {
 func block(table reflect.Value) *yaml.Node {
 	rows := &yaml.Node{Kind: yaml.SequenceNode}
 	for i := range table.Len() {
-		rows.Content = append(rows.Content, mapping(slices.DeleteFunc(columns(table.Index(i)), func(o *option) bool {
-			return o.secret || leavesOut(table.Index(i), o) || o.isList() && o.field.IsNil() // an empty list and a missing list can have different meanings
-		})))
+		omitted := func(o *option) bool {
+			missingList := o.isList() && o.field.IsNil() // an empty list can have another meaning
+			return o.secret || leavesOut(table.Index(i), o) || missingList
+		}
+		shown := slices.DeleteFunc(columns(table.Index(i)), omitted)
+		rows.Content = append(rows.Content, mapping(shown))
 	}
 	return rows
 }

@@ -20,7 +20,8 @@ func parseInto(v reflect.Value, text string) (err error) {
 		*field, err = ParseDuration(text)
 		return err
 	case *slog.Level:
-		return explain(field.UnmarshalText([]byte(strings.Replace(word, "warning", "warn", 1))), text, "debug, info, warn or error")
+		err = field.UnmarshalText([]byte(strings.Replace(word, "warning", "warn", 1)))
+		return explain(err, text, "debug, info, warn or error")
 	}
 	if u := unmarshaler(v); u != nil {
 		if err := u.UnmarshalText([]byte(text)); err != nil {
@@ -87,14 +88,15 @@ var durationPart = regexp.MustCompile(`([\d.]+)\s*(\pL+)\s*`)
 // ParseDuration is [time.ParseDuration] with days and weeks, and with units as words:
 // "7d", "1d12h", "5 min".
 func ParseDuration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(strings.TrimSpace(text), func(part string) string {
+	withGoUnit := func(part string) string {
 		match := durationPart.FindStringSubmatch(part)
 		number, unit := match[1], match[2]
 		n, err := strconv.ParseFloat(number, 64)
 		if err != nil || unit == "M" { // minutes or months
 			return part
 		}
-		switch unit = strings.ToLower(unit); unit {
+		unit = strings.ToLower(unit)
+		switch unit {
 		case "w", "week", "weeks":
 			return fmt.Sprintf("%fh", n*7*24)
 		case "d", "day", "days":
@@ -103,6 +105,8 @@ func ParseDuration(text string) (time.Duration, error) {
 			return number + unit[:1]
 		}
 		return number + unit
-	}))
+	}
+
+	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(strings.TrimSpace(text), withGoUnit))
 	return d, explain(err, text, `a duration such as "30s" or "1m30s"`)
 }
