@@ -108,16 +108,19 @@ func Read(cfg Config, src Source) (File, error) {
 	opts := options(cfg)
 	fs := flags(opts)
 	problems := parse(fs, src.Args)
+
 	help, _ := fs.GetBool(helpFlag)
 	all, _ := fs.GetBool(helpAllFlag)
 	if help || all {
 		usage(src, fs, all)
 		return File{}, ErrHelp
 	}
+
 	if show, _ := fs.GetBool(versionFlag); show {
 		printVersion(src)
 		return File{}, ErrHelp
 	}
+
 	return resolve(cfg, opts, fs, src, problems)
 }
 
@@ -146,16 +149,19 @@ func Resolve(cfg Config, fs *pflag.FlagSet, src Source) error {
 // when the overriding value is removed.
 func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems []string) (File, error) {
 	flagged := func(o *option) bool { return slices.ContainsFunc(allNames(o.name), fs.Changed) }
+
 	path, err := fs.GetString(configFlag)
 	if err != nil || path == "" {
 		path = src.Getenv(envName(configFlag))
 	}
+
 	file := &fileReader{}
 	if path != "" {
 		file = readFile(path, opts, src.Getenv)
 	}
 	values := file.given
 	problems = append(problems, file.problems...)
+
 	for _, o := range opts {
 		variable, text := src.lookup(o.name)
 		if text == "" {
@@ -167,6 +173,8 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 			values = append(values, given{o, value})
 		}
 	}
+
+	// The environment comes last in values, so it overrides the file.
 	set := map[*option]bool{}
 	for _, g := range values {
 		set[g.option] = true
@@ -174,10 +182,12 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 			g.option.store(g.value)
 		}
 	}
+
 	if o := named(opts, listenFlag); o != nil && !set[o] && !flagged(o) {
 		problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
 	}
 	problems = append(problems, impossibleSecrets(opts)...)
+
 	ignored := src.ignored(opts, file.skipped)
 	warnings := slices.Concat(src.unknownVariables(opts), src.strayCharacters(opts), src.ignoredOptions(ignored))
 	if path != "" && len(file.given)+len(file.skipped) == 0 {
@@ -186,6 +196,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	if l, ok := cfg.(warned); ok {
 		l.loaded(warnings, givenNames(opts, set, flagged), ignored)
 	}
+
 	problems = append(problems, lines(cfg.Validate(), opts)...)
 	return File{path, file.content}, newError(problems, warnings, opts)
 }
@@ -206,6 +217,7 @@ func newError(problems []string, warnings []Warning, opts []*option) error {
 	if len(problems) == 0 {
 		return nil
 	}
+
 	bad := &Error{}
 	for _, problem := range problems {
 		problem = conceal(problem, opts)
@@ -213,6 +225,7 @@ func newError(problems []string, warnings []Warning, opts []*option) error {
 			bad.Problems = append(bad.Problems, problem)
 		}
 	}
+
 	for _, w := range warnings {
 		if !w.Minor {
 			bad.Problems = append(bad.Problems, w.String())
@@ -230,6 +243,7 @@ func platformPort(o *option, port string) []string {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return []string{fmt.Sprintf("PORT: %q is not a port number", port)}
 	}
+
 	fresh, err := o.parse(":" + port)
 	if err != nil {
 		return []string{fmt.Sprintf("PORT: %v", err)}

@@ -44,6 +44,7 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 				}
 			}
 		}
+
 		fmt.Fprintf(&b, "### %s\n\n", section.title)
 		if rows.Len() > 0 {
 			fmt.Fprintf(&b, "| Flag | Environment | YAML | Default | Meaning |\n|---|---|---|---|---|\n%s\n", &rows)
@@ -52,6 +53,7 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 			fmt.Fprintf(&b, "As for [%s](#%s): %s.\n\n", first, strings.ReplaceAll(first, " ", "-"), strings.Join(shared[first], ", "))
 		}
 	}
+
 	return strings.TrimSuffix(b.String(), "\n") + below.String()
 }
 
@@ -77,7 +79,7 @@ func withKeys(usage string) string {
 	})
 }
 
-// claim returns the first program that has a text.
+// claim returns the first program that has a text. If there is none yet, it records this one.
 func (r *Reference) claim(text, program string) string {
 	if r.first == nil {
 		r.first = map[string]string{}

@@ -42,6 +42,7 @@ func (s Source) unknownVariables(opts []*option) []Warning {
 			known = append(known, envName(name))
 		}
 	}
+
 	var warnings []Warning
 	for _, entry := range slices.Sorted(slices.Values(s.Environ)) {
 		variable, value, _ := strings.Cut(entry, "=")
@@ -91,6 +92,7 @@ func (s Source) withoutService(name string, own []string) string {
 	if !found || !slices.Contains(own, option) || matches("id http grpc admin dashboard*", option) {
 		return ""
 	}
+
 	if variable, _ := s.lookup(option); variable != "" {
 		return ""
 	}

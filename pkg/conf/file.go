@@ -40,10 +40,13 @@ func readText(text, path string, opts []*option, getenv func(string) string) *fi
 			r.others[snake(name)] = other
 		}
 	}
+
 	err := r.documents(yaml.NewDecoder(strings.NewReader(text)))
 	if err == nil && len(r.problems) == 0 {
 		return r
 	}
+
+	// A known typo explains more than the parser's error does.
 	if typos := findTypos(path+":", text); len(typos) > 0 {
 		r.problems = append(typos, r.problems...)
 	} else if err != nil {
@@ -70,6 +73,7 @@ func (r *fileReader) documents(decoder *yaml.Decoder) error {
 		if err != nil {
 			return err
 		}
+
 		r.substitute(doc.Content[0], r.others)
 		if root := doc.Content[0]; root.Kind == yaml.MappingNode {
 			r.mapping(root, "", "")
@@ -81,6 +85,9 @@ func (r *fileReader) documents(decoder *yaml.Decoder) error {
 
 // fileReader reads one set of options: those of a file, or of one element of a
 // table.
+//
+// It continues after a problem, so that one run reports all of them. Values are only collected in given; the caller
+// stores them.
 type fileReader struct {
 	path    string // empty for a flag or variable
 	content string // of the whole file
@@ -121,6 +128,7 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 	for i := 0; i+1 < len(m.Content); i += 2 {
 		key, value := m.Content[i], followed(m.Content[i+1])
 		full, name := prefix+snake(key.Value), shown+key.Value
+
 		o, known := r.byKey[full]
 		strayJoinRule := r.others != nil && full == "join" && slices.Contains([]string{"open", "token", "handler"}, value.Value)
 		switch {

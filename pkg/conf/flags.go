@@ -27,6 +27,7 @@ func flags(opts []*option) *pflag.FlagSet {
 			}
 		}
 	}
+
 	fs.String(configFlag, "", "YAML file with the same options; their names are in snake case, such as log_level")
 	fs.BoolP(helpFlag, "h", false, "print this help")
 	fs.Bool(helpAllFlag, false, "print this help with all options")
@@ -76,6 +77,7 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 			problems = append(problems, fmt.Sprintf("unexpected argument %q", keyfile.Misplaced(arg)))
 			continue
 		}
+
 		name, _, hasValue := strings.Cut(name, "=")
 		f := fs.Lookup(name)
 		secret = takesSecret(f)
@@ -86,12 +88,14 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		} else {
 			known = append(known, arg)
 		}
+
 		if !wantsValue || i+1 == len(args) {
 			continue
 		}
 		if f == nil && strings.HasPrefix(args[i+1], "-") { // the unknown flag may be a boolean one
 			continue
 		}
+
 		i++
 		if f != nil {
 			known = append(known, args[i])
@@ -107,6 +111,7 @@ func explainFlag(fs *pflag.FlagSet, name string) string {
 	for _, reader := range readersOf(name) {
 		programs = append(programs, strings.Replace("skein-"+reader, "-outbox", " outbox", 1))
 	}
+
 	if len(programs) == 0 || strings.Contains(name, "_") {
 		return similar
 	}
@@ -165,6 +170,7 @@ func usage(src Source, fs *pflag.FlagSet, all bool) {
 		fmt.Fprintf(&b, "%s\n\n", src.About)
 	}
 	fmt.Fprintf(&b, "Usage:\n  %s [flags]\n\n", src.Name)
+
 	shown := slices.DeleteFunc(visible(fs), func(f *pflag.Flag) bool { return !all && !inHelp(f.Name, src.Alone) })
 	for _, s := range sections(shown, func(f *pflag.Flag) string { return f.Name }) {
 		below := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -174,10 +180,12 @@ func usage(src Source, fs *pflag.FlagSet, all bool) {
 		}
 		fmt.Fprintf(&b, "%s:\n%s\n", s.title, FlagUsages(below))
 	}
+
 	omitted := len(visible(fs)) - len(shown)
 	if omitted > 0 {
 		fmt.Fprintf(&b, "--%s lists %d more options, such as those for tuning.\n", helpAllFlag, omitted)
 	}
+
 	fmt.Fprintf(&b, "Each flag is also an environment variable (--log-level is SKEIN_LOG_LEVEL) and a key of the YAML file (log_level).\n"+
 		"Flags take precedence over the environment, and the environment over the file.\n")
 	_, _ = src.Stderr.Write([]byte(b.String()))
@@ -196,6 +204,7 @@ func suggest(prefix, name string, names []string) string {
 			best, minDistance = candidate, d
 		}
 	}
+
 	if best == "" {
 		return ""
 	}
@@ -209,6 +218,7 @@ func distance(a, b string) int {
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		diagonal := row[0]
 		row[0] = i + 1

@@ -29,6 +29,7 @@ func Reloadable(cfg Config, key string) (whole bool, keys []string) {
 	if o == nil || o.reload != reloadRows {
 		return o != nil && o.reload == reloadAll, nil
 	}
+
 	for _, c := range columns(blank(o.field.Type())) {
 		if c.reload == reloadAll {
 			keys = append(keys, c.key)

@@ -72,6 +72,7 @@ func (o *option) secrets() (secrets, files []string) {
 	if o.tag.Get("secret") == "file" {
 		return nil, o.values()
 	}
+
 	for _, value := range o.values() {
 		header := headerValue.FindStringSubmatch(value)
 		switch {
@@ -81,9 +82,11 @@ func (o *option) secrets() (secrets, files []string) {
 		case header != nil && credentialHeader.MatchString(value):
 			secrets = append(secrets, header[1])
 		}
+
 		if match := urlPassword.FindStringSubmatch(value); match != nil {
 			secrets = append(secrets, unescaped(match[1]+match[2]))
 		}
+
 		for _, match := range urlParameter.FindAllStringSubmatch(value, -1) {
 			if strings.Contains(match[0], "password_file=") {
 				files = append(files, unescaped(match[1]))
@@ -110,12 +113,14 @@ func (o *option) weakness() (warning string) {
 	for _, secret := range secrets {
 		warning = cmp.Or(warning, keyfile.Doubt(secret))
 	}
+
 	for _, path := range files {
 		if data := peek(path); len(data) > 0 {
 			example = example || keyfile.FileHasExample(data)
 			warning = cmp.Or(warning, keyfile.FileDoubt(path, data))
 		}
 	}
+
 	if example {
 		return keyfile.ExampleProblem
 	}
@@ -147,6 +152,7 @@ func replaceSecret(option, weakness string) string {
 	case "handler-secret", "handler-secret-file":
 		how = "create a secret with echo whsec_$(openssl rand -base64 32), and give it to your backend"
 	}
+
 	unless := "Unless you chose this secret yourself, "
 	if weakness == keyfile.ExampleProblem {
 		unless = "Unless you are only trying Skein, "

@@ -32,6 +32,7 @@ func Inherit(element, from any) {
 	for _, o := range options(from) {
 		others[o.name] = o
 	}
+
 	e := reflect.ValueOf(element).Elem()
 	for _, o := range columns(e) {
 		if other := others[o.name]; other != nil && leavesOut(e, o) {

@@ -23,6 +23,7 @@ func (o *option) parseList(text string) (reflect.Value, error) {
 	if !inBrackets(strings.TrimSpace(text)) {
 		return o.list(o.split(text)), nil
 	}
+
 	var items []string
 	if err := yaml.Unmarshal([]byte(text), &items); err != nil {
 		return reflect.Value{}, errors.New(`begins with [, but is not a list such as ["a", "b"]`)
@@ -51,6 +52,7 @@ func (o *option) split(text string) []string {
 func (o *option) list(items []string) reflect.Value {
 	_, splits := reflect.TypeAssert[splitter](o.field)
 	splits = splits || matches(commaFree, o.name)
+
 	list := []string{}
 	for _, item := range items {
 		parts := []string{item}

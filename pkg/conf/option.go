@@ -72,6 +72,7 @@ func walk(v reflect.Value, parent option, below string) []*option {
 		name := f.Tag.Get("conf")
 		parent := parent
 		parent.reload = cmp.Or(f.Tag.Get("reload"), parent.reload)
+
 		switch {
 		case f.Anonymous && f.Type.Kind() == reflect.Struct:
 			all = append(all, walk(v.Field(i), parent.prefix(name, "_"), below)...)
@@ -113,6 +114,7 @@ func (o *option) Set(text string) error {
 	if err != nil {
 		return err
 	}
+
 	if o.given && fresh.Kind() == reflect.Slice {
 		fresh = reflect.AppendSlice(o.field, fresh)
 	}
@@ -129,6 +131,7 @@ func (o *option) String() string {
 	if o.isTable() {
 		return flow(o.field)
 	}
+
 	values := o.values()
 	for i, v := range values {
 		values[i] = o.redact(v)
@@ -172,6 +175,7 @@ func (o *option) parse(text string) (reflect.Value, error) {
 	case o.isList():
 		return o.parseList(text)
 	}
+
 	fresh := reflect.New(o.field.Type()).Elem()
 	return fresh, parseInto(fresh, text)
 }

@@ -51,15 +51,19 @@ func (o *option) pinRows(was *option) (differed []string) {
 	if !slices.Equal(given, before) {
 		differed = append(differed, o.key)
 	}
+
 	rows := reflect.AppendSlice(reflect.Zero(o.field.Type()), was.field)
 	for i, name := range before {
 		j := slices.Index(given, name)
 		if j < 0 {
 			continue
 		}
+
 		row, old := rows.Index(i), was.field.Index(i)
 		row.Set(o.field.Index(j))
 		differed = append(differed, pin(columns(row), columns(old), rowKey(o.key, name)+".")...)
+
+		// Whether a key was given decides what the element inherits, so that is pinned too.
 		for _, c := range columns(row) {
 			if e, ok := inheritingOf(row); ok && c.reload == "" {
 				earlier, _ := inheritingOf(old)
@@ -67,6 +71,7 @@ func (o *option) pinRows(was *option) (differed []string) {
 			}
 		}
 	}
+
 	o.store(rows)
 	return differed
 }
@@ -86,6 +91,7 @@ func (o *option) exact() string {
 		// Only an element of a table distinguishes an empty list from a missing one.
 		return fmt.Sprintf("%q %t", o.values(), o.column && o.isList() && o.field.IsNil())
 	}
+
 	var b strings.Builder
 	for i := range o.field.Len() {
 		for _, c := range columns(o.field.Index(i)) {
@@ -120,17 +126,19 @@ func (o *option) tableRules(rules map[string]string, content func(path string) s
 		row, key := o.field.Index(i), rowKey(o.key, name)
 		rules[key] = digest("")
 		all = append(all, key)
+
 		e, inherits := inheritingOf(row)
 		for j, c := range columns(row) {
 			overrides := inherits && e.gives(c.name)
 			given := c.exact() != defaults[j].exact() || overrides
 			reloadable := o.reload == reloadAll || c.reload != ""
-			if j > 0 && given && reloadable {
+			if j > 0 && given && reloadable { // the first column is the element's name
 				rules[key+"."+c.key] = c.digest(content)
 				all = append(all, key+c.key+rules[key+"."+c.key])
 			}
 		}
 	}
+
 	slices.Sort(all)
 	rules[o.key] = digest(strings.Join(all, "\n"))
 }
@@ -139,6 +147,7 @@ func (o *option) digest(content func(path string) string) string {
 	if o.tag.Get("secret") != "file" {
 		return digest(o.exact())
 	}
+
 	var contents []string
 	for _, path := range o.values() {
 		if path != "" {

@@ -31,6 +31,7 @@ func Redact(url string) string {
 	if !strings.Contains(url, "://") {
 		return url
 	}
+
 	secret := make([]bool, len(url)) // the matches overlap if a secret contains @ or ?
 	matches := urlParameter.FindAllStringSubmatchIndex(url, -1)
 	if matches != nil {
@@ -43,6 +44,7 @@ func Redact(url string) string {
 			}
 		}
 	}
+
 	var shown strings.Builder
 	for i := range secret {
 		if !secret[i] {
@@ -68,6 +70,7 @@ func unknownKey(key string, resemblesOption bool) string {
 	if end := strings.IndexAny(key, ":="); end >= 0 {
 		key, rest = key[:end], key[end:end+1]+"..."
 	}
+
 	if resemblesOption {
 		return key + rest
 	}
@@ -111,6 +114,7 @@ func (o *option) conceal(message, value string) string {
 	case shown == value && !strings.Contains(o.name, "topics"):
 		shown = barePassword.ReplaceAllString(value, "${1}"+hidden+"@")
 	}
+
 	message = strings.ReplaceAll(message, strconv.Quote(value), strconv.Quote(shown))
 	if len(value) < minSecret {
 		return message

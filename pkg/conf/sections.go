@@ -73,6 +73,7 @@ func sections[T any](all []T, name func(T) string) []section[T] {
 		found[i].title = headings[i].title
 		found[i].options = slices.Insert(found[i].options, at, o)
 	}
+
 	used := found[:0]
 	for _, s := range found {
 		if len(s.options) > 0 {

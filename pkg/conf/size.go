@@ -37,12 +37,14 @@ func (s *Size) UnmarshalText(text []byte) error {
 	if strings.HasSuffix(number, "i") { // as in Kubernetes
 		number += "b"
 	}
+
 	for _, u := range units {
 		if before, ok := strings.CutSuffix(number, strings.ToLower(u.name)); ok {
 			number, unit = strings.TrimSpace(before), u.bytes
 			break
 		}
 	}
+
 	whole, fraction, hasFraction := strings.Cut(digits(number), ".")
 	n, err := strconv.ParseUint(strings.TrimPrefix(whole, "+"), 10, 64)
 	share, errShare := strconv.ParseFloat("0."+fraction, 64)
@@ -51,6 +53,7 @@ func (s *Size) UnmarshalText(text []byte) error {
 	if err != nil || errShare != nil || splitsByte || n > uint64((math.MaxInt-rest)/unit) { //nolint:gosec // positive
 		return errors.New("must be a size such as 64KiB, 1MB or 4096")
 	}
+
 	*s = Size(n)*unit + rest //nolint:gosec // checked above
 	return nil
 }

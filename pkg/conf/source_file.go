@@ -33,6 +33,7 @@ func appendKeys(keys []string, prefix string, m *yaml.Node) []string {
 	for i := 0; m.Kind == yaml.MappingNode && i+1 < len(m.Content); i += 2 {
 		key, value := prefix+snake(m.Content[i].Value), followed(m.Content[i+1])
 		keys = appendKeys(append(keys, key), key+".", value)
+
 		for j := 0; value.Kind == yaml.SequenceNode && j < len(value.Content); j++ {
 			row := followed(value.Content[j])
 			for _, name := range rowNames(row) {
@@ -49,6 +50,7 @@ func rowNames(row *yaml.Node) (names []string) {
 		if !slices.Contains([]string{"topics", "path", "name"}, row.Content[i].Value) {
 			continue
 		}
+
 		value := followed(row.Content[i+1])
 		if value.Kind == yaml.ScalarNode {
 			return []string{value.Value}

@@ -54,6 +54,7 @@ func readRows(o *option, path, name string, list *yaml.Node) (reflect.Value, []s
 		r.problem(list, "%q takes a list of mappings", name)
 		return rows, r.problems
 	}
+
 	var problems []string
 	for i, item := range list.Content {
 		for _, single := range expand(followed(item), columns(blank(o.field.Type()))) {
@@ -77,6 +78,7 @@ func expand(element *yaml.Node, columns []*option) []*yaml.Node {
 		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, expandsKey) {
 			continue
 		}
+
 		for _, item := range list.Content {
 			single := *element
 			single.Content = slices.Clone(element.Content)
@@ -84,6 +86,7 @@ func expand(element *yaml.Node, columns []*option) []*yaml.Node {
 			copies = append(copies, &single)
 		}
 	}
+
 	if copies == nil {
 		return []*yaml.Node{element}
 	}
@@ -97,6 +100,7 @@ func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
 	} else {
 		r.problem(item, "%q takes keys with values", shown)
 	}
+
 	heir, inherits := inheritingOf(element)
 	for _, g := range r.given {
 		g.option.field.Set(g.value)
@@ -107,6 +111,7 @@ func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
 			heir.setGiven(g.option.name, true)
 		}
 	}
+
 	setDefaults(element)
 	r.emptyTexts(shown)
 }
@@ -135,6 +140,7 @@ func parseTable(o *option, text string) (reflect.Value, error) {
 	if doc.Kind == 0 {
 		return reflect.MakeSlice(o.field.Type(), 0, 0), nil
 	}
+
 	rows, problems := readRows(o, "", o.key, doc.Content[0])
 	if len(problems) > 0 {
 		return rows, errors.New(strings.Join(problems, "; "))
@@ -183,6 +189,7 @@ func block(table reflect.Value) *yaml.Node {
 func (o *option) markdown() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n### The keys of `%s`\n\nEach element of `%[1]s` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n", o.key)
+
 	element := blank(o.field.Type())
 	for _, c := range columns(element) {
 		value := code(cmp.Or(c.tag.Get("default"), c.shown()))

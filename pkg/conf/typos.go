@@ -36,6 +36,7 @@ func findTypos(prefix, text string) []string {
 	if strings.ContainsRune(text, 0) { // UTF-16, which the parser reads
 		return nil
 	}
+
 	var found []string
 	seen := map[string]bool{}
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {

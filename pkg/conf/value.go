@@ -23,12 +23,14 @@ func parseInto(v reflect.Value, text string) (err error) {
 		err = field.UnmarshalText([]byte(strings.Replace(word, "warning", "warn", 1)))
 		return explain(err, text, "debug, info, warn or error")
 	}
+
 	if u := unmarshaler(v); u != nil {
 		if err := u.UnmarshalText([]byte(text)); err != nil {
 			return fmt.Errorf("%q: %w", text, err)
 		}
 		return nil
 	}
+
 	switch v.Kind() { //nolint:exhaustive // the package documentation lists the allowed types
 	case reflect.String:
 		v.SetString(text)
@@ -95,6 +97,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		if err != nil || unit == "M" { // minutes or months
 			return part
 		}
+
 		unit = strings.ToLower(unit)
 		switch unit {
 		case "w", "week", "weeks":

@@ -36,6 +36,7 @@ func appendWarnings(all []Warning, v reflect.Value) []Warning {
 			}
 		}
 	}
+
 	for f, field := range v.Fields() {
 		if f.IsExported() && field.Kind() == reflect.Struct {
 			all = appendWarnings(all, field)
