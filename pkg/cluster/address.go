@@ -112,6 +112,8 @@ func Loopback(address string) bool {
 	if err != nil {
 		return false
 	}
+
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	loopbackIP := ip != nil && ip.IsLoopback()
+	return host == "localhost" || loopbackIP
 }

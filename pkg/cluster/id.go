@@ -50,7 +50,10 @@ func CheckID(id string) error {
 }
 
 func idRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '.' || r == '_'
+	lower := r >= 'a' && r <= 'z'
+	upper := r >= 'A' && r <= 'Z'
+	digit := r >= '0' && r <= '9'
+	return lower || upper || digit || r == '-' || r == '.' || r == '_'
 }
 
 // hostLabel returns the first label of a host name, without characters that an id cannot

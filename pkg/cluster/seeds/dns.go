@@ -43,7 +43,8 @@ func parseDNS(text string, port uint16) (dns, error) {
 	}
 	if hasPort {
 		var err error
-		if port, err = parsePort(number); err != nil {
+		port, err = parsePort(number)
+		if err != nil {
 			return dns{}, fmt.Errorf("%.100q: %w", text, err)
 		}
 	}
@@ -65,7 +66,8 @@ func (d dns) Addresses(ctx context.Context) ([]string, error) {
 	)
 	for _, r := range records {
 		found, err := d.lookup(ctx, r.Target, r.Port)
-		addresses, errs = append(addresses, found...), append(errs, err)
+		addresses = append(addresses, found...)
+		errs = append(errs, err)
 	}
 	if len(addresses) > 0 {
 		return addresses, nil // a target without an address is starting or stopping

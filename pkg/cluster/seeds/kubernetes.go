@@ -30,7 +30,8 @@ func parseKubernetes(text string, port uint16) (*kubernetes, error) {
 	if selector, number, found := strings.Cut(text, ":"); found {
 		var err error
 		k.port, err = parsePort(number)
-		k.selector, errs = selector, append(errs, err)
+		k.selector = selector
+		errs = append(errs, err)
 	}
 	if namespace, selector, found := strings.Cut(k.selector, "/"); found && !strings.ContainsAny(namespace, ".=!(), ") {
 		k.namespace, k.selector = namespace, selector

@@ -47,11 +47,13 @@ func (List) Split(text string) []string {
 	scheme := ""
 	for part := range strings.SplitSeq(text, ",") {
 		next, _ := cutScheme(part)
+		continues := scheme != "" && next == ""
 		switch {
-		case scheme == "exec" || scheme != "" && next == "":
+		case scheme == "exec" || continues:
 			items[len(items)-1] += "," + part
 		default:
-			items, scheme = append(items, part), next
+			items = append(items, part)
+			scheme = next
 		}
 	}
 	return items

@@ -103,5 +103,8 @@ func checkName(name string) error {
 }
 
 func nameRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_'
+	lower := r >= 'a' && r <= 'z'
+	upper := r >= 'A' && r <= 'Z'
+	digit := r >= '0' && r <= '9'
+	return lower || upper || digit || r == '-' || r == '_'
 }

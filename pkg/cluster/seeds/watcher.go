@@ -184,7 +184,8 @@ func (w *Watcher) query(ctx context.Context, i int, before reason) reason {
 	if before != none {
 		log.InfoContext(ctx, "discovery works again")
 	}
-	if w.learn(i, addresses) {
+	changed := w.learn(i, addresses)
+	if changed {
 		log.InfoContext(ctx, "discovery found other addresses", "addresses", w.Addresses())
 	}
 	return none

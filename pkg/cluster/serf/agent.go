@@ -84,19 +84,22 @@ func listConfig(c Config) (*memberlist.Config, error) {
 		return nil, err
 	}
 	if len(keys) > 0 {
-		if list.Keyring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
+		list.Keyring, err = memberlist.NewKeyring(keys, keys[0])
+		if err != nil {
 			return nil, fmt.Errorf("gossip-keys: %w", err)
 		}
 	}
 	if c.Transport != nil {
 		return list, nil
 	}
-	if list.BindAddr, list.BindPort, err = splitIP(c.Gossip); err != nil {
+	list.BindAddr, list.BindPort, err = splitIP(c.Gossip)
+	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	list.AdvertisePort = list.BindPort
 	if c.Advertise != "" {
-		if list.AdvertiseAddr, list.AdvertisePort, err = splitIP(c.Advertise); err != nil {
+		list.AdvertiseAddr, list.AdvertisePort, err = splitIP(c.Advertise)
+		if err != nil {
 			return nil, fmt.Errorf("gossip-advertise: %w", err)
 		}
 	}

@@ -79,7 +79,9 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 			p = &peer{}
 		}
 		peers[m.Name] = p
-		if !maps.Equal(p.told, self.Tags) || p.lost > 0 || i == turn%len(others) {
+		hasNews := !maps.Equal(p.told, self.Tags)
+		itsTurn := i == turn%len(others)
+		if hasNews || p.lost > 0 || itsTurn {
 			pings.Go(func() { p.reach(agent, m, self.Tags) })
 		}
 	}
@@ -109,7 +111,8 @@ func (p *peer) reach(agent *gossip.Serf, m gossip.Member, tags map[string]string
 		p.lost++
 	}
 	unexplained := p.lost%blockedPings == 0 && !p.onlyTCP
-	if (news || unexplained) && agent.State() == gossip.SerfAlive {
+	needsExchange := news || unexplained
+	if needsExchange && agent.State() == gossip.SerfAlive {
 		_, err := agent.Memberlist().Join([]string{address(m)}) // memberlist logs a failure, and the periodic exchange follows
 		p.onlyTCP = err == nil && p.lost >= blockedPings
 	}

@@ -16,10 +16,12 @@ func (s *Serf) watchID() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	holder := holderOf(s.self.ID, members)
-	switch err := idTaken(s.self, holder); {
+	err := idTaken(s.self, holder)
+	newImposter := holder.Incarnation != s.self.Incarnation && holder.Incarnation != s.imposter.Incarnation
+	switch {
 	case err != nil:
 		s.fail(err)
-	case holder.Incarnation != s.self.Incarnation && holder.Incarnation != s.imposter.Incarnation:
+	case newImposter:
 		s.imposter = holder
 		s.config.Log.Error("gossip: another process has this member's id and was started later; the fleet ignores this one",
 			"id", s.self.ID, "other", holder.Address)

@@ -51,7 +51,8 @@ func parseKeys(text []byte) ([][]byte, error) {
 	number := 0
 	for line := range strings.Lines(keyfile.Text(text)) {
 		number++
-		if line = keyfile.Value([]byte(line)); line == "" || line[0] == '#' {
+		line = keyfile.Value([]byte(line))
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		if err := keyfile.CheckSecret(line); err != nil {
@@ -94,7 +95,8 @@ func writeKeys(path string, keys [][]byte) (err error) {
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // after a rename, it does not exist any more
 	_, err = f.WriteString(FormatKeys(encoded...))
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

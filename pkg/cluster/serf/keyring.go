@@ -137,7 +137,8 @@ func (k keyring) use(id string) error {
 		return nil
 	}
 	key := keys[i]
-	if err := writeKeys(k.file, slices.Insert(slices.Delete(keys, i, i+1), 0, key)); err != nil {
+	newFirst := slices.Insert(slices.Delete(keys, i, i+1), 0, key)
+	if err := writeKeys(k.file, newFirst); err != nil {
 		return err
 	}
 	return k.ring.UseKey(key) //nolint:wrapcheck // the error is clear

@@ -55,7 +55,7 @@ func (s *Serf) follow(ctx context.Context, events <-chan gossip.Event, keys keyr
 
 func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.changes.Add(ctx, int64(len(change.Members)), metric.WithAttributes(attribute.String("kind", kindOf(change.Type))))
-	s.complain(change)
+	s.warnOfInvalidTags(change)
 	s.noteVanished(change)
 	s.watchID()
 	s.noteTwins()
@@ -68,13 +68,14 @@ func (s *Serf) handleKeyQuery(q *gossip.Query, keys keyring) {
 	if q.Name != keyQuery {
 		return
 	}
-	if err := q.Respond(keys.respond(q.Payload)); err != nil {
+	response := keys.respond(q.Payload)
+	if err := q.Respond(response); err != nil {
 		s.config.Log.Warn("gossip: response to a key query failed", "error", err) // the query is repeated
 	}
 }
 
-// complain logs members with invalid tags.
-func (s *Serf) complain(change gossip.MemberEvent) {
+// warnOfInvalidTags logs members with invalid tags.
+func (s *Serf) warnOfInvalidTags(change gossip.MemberEvent) {
 	if change.Type != gossip.EventMemberJoin && change.Type != gossip.EventMemberUpdate {
 		return
 	}

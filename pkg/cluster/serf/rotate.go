@@ -67,7 +67,8 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	_, _ = rand.Read(key) // never fails
 	r := Rotation{Key: keyID(key)}
 	step := func(request keyRequest) (done bool, err error) {
-		if r.Members, err = s.queryAll(ctx, agent, request); err != nil || anyProblem(r.Members) {
+		r.Members, err = s.queryAll(ctx, agent, request)
+		if err != nil || anyProblem(r.Members) {
 			r.Stopped = request.Step
 		}
 		return r.Stopped == "", err
@@ -79,7 +80,8 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 	s.config.Log.InfoContext(ctx, "gossip: keys are rotated", "new", r.Key, "old", old)
 	known := append([]string{r.Key}, old...)
 	if done, err := step(keyRequest{Step: StepInstall, Key: key, Known: known}); !done {
-		return r, errors.Join(err, s.withdraw(ctx, agent, r.Key, r.Members))
+		withdrawErr := s.withdraw(ctx, agent, r.Key, r.Members)
+		return r, errors.Join(err, withdrawErr)
 	}
 	if done, err := step(keyRequest{Step: StepUse, ID: r.Key, Known: known}); !done {
 		return r, err
@@ -196,7 +198,8 @@ func query(ctx context.Context, agent *gossip.Serf, payload []byte, names []stri
 // summary returns the result of each member. This includes failed members, because they
 // may return, unless they have already returned as another process.
 func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
-	byID, nodes := map[string]MemberKeys{}, agent.Members()
+	byName := map[string]MemberKeys{}
+	nodes := agent.Members()
 	runs := func(id string) bool {
 		return slices.ContainsFunc(nodes, func(n gossip.Member) bool { return n.Status == gossip.StatusAlive && strings.HasPrefix(n.Name, id+"@") })
 	}
@@ -205,17 +208,17 @@ func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
 		reply, replied := replies[node.Name]
 		switch {
 		case node.Status == gossip.StatusAlive && replied:
-			byID[node.Name] = MemberKeys{id, reply.Keys, reply.Problem}
+			byName[node.Name] = MemberKeys{id, reply.Keys, reply.Problem}
 		case node.Status == gossip.StatusAlive:
-			byID[node.Name] = MemberKeys{Member: id, Problem: "the member does not respond"}
+			byName[node.Name] = MemberKeys{Member: id, Problem: "the member does not respond"}
 		case node.Status == gossip.StatusFailed && !runs(id):
-			byID[node.Name] = MemberKeys{Member: id, Problem: "the member is down, and would restart with the old key; " +
+			byName[node.Name] = MemberKeys{Member: id, Problem: "the member is down, and would restart with the old key; " +
 				"if it does not restart, the fleet forgets it after " + forgetAfter.String()}
 		}
 	}
 	var all []MemberKeys
-	for _, name := range slices.Sorted(maps.Keys(byID)) {
-		all = append(all, byID[name])
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[name])
 	}
 	return all
 }

@@ -26,8 +26,10 @@ func (s *Serf) checkID(seed string) error {
 		return err
 	}
 	self := s.Self()
-	if slices.ContainsFunc(members, func(m cluster.Member) bool { return nodeName(m) != nodeName(self) }) {
-		if err := idTaken(self, holderOf(self.ID, cluster.Latest(append(members, self)))); err != nil {
+	hasOthers := slices.ContainsFunc(members, func(m cluster.Member) bool { return nodeName(m) != nodeName(self) })
+	if hasOthers {
+		holder := holderOf(self.ID, cluster.Latest(append(members, self)))
+		if err := idTaken(self, holder); err != nil {
 			s.fail(err)
 			return err
 		}
@@ -71,7 +73,7 @@ func (s *scout) NotifyMerge(nodes []*memberlist.Node) error {
 	for _, node := range nodes {
 		var tags map[string]string
 		packed := bytes.TrimPrefix(node.Meta, []byte{0xff}) // the mark with which serf begins them
-		if codec.NewDecoderBytes(packed, &codec.MsgpackHandle{}).Decode(&tags) != nil {
+		if err := codec.NewDecoderBytes(packed, &codec.MsgpackHandle{}).Decode(&tags); err != nil {
 			continue // it is logged after the join
 		}
 		if m, err := decodeTags(tags); err == nil && node.State == memberlist.StateAlive {

@@ -57,11 +57,16 @@ type contact struct {
 
 // mayHideMembers reports whether the seed may have members that this one cannot reach.
 func (c contact) mayHideMembers() bool {
-	return !c.complete || c.unresponsive || !c.next.IsZero() && time.Since(c.next) > joinMissing
+	if !c.complete || c.unresponsive {
+		return true
+	}
+
+	attempting := !c.next.IsZero()
+	return attempting && time.Since(c.next) > joinMissing
 }
 
 func (d *seed) run(ctx context.Context) {
-	var changed time.Time // the members
+	var changed time.Time // when the members last changed
 	for attempt := 1; ; attempt++ {
 		members := alive(d.agent)
 		c := d.attempt(ctx, slices.Collect(maps.Values(members)))
@@ -72,14 +77,18 @@ func (d *seed) run(ctx context.Context) {
 		hurry := searching && attempt < balancedAttempts
 		if !c.reached {
 			d.serf.missSeeds()
-		} else if !d.serf.Joined() && (!hurry || len(d.serf.Members()) > 1) {
-			d.serf.firstJoin()
+		} else if !d.serf.Joined() {
+			settled := !hurry || len(d.serf.Members()) > 1
+			if settled {
+				d.serf.firstJoin()
+			}
 		}
 		pause := joinMissing
 		if hurry {
 			pause = joinBalanced
 		}
-		for began, due := time.Now(), false; !due; {
+		began := time.Now()
+		for due := false; !due; {
 			if !wait.Sleep(ctx, seeds.Jitter(pause)) {
 				return
 			}
@@ -96,14 +105,16 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	d.record(func(latest *contact) { latest.next = time.Now() })
 	addresses, err := d.resolve(ctx)
 	var dns *net.DNSError
-	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: errors.As(err, &dns) && dns.IsTimeout}
+	timedOut := errors.As(err, &dns) && dns.IsTimeout
+	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: timedOut}
 	errs := make([]error, len(addresses))
 	var joins sync.WaitGroup
 	for i, address := range addresses {
 		if !slices.Contains(known, address) && d.agent.State() == gossip.SerfAlive {
 			// Serf would join one address after the other. memberlist logs the cause of a failure.
 			joins.Go(func() {
-				if errs[i] = d.serf.checkID(address); errs[i] == nil {
+				errs[i] = d.serf.checkID(address)
+				if errs[i] == nil {
 					_, errs[i] = d.agent.Memberlist().Join([]string{address})
 				}
 			})
@@ -112,11 +123,15 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	joins.Wait()
 	known = slices.Collect(maps.Values(alive(d.agent)))
 	for i, err := range errs {
-		c.reached = c.reached || err == nil
-		c.indirect = c.indirect || err == nil && !slices.Contains(known, addresses[i])
-		c.missing = c.missing || err != nil
-		c.unresponsive = c.unresponsive || err != nil && !vacant(err)
-		c.answered = c.answered || err != nil && !strings.Contains(err.Error(), "dial tcp")
+		if err == nil {
+			c.reached = true
+			c.indirect = c.indirect || !slices.Contains(known, addresses[i])
+			continue
+		}
+
+		c.missing = true
+		c.unresponsive = c.unresponsive || !vacant(err)
+		c.answered = c.answered || !strings.Contains(err.Error(), "dial tcp")
 	}
 	d.record(func(latest *contact) { *latest = c })
 	return c

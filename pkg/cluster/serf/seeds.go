@@ -130,7 +130,15 @@ func (s *Serf) Stranded() bool {
 	s.mu.Lock()
 	probed := time.Since(s.probed) < probeTime
 	s.mu.Unlock()
-	return probed || s.seeds != nil && (!s.anySeed(func(c contact) bool { return c.reached }) || s.anySeed(contact.mayHideMembers))
+	if probed {
+		return true
+	}
+	if s.seeds == nil {
+		return false
+	}
+
+	reached := s.anySeed(func(c contact) bool { return c.reached })
+	return !reached || s.anySeed(contact.mayHideMembers)
 }
 
 func (s *Serf) noteProbe() {
@@ -149,7 +157,8 @@ func (s *Serf) firstJoin() {
 			return
 		}
 	}
-	if !s.joined.Swap(true) {
+	joinedBefore := s.joined.Swap(true)
+	if !joinedBefore {
 		s.config.Log.Info("gossip: joined", "members", len(members))
 		wait.Wake(s.changed)
 	}

@@ -172,7 +172,8 @@ func (s *Serf) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case foreign = <-s.foreign:
 	}
-	err = errors.Join(foreign, s.stop(context.WithoutCancel(ctx), agent))
+	stopErr := s.stop(context.WithoutCancel(ctx), agent)
+	err = errors.Join(foreign, stopErr)
 	cancel()
 	joining.Wait()
 	close(stopped) // serf sends events until it is shut down

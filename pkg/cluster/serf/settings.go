@@ -55,7 +55,8 @@ func (s Settings) Validate() error {
 	_, err = s.keys()
 	p.Add(err)
 	p.Check(len(s.Keys) == 0 || s.KeyFile == "", "gossip-keys, gossip-key-file: set only one of them")
-	p.Check(s.Insecure || len(s.Keys) > 0 || s.KeyFile != "" || cluster.Loopback(s.Gossip),
+	encrypted := len(s.Keys) > 0 || s.KeyFile != ""
+	p.Check(s.Insecure || encrypted || cluster.Loopback(s.Gossip),
 		"gossip: %s: not a loopback address, and gossip is not encrypted; "+
 			"set gossip-keys or gossip-key-file (create a key with skein keys gossip), or set insecure if you trust the network", s.Gossip)
 	return p.Err()
