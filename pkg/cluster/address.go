@@ -25,10 +25,12 @@ func Reachable(listen net.Addr, advertise string) (string, error) {
 		}
 		return net.JoinHostPort(host, port), nil // removes the brackets of "[10.0.0.1]:5000", which templates for IPv4 and IPv6 create
 	}
+
 	tcp, ok := listen.(*net.TCPAddr)
 	if !ok || !tcp.IP.IsUnspecified() {
 		return listen.String(), nil
 	}
+
 	machine, err := advertised.Read()
 	if err != nil {
 		return "", fmt.Errorf("cluster: find this host's address: %w", err)
@@ -46,6 +48,7 @@ func SplitHostPort(address string) (host, port string, err error) {
 	if err == nil {
 		return host, port, nil
 	}
+
 	if last := strings.LastIndexByte(address, ':'); last >= 0 {
 		if ip, err := netip.ParseAddr(address[:last]); err == nil && ip.Is6() {
 			return "", "", fmt.Errorf("%.300q is not host:port; an IPv6 address needs brackets: [%s]:%.20s", address, ip, address[last+1:])
@@ -68,6 +71,7 @@ func CheckAddress(address string) error {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return fmt.Errorf("address %.300q: port %.20q is not a number from 1 to 65535", address, port)
 	}
+
 	if ip, err := netip.ParseAddr(host); err == nil {
 		if ip.Zone() != "" {
 			return fmt.Errorf("address %.300q: the zone %q means nothing on other hosts; use an address without one", address, ip.Zone())

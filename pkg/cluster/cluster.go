@@ -129,6 +129,7 @@ func Latest(members []Member) []Member {
 	slices.SortStableFunc(members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(b.Role, a.Role))
 	})
+
 	kept := members[:0]
 	for _, m := range members {
 		switch last := len(kept) - 1; {
@@ -138,6 +139,7 @@ func Latest(members []Member) []Member {
 			kept[last] = m
 		}
 	}
+
 	Sort(kept)
 	return kept
 }

@@ -23,6 +23,7 @@ func NewID() string {
 	if err != nil {
 		host = ""
 	}
+
 	var suffix [3]byte
 	_, _ = rand.Read(suffix[:]) // never fails
 	return hostLabel(host) + "-" + hex.EncodeToString(suffix[:])
@@ -66,6 +67,7 @@ func hostLabel(host string) string {
 		}
 		return -1
 	}, label)
+
 	if label == "" {
 		label = "node"
 	}

@@ -58,6 +58,7 @@ func (l *Local) Members() []Member {
 	if !slices.Contains(l.registry.alive, l) {
 		return []Member{l.self}
 	}
+
 	members := make([]Member, 0, len(l.registry.alive))
 	for _, other := range l.registry.alive {
 		members = append(members, other.self)
@@ -73,6 +74,7 @@ func (l *Local) SetState(s State) error {
 	if !s.valid() {
 		return fmt.Errorf("cluster: state %q is unknown", s)
 	}
+
 	l.registry.mu.Lock()
 	defer l.registry.mu.Unlock()
 	if l.self.State != s {

@@ -28,6 +28,7 @@ func parseDNS(text string, port uint16) (dns, error) {
 	if err := checkName(host); err != nil {
 		return dns{}, fmt.Errorf("%.100q: %w", text, err)
 	}
+
 	labels := strings.SplitN(host, ".", 3)
 	switch {
 	case strings.HasPrefix(host, "_"):
@@ -41,6 +42,7 @@ func parseDNS(text string, port uint16) (dns, error) {
 	case strings.Trim(host, "0123456789") == "":
 		return dns{}, fmt.Errorf("%.100q is not a DNS name; for a host with the name dns, use static:dns:%s", text, text)
 	}
+
 	if hasPort {
 		var err error
 		port, err = parsePort(number)
@@ -56,10 +58,12 @@ func (d dns) Addresses(ctx context.Context) ([]string, error) {
 	if d.port != 0 {
 		return d.lookup(ctx, d.host, d.port)
 	}
+
 	_, records, err := d.resolver.LookupSRV(ctx, "", "", d.host)
 	if err != nil && len(records) == 0 { // it also returns the valid records if some are invalid
 		return nil, err
 	}
+
 	var (
 		addresses []string
 		errs      []error
@@ -69,6 +73,7 @@ func (d dns) Addresses(ctx context.Context) ([]string, error) {
 		addresses = append(addresses, found...)
 		errs = append(errs, err)
 	}
+
 	if len(addresses) > 0 {
 		return addresses, nil // a target without an address is starting or stopping
 	}
@@ -80,6 +85,7 @@ func (d dns) lookup(ctx context.Context, host string, port uint16) ([]string, er
 	if err != nil {
 		return nil, err
 	}
+
 	addresses := make([]string, 0, len(ips))
 	for _, ip := range ips {
 		addresses = append(addresses, net.JoinHostPort(ip.Unmap().String(), strconv.Itoa(int(port))))

@@ -42,6 +42,7 @@ func (c command) Addresses(ctx context.Context) ([]string, error) {
 	cmd.Env = withoutKeys(os.Environ())
 	cmd.WaitDelay = endTime
 	killGroup(cmd)
+
 	err := cmd.Run()
 	switch {
 	case ctx.Err() != nil:

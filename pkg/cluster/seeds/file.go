@@ -28,6 +28,7 @@ func (f file) Addresses(context.Context) ([]string, error) {
 		return nil, err
 	}
 	defer opened.Close() //nolint:errcheck // only read
+
 	text, err := io.ReadAll(io.LimitReader(opened, maxText+1))
 	switch {
 	case err != nil:

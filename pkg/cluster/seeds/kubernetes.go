@@ -33,6 +33,7 @@ func parseKubernetes(text string, port uint16) (*kubernetes, error) {
 		k.selector = selector
 		errs = append(errs, err)
 	}
+
 	if namespace, selector, found := strings.Cut(k.selector, "/"); found && !strings.ContainsAny(namespace, ".=!(), ") {
 		k.namespace, k.selector = namespace, selector
 		errs = append(errs, each(kube.CheckNamespace(namespace))...)
@@ -49,10 +50,12 @@ func (k *kubernetes) Addresses(ctx context.Context) ([]string, error) {
 		}
 		k.pods = pods
 	}
+
 	ips, err := k.pods.Addresses(ctx, k.selector)
 	if err != nil {
 		return nil, err
 	}
+
 	addresses := make([]string, 0, len(ips))
 	for _, ip := range ips {
 		addresses = append(addresses, net.JoinHostPort(ip, strconv.Itoa(int(k.port))))

@@ -28,6 +28,7 @@ func parseLines(text string) ([]string, error) {
 		if line == "" {
 			continue
 		}
+
 		if err := checkAddress(line); err != nil {
 			return nil, fmt.Errorf("%w: line %d: %w", errMalformed, number, err)
 		}

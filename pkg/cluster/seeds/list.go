@@ -87,6 +87,7 @@ func (l List) Sources(option string, port uint16) ([]Source, error) {
 		static  Static
 		errs    []error
 	)
+
 	for _, item := range l {
 		scheme, rest := cutScheme(item)
 		if scheme == "" {
@@ -96,6 +97,7 @@ func (l List) Sources(option string, port uint16) ([]Source, error) {
 			static = append(static, item)
 			continue
 		}
+
 		for _, text := range texts(scheme, rest) {
 			strategy, err := parse(scheme, text, port)
 			for _, e := range each(err) {
@@ -104,6 +106,7 @@ func (l List) Sources(option string, port uint16) ([]Source, error) {
 			sources = append(sources, Source{nameOf(scheme, text), strategy})
 		}
 	}
+
 	if len(static) > 0 {
 		sources = append(sources, Source{"static", static})
 	}

@@ -70,6 +70,7 @@ func checkAddress(text string) error {
 	if _, err := parsePort(port); err != nil {
 		return fmt.Errorf("%.100q: %w", text, err)
 	}
+
 	if _, err := netip.ParseAddr(host); err == nil {
 		return nil
 	}
@@ -94,6 +95,7 @@ func checkName(name string) error {
 	if name == "" || len(name) > maxName {
 		return fmt.Errorf("a host's name has 1 to %d bytes", maxName)
 	}
+
 	for label := range strings.SplitSeq(strings.TrimSuffix(name, "."), ".") {
 		if label == "" || len(label) > 63 || strings.ContainsFunc(label, func(r rune) bool { return !nameRune(r) }) {
 			return errors.New("a host's name has parts of 1 to 63 letters, digits, '-' and '_', with dots between them")

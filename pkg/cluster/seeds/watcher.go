@@ -63,12 +63,14 @@ func Watch(sources []Source, o Options) (*Watcher, error) {
 	if o.Meter == nil {
 		o.Meter = noop.Meter{}
 	}
+
 	failures, err := o.Meter.Int64Counter("skein.cluster.seeds.failures",
 		metric.WithDescription("Failed queries for the addresses of members, by reason: "+
 			"timeout, not_found, forbidden, unreachable, failed, malformed, empty or other."))
 	if err != nil {
 		return nil, fmt.Errorf("metrics of seeds: %w", err)
 	}
+
 	w := &Watcher{
 		sources: sources, interval: o.Interval, log: o.Log, failures: failures,
 		changed: make(chan struct{}, 1), responses: make([][]string, len(sources)),
@@ -110,6 +112,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 			running.Go(func() { w.follow(ctx, i) })
 		}
 	}
+
 	<-ctx.Done()
 	running.Wait()
 	return nil
@@ -123,6 +126,7 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 	if n, ok := w.sources[i].Strategy.(notifier); ok {
 		running.Go(func() { n.notify(ctx, func() { wait.Wake(wake) }) })
 	}
+
 	backoff := wait.Backoff{First: retry, Max: w.interval}
 	for why := none; ; {
 		why = w.query(ctx, i, why)
@@ -172,6 +176,7 @@ func (w *Watcher) query(ctx context.Context, i int, before reason) reason {
 	if err == nil && len(addresses) == 0 {
 		err = errEmpty
 	}
+
 	log := w.log.With("source", w.sources[i].Name)
 	why := classify(err)
 	if why != none {
@@ -181,6 +186,7 @@ func (w *Watcher) query(ctx context.Context, i int, before reason) reason {
 		}
 		return why
 	}
+
 	if before != none {
 		log.InfoContext(ctx, "discovery works again")
 	}
@@ -197,11 +203,13 @@ func (w *Watcher) learn(i int, addresses []string) bool {
 	addresses = slices.Clone(addresses)
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if slices.Equal(w.responses[i], addresses) {
 		return false
 	}
+
 	w.responses[i] = addresses
 	w.all = slices.Concat(w.responses...)
 	slices.Sort(w.all)

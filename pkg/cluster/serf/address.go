@@ -19,6 +19,7 @@ func (s *Serf) trackAddress(ctx context.Context) {
 		}
 		return addresses
 	}
+
 	s.config.Tracker.Run(ctx, others, func(address string) {
 		if err := s.change(func(m *cluster.Member) { m.Address = address }); err != nil {
 			s.config.Log.WarnContext(ctx, "gossip: keeping the previous address; set grpc-advertise", "error", err)

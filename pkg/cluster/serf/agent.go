@@ -33,8 +33,10 @@ func agentConfig(c Config, self cluster.Member, events chan<- gossip.Event) (*go
 	if err != nil {
 		return nil, err
 	}
+
 	logger := newLogger(c.Log, c.Refusals)
 	list.Logger = logger
+
 	config := gossip.DefaultConfig()
 	config.NodeName = nodeName(self)
 	config.Tags = c.tagsOf(self)
@@ -42,6 +44,7 @@ func agentConfig(c Config, self cluster.Member, events chan<- gossip.Event) (*go
 	config.MemberlistConfig = list
 	config.Logger = logger
 	config.LogOutput = nil
+
 	config.BroadcastTimeout = broadcastTimeout
 	config.LeavePropagateDelay = leaveDelay
 	config.ReapInterval = 15 * time.Second
@@ -49,6 +52,7 @@ func agentConfig(c Config, self cluster.Member, events chan<- gossip.Event) (*go
 	config.ReconnectTimeout = forgetAfter
 	config.TombstoneTimeout = forgetAfter
 	config.RecentIntentTimeout = forgetAfter
+
 	config.EnableNameConflictResolution = false // it would shut down one of the two members
 	config.DisableCoordinates = true
 	return config, nil
@@ -66,6 +70,7 @@ func listConfig(c Config) (*memberlist.Config, error) {
 		list.SuspicionMult = int(failure.New(c.FailureTimeout).Extend(failure.Gossip) / list.ProbeInterval)
 		list.SuspicionMaxTimeoutMult = 1
 	}
+
 	list.AwarenessMaxMultiplier = 3
 	list.GossipInterval = 50 * time.Millisecond
 	list.GossipNodes = 4
@@ -76,6 +81,7 @@ func listConfig(c Config) (*memberlist.Config, error) {
 	list.LogOutput = nil
 	list.Label = c.Cluster
 	list.Transport = c.Transport
+
 	keys, err := c.keys()
 	if c.KeyFile != "" {
 		keys, err = readKeys(c.KeyFile)
@@ -83,15 +89,18 @@ func listConfig(c Config) (*memberlist.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(keys) > 0 {
 		list.Keyring, err = memberlist.NewKeyring(keys, keys[0])
 		if err != nil {
 			return nil, fmt.Errorf("gossip-keys: %w", err)
 		}
 	}
+
 	if c.Transport != nil {
 		return list, nil
 	}
+
 	list.BindAddr, list.BindPort, err = splitIP(c.Gossip)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
@@ -117,6 +126,7 @@ func splitIP(address string) (string, int, error) {
 	if err != nil {
 		return "", 0, fmt.Errorf("address %q: port: %w", address, err)
 	}
+
 	if host == "" {
 		return "0.0.0.0", int(port), nil
 	}

@@ -31,6 +31,7 @@ type peer struct {
 func (s *Serf) announce(ctx context.Context, agent *gossip.Serf) {
 	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()
+
 	peers := map[string]*peer{}
 	for turn := 0; ; turn++ {
 		select {
@@ -42,6 +43,7 @@ func (s *Serf) announce(ctx context.Context, agent *gossip.Serf) {
 		if agent.State() != gossip.SerfAlive { // serf forgets a member that has left, even its own
 			return
 		}
+
 		s.repeatLostChange(agent)
 		peers = s.visit(agent, peers, turn)
 	}
@@ -55,12 +57,14 @@ func (s *Serf) repeatLostChange(agent *gossip.Serf) {
 		return
 	}
 	defer s.tags.Unlock()
+
 	s.mu.Lock()
 	self, leaving := s.self, s.leaving != nil
 	s.mu.Unlock()
 	if leaving || maps.Equal(agent.LocalMember().Tags, s.config.tagsOf(self)) {
 		return
 	}
+
 	s.config.Log.Warn("gossip: new state was lost, sending it again", "state", self.State)
 	s.sendTags(agent, self)
 }
@@ -71,6 +75,7 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 	self := agent.LocalMember()
 	others := slices.DeleteFunc(agent.Members(), func(m gossip.Member) bool { return m.Status != gossip.StatusAlive || m.Name == self.Name })
 	slices.SortFunc(others, func(a, b gossip.Member) int { return strings.Compare(a.Name, b.Name) })
+
 	peers := map[string]*peer{}
 	var pings sync.WaitGroup
 	for i, m := range others {
@@ -86,12 +91,14 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 		}
 	}
 	pings.Wait()
+
 	var blocked []string
 	for _, m := range others {
 		if peers[m.Name].onlyTCP {
 			blocked = append(blocked, address(m))
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.onlyTCP = strings.Join(blocked, ", ")
@@ -103,6 +110,7 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 func (p *peer) reach(agent *gossip.Serf, m gossip.Member, tags map[string]string) {
 	news := !maps.Equal(p.told, tags)
 	p.told = tags
+
 	if !news || p.lost == 0 { // news must not wait for a ping that will probably be lost
 		if _, err := agent.Memberlist().Ping(m.Name, &net.UDPAddr{IP: m.Addr, Port: int(m.Port)}); err == nil {
 			p.lost, p.onlyTCP = 0, false
@@ -110,6 +118,7 @@ func (p *peer) reach(agent *gossip.Serf, m gossip.Member, tags map[string]string
 		}
 		p.lost++
 	}
+
 	unexplained := p.lost%blockedPings == 0 && !p.onlyTCP
 	needsExchange := news || unexplained
 	if needsExchange && agent.State() == gossip.SerfAlive {

@@ -15,6 +15,7 @@ func (s *Serf) watchID() {
 	members := s.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	holder := holderOf(s.self.ID, members)
 	err := idTaken(s.self, holder)
 	newImposter := holder.Incarnation != s.self.Incarnation && holder.Incarnation != s.imposter.Incarnation
@@ -59,6 +60,7 @@ func (t twins) lasting() [2]cluster.Member {
 func (s *Serf) noteTwins() {
 	all := slices.DeleteFunc(s.processes(), func(m cluster.Member) bool { return m.State == cluster.StateLeaving })
 	cluster.Sort(all)
+
 	var pair [2]cluster.Member
 	seen := map[string]cluster.Member{}
 	for _, m := range all {
@@ -68,6 +70,7 @@ func (s *Serf) noteTwins() {
 		}
 		seen[m.ID] = m
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if pair[0].ID != s.twins.members[0].ID {

@@ -55,6 +55,7 @@ func parseKeys(text []byte) ([][]byte, error) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
+
 		if err := keyfile.CheckSecret(line); err != nil {
 			return nil, fmt.Errorf("line %d %w", number, err)
 		}
@@ -64,6 +65,7 @@ func parseKeys(text []byte) ([][]byte, error) {
 		}
 		keys = append(keys, key)
 	}
+
 	if len(keys) == 0 || len(keys) > maxKeys {
 		return nil, fmt.Errorf("the file must contain 1 to %d keys, but contains %d", maxKeys, len(keys))
 	}
@@ -89,11 +91,13 @@ func writeKeys(path string, keys [][]byte) (err error) {
 	for i, key := range keys {
 		encoded[i] = base64.StdEncoding.EncodeToString(key)
 	}
+
 	f, err := newBeside(path)
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // after a rename, it does not exist any more
+
 	_, err = f.WriteString(FormatKeys(encoded...))
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {

@@ -64,10 +64,12 @@ func (k keyring) respond(payload []byte) []byte {
 	if err == nil {
 		err = k.do(request)
 	}
+
 	reply := keyReply{Keys: k.ids()}
 	if err != nil {
 		reply.Problem = err.Error()[:min(len(err.Error()), 300)] // a response must fit into a packet
 	}
+
 	text, err := json.Marshal(reply)
 	if err != nil {
 		return nil // encoding strings cannot fail
@@ -86,6 +88,7 @@ func (k keyring) do(r keyRequest) error {
 	if err := k.overtaken(r.Known); err != nil {
 		return err
 	}
+
 	switch r.Step {
 	case StepCheck:
 		return probeKeys(k.file)
@@ -122,6 +125,8 @@ func (k keyring) install(key []byte) error {
 		return fmt.Errorf("there are %d keys already: edit the key file to remove those that skein keys list "+
 			"shows first for no member, and restart this member", len(keys))
 	}
+
+	// The file comes first, so that gossip uses no key that a restart would lose.
 	if err := writeKeys(k.file, append(keys, key)); err != nil {
 		return err
 	}
@@ -136,6 +141,7 @@ func (k keyring) use(id string) error {
 	case i == 0:
 		return nil
 	}
+
 	key := keys[i]
 	newFirst := slices.Insert(slices.Delete(keys, i, i+1), 0, key)
 	if err := writeKeys(k.file, newFirst); err != nil {
@@ -152,9 +158,11 @@ func (k keyring) remove(id string) error {
 	case i == 0:
 		return fmt.Errorf("key %s is in use here", id)
 	}
+
 	if err := writeKeys(k.file, slices.Concat(keys[:i], keys[i+1:])); err != nil {
 		return err
 	}
+
 	// Only the last key can be removed safely: RemoveKey shifts later keys within a slice that
 	// gossip reads without a lock. Later keys remain only after overlapping or stopped rotations,
 	// and gossip treats a packet that needs one of them in this moment as lost.

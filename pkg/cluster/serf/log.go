@@ -41,11 +41,13 @@ func (l lines) Write(line []byte) (int, error) {
 		l.to.Debug(text)
 		return len(line), nil
 	}
+
 	if reason, known := refused(text); known && l.refusals != nil {
 		text, peer, _ := strings.Cut(text, " from=")
 		l.refusals.Add(context.Background(), reason, peer, "gossip refused", "error", strings.TrimSuffix(text, ":")) //nolint:forbidigo // a log.Logger has no context
 		return len(line), nil
 	}
+
 	switch level {
 	case "ERR", "ERROR":
 		l.to.Error(text)

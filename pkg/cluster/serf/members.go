@@ -19,10 +19,12 @@ func (s *Serf) processes() []cluster.Member {
 	s.mu.Lock()
 	self, agent := s.self, s.agent
 	s.mu.Unlock()
+
 	members := []cluster.Member{self}
 	if agent == nil {
 		return members
 	}
+
 	name := nodeName(self)
 	for _, node := range agent.Members() {
 		if node.Status != gossip.StatusAlive || node.Name == name || s.crashed(node.Name) {
@@ -55,10 +57,12 @@ func (s *Serf) follow(ctx context.Context, events <-chan gossip.Event, keys keyr
 
 func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.changes.Add(ctx, int64(len(change.Members)), metric.WithAttributes(attribute.String("kind", kindOf(change.Type))))
+
 	s.warnOfInvalidTags(change)
 	s.noteVanished(change)
 	s.watchID()
 	s.noteTwins()
+
 	wait.Wake(s.news)
 	wait.Wake(s.review)
 	wait.Wake(s.changed)

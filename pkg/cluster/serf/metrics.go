@@ -13,6 +13,7 @@ func (s *Serf) observe() error {
 	members := all.Gauge("skein.cluster.members", "", "Members that gossip knows, this one included, by role and state.")
 	health := all.Gauge("skein.cluster.health", "",
 		"Network problems that this member has with gossip: 0 is healthy, and higher values slow down its probes.")
+
 	return all.Observe(func(o metric.Observer) {
 		type kind struct{ role, state string }
 		known := map[kind]int{}
@@ -22,6 +23,7 @@ func (s *Serf) observe() error {
 		for k, n := range known {
 			metrics.Int(o, members, n, "role", k.role, "state", k.state)
 		}
+
 		if agent := s.running(); agent != nil {
 			metrics.Int(o, health, agent.Memberlist().GetHealthScore())
 		}

@@ -59,10 +59,12 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 		return Rotation{}, errors.New("this member is already rotating keys")
 	}
 	defer s.rotating.Unlock()
+
 	agent := s.running()
 	if agent == nil {
 		return Rotation{}, errNotRunning
 	}
+
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
 	r := Rotation{Key: keyID(key)}
@@ -73,9 +75,11 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 		}
 		return r.Stopped == "", err
 	}
+
 	if done, err := step(keyRequest{Step: StepCheck}); !done {
 		return r, err
 	}
+
 	old := allKeys(r.Members)
 	s.config.Log.InfoContext(ctx, "gossip: keys are rotated", "new", r.Key, "old", old)
 	known := append([]string{r.Key}, old...)
@@ -83,6 +87,7 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 		withdrawErr := s.withdraw(ctx, agent, r.Key, r.Members)
 		return r, errors.Join(err, withdrawErr)
 	}
+
 	if done, err := step(keyRequest{Step: StepUse, ID: r.Key, Known: known}); !done {
 		return r, err
 	}
@@ -91,6 +96,7 @@ func (s *Serf) RotateKeys(ctx context.Context) (Rotation, error) {
 			return r, err
 		}
 	}
+
 	s.config.Log.InfoContext(ctx, "gossip: keys were rotated", "key", r.Key, "members", len(r.Members))
 	return r, nil
 }
@@ -136,6 +142,7 @@ func (s *Serf) queryAll(ctx context.Context, agent *gossip.Serf, request keyRequ
 	if err != nil {
 		return nil, fmt.Errorf("gossip keys: %w", err)
 	}
+
 	replies := map[string]keyReply{}
 	for range queryRounds {
 		missing := unresponsive(agent, replies)
@@ -167,11 +174,13 @@ func query(ctx context.Context, agent *gossip.Serf, payload []byte, names []stri
 	if len(names) <= maxNamed {
 		params.FilterNodes = names
 	}
+
 	response, err := agent.Query(keyQuery, payload, params)
 	if err != nil {
 		return err
 	}
 	defer response.Close()
+
 	waiting := map[string]bool{}
 	for _, name := range names {
 		waiting[name] = true
@@ -184,6 +193,7 @@ func query(ctx context.Context, agent *gossip.Serf, payload []byte, names []stri
 			if !open {
 				return nil
 			}
+
 			var reply keyReply
 			if err := json.Unmarshal(r.Payload, &reply); err != nil {
 				reply.Problem = "invalid response: " + err.Error()
@@ -203,6 +213,7 @@ func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
 	runs := func(id string) bool {
 		return slices.ContainsFunc(nodes, func(n gossip.Member) bool { return n.Status == gossip.StatusAlive && strings.HasPrefix(n.Name, id+"@") })
 	}
+
 	for _, node := range nodes {
 		id, _, _ := strings.Cut(node.Name, "@")
 		reply, replied := replies[node.Name]
@@ -216,6 +227,7 @@ func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
 				"if it does not restart, the fleet forgets it after " + forgetAfter.String()}
 		}
 	}
+
 	var all []MemberKeys
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		all = append(all, byName[name])

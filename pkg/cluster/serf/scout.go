@@ -21,10 +21,12 @@ func (s *Serf) checkID(seed string) error {
 	if s.idIsFree.Load() || len(s.processes()) > 1 {
 		return nil
 	}
+
 	members, err := s.membersAt(seed)
 	if err != nil {
 		return err
 	}
+
 	self := s.Self()
 	hasOthers := slices.ContainsFunc(members, func(m cluster.Member) bool { return nodeName(m) != nodeName(self) })
 	if hasOthers {
@@ -45,11 +47,13 @@ func (s *Serf) membersAt(seed string) ([]cluster.Member, error) {
 	config.Transport, config.Alive, config.Merge = visit, visit, visit
 	config.ProbeInterval, config.GossipInterval, config.PushPullInterval = 0, 0, 0
 	config.Logger = log.New(io.Discard, "", 0) // Create warns that the list has rejected its own node
+
 	list, err := memberlist.Create(&config)
 	if err != nil {
 		return nil, err
 	}
 	defer list.Shutdown() //nolint:errcheck // it never fails
+
 	config.Logger.SetOutput(lines{s.config.Log, s.config.Refusals})
 	_, err = list.Join([]string{seed})
 	if !visit.responded {

@@ -65,6 +65,7 @@ func (c contact) mayHideMembers() bool {
 	return attempting && time.Since(c.next) > joinMissing
 }
 
+// run joins the seed again and again until ctx ends. The constants above explain the pauses.
 func (d *seed) run(ctx context.Context) {
 	var changed time.Time // when the members last changed
 	for attempt := 1; ; attempt++ {
@@ -73,6 +74,7 @@ func (d *seed) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		searching := c.indirect && !d.serf.knowsReadyRouter()
 		hurry := searching && attempt < balancedAttempts
 		if !c.reached {
@@ -83,6 +85,7 @@ func (d *seed) run(ctx context.Context) {
 				d.serf.firstJoin()
 			}
 		}
+
 		pause := joinMissing
 		if hurry {
 			pause = joinBalanced
@@ -107,6 +110,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	var dns *net.DNSError
 	timedOut := errors.As(err, &dns) && dns.IsTimeout
 	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: timedOut}
+
 	errs := make([]error, len(addresses))
 	var joins sync.WaitGroup
 	for i, address := range addresses {
@@ -121,6 +125,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 		}
 	}
 	joins.Wait()
+
 	known = slices.Collect(maps.Values(alive(d.agent)))
 	for i, err := range errs {
 		if err == nil {
@@ -133,6 +138,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 		c.unresponsive = c.unresponsive || !vacant(err)
 		c.answered = c.answered || !strings.Contains(err.Error(), "dial tcp")
 	}
+
 	d.record(func(latest *contact) { *latest = c })
 	return c
 }
@@ -155,12 +161,14 @@ func (d *seed) resolve(ctx context.Context) (addresses []string, err error) {
 	if err != nil || net.ParseIP(host) != nil { // strategies return only valid addresses
 		return []string{d.address}, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	ips, err := d.serf.config.Resolve(ctx, host)
 	if err != nil {
 		d.serf.config.Log.Debug("gossip: resolve seed", "seed", d.address, "error", err)
 	}
+
 	for _, ip := range ips {
 		addresses = append(addresses, net.JoinHostPort(ip, port))
 	}

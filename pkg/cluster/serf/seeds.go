@@ -46,9 +46,11 @@ func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
 	if s.seeds == nil {
 		return
 	}
+
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { _ = s.seeds.Run(ctx) }) // it never fails
+
 	all := map[string]*seed{}
 	for {
 		found := s.seeds.Addresses()
@@ -58,6 +60,7 @@ func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
 				delete(all, address)
 			}
 		}
+
 		for _, address := range found {
 			if all[address] == nil {
 				ctx, stop := context.WithCancel(ctx)
@@ -66,9 +69,11 @@ func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
 				running.Go(func() { d.run(ctx) })
 			}
 		}
+
 		s.mu.Lock()
 		s.joining = slices.Collect(maps.Values(all))
 		s.mu.Unlock()
+
 		select {
 		case <-ctx.Done():
 			return
@@ -90,6 +95,7 @@ func (s *Serf) missSeeds() {
 		return
 	}
 	s.seeds.Refresh()
+
 	s.mu.Lock()
 	warn := s.warnings.Take(time.Now(), warnInterval, 1)
 	s.mu.Unlock()
@@ -113,6 +119,7 @@ func seedHint(addresses []string, answered bool) string {
 			return fmt.Sprintf("%s; %s is the usual port for %s", needs, port, otherPorts[port])
 		}
 	}
+
 	if answered {
 		return needs + ", and not the gRPC port; at the right port, a seed rejects members with another cluster " +
 			"or gossip key, and logs which"
@@ -127,6 +134,7 @@ func (s *Serf) Stranded() bool {
 	if len(s.Members()) > 1 {
 		return false
 	}
+
 	s.mu.Lock()
 	probed := time.Since(s.probed) < probeTime
 	s.mu.Unlock()
@@ -157,6 +165,7 @@ func (s *Serf) firstJoin() {
 			return
 		}
 	}
+
 	joinedBefore := s.joined.Swap(true)
 	if !joinedBefore {
 		s.config.Log.Info("gossip: joined", "members", len(members))

@@ -59,6 +59,12 @@ type Config struct {
 
 // Serf is a member of a fleet that gossips. Its methods may be called concurrently and
 // before Run. Run may be called only once.
+//
+// It passes through three states:
+//
+//   - Until Run has created the agent, it knows only itself, and a change of its state is only stored.
+//   - While it gossips, it sends each change in its tags.
+//   - Once a leave has begun, it sends no more changes. There is at most one leave.
 type Serf struct {
 	// Static after construction.
 	config  Config
@@ -113,12 +119,14 @@ func New(c Config) (*Serf, error) {
 	if len(c.Self.Address) > maxAddressLen {
 		return nil, fmt.Errorf("gossip settings: the address of the gRPC server is longer than %d bytes", maxAddressLen)
 	}
+
 	if c.Resolve == nil {
 		c.Resolve = net.DefaultResolver.LookupHost
 	}
 	if c.Meter == nil {
 		c.Meter = noop.Meter{}
 	}
+
 	changes, err := c.Meter.Int64Counter("skein.cluster.changes",
 		metric.WithDescription("Changes of members that gossip reported, by kind: joined, updated, left, failed or forgotten."))
 	if err != nil {
@@ -128,6 +136,7 @@ func New(c Config) (*Serf, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Serf{
 		config:  c,
 		seeds:   watcher,
@@ -153,12 +162,14 @@ func (s *Serf) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
+
 	following := make(chan struct{})
 	stopped := make(chan struct{})
 	go func() {
 		defer close(following)
 		s.follow(context.WithoutCancel(ctx), events, keys, stopped)
 	}()
+
 	joinCtx, cancel := context.WithCancel(ctx)
 	var joining sync.WaitGroup
 	joining.Go(func() { s.joinSeeds(joinCtx, agent) })
@@ -167,11 +178,13 @@ func (s *Serf) Run(ctx context.Context) error {
 	if s.config.patient() {
 		joining.Go(func() { s.watchPatiently(joinCtx, agent) })
 	}
+
 	var foreign error
 	select {
 	case <-ctx.Done():
 	case foreign = <-s.foreign:
 	}
+
 	stopErr := s.stop(context.WithoutCancel(ctx), agent)
 	err = errors.Join(foreign, stopErr)
 	cancel()
@@ -238,6 +251,7 @@ func (s *Serf) SetState(state cluster.State) error {
 func (s *Serf) change(apply func(*cluster.Member)) error {
 	s.tags.Lock()
 	defer s.tags.Unlock()
+
 	next := s.Self()
 	apply(&next)
 	if next == s.Self() {
@@ -246,11 +260,13 @@ func (s *Serf) change(apply func(*cluster.Member)) error {
 	if err := next.Validate(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	s.self = next
 	agent, leaving := s.agent, s.leaving
 	s.mu.Unlock()
 	wait.Wake(s.changed)
+
 	if agent == nil || leaving != nil {
 		return nil
 	}
@@ -274,6 +290,7 @@ func (s *Serf) Leave(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil
 	}
+
 	if s.leaving == nil {
 		s.leaving = make(chan struct{})
 		agent, done := s.agent, s.leaving
@@ -286,6 +303,7 @@ func (s *Serf) Leave(ctx context.Context) error {
 	}
 	leaving := s.leaving
 	s.mu.Unlock()
+
 	select {
 	case <-leaving:
 		return nil
@@ -297,16 +315,19 @@ func (s *Serf) Leave(ctx context.Context) error {
 func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error) {
 	s.tags.Lock()
 	defer s.tags.Unlock()
+
 	config, err := agentConfig(s.config, s.Self(), events)
 	if err != nil {
 		return nil, keyring{}, err
 	}
 	config.MemberlistConfig.Logger = probeLogger(config.Logger, s.noteProbe)
 	s.list = *config.MemberlistConfig
+
 	agent, err := gossip.Create(config)
 	if err != nil {
 		return nil, keyring{}, err
 	}
+
 	s.mu.Lock()
 	s.agent = agent
 	s.mu.Unlock()
@@ -320,8 +341,10 @@ func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error)
 func (s *Serf) stop(ctx context.Context, agent *gossip.Serf) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
+
 	err := s.Leave(ctx)
 	<-s.leaving
+
 	if shutdown := agent.Shutdown(); shutdown != nil {
 		err = errors.Join(err, fmt.Errorf("stop gossip: %w", shutdown))
 	}

@@ -49,9 +49,11 @@ func (s Settings) Validate() error {
 		_, _, err := cluster.SplitHostPort(s.Advertise)
 		p.Check(err == nil, "gossip-advertise: %w", err)
 	}
+
 	p.Add(s.Join.Validate("join", s.DiscoveryInterval), failure.Check(s.Option))
 	p.Check(s.Cluster != "" && len(s.Cluster) <= memberlist.LabelMaxSize,
 		"cluster: the name must have 1 to %d bytes", memberlist.LabelMaxSize)
+
 	_, err = s.keys()
 	p.Add(err)
 	p.Check(len(s.Keys) == 0 || s.KeyFile == "", "gossip-keys, gossip-key-file: set only one of them")

@@ -49,6 +49,7 @@ func decodeTags(tags map[string]string) (cluster.Member, error) {
 	if err != nil {
 		return cluster.Member{}, fmt.Errorf("incarnation: %w", err)
 	}
+
 	m := cluster.Member{
 		ID:          tags[tagID],
 		Incarnation: incarnation,

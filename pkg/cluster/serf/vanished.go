@@ -15,6 +15,7 @@ func (s *Serf) Vanished() []cluster.Vanished {
 	members := s.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.forgetVanished(time.Now())
 	return slices.DeleteFunc(slices.Clone(s.vanished), func(v cluster.Vanished) bool {
 		return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == v.ID })
@@ -26,10 +27,12 @@ func (s *Serf) noteVanished(change gossip.MemberEvent) {
 	if change.Type != gossip.EventMemberFailed {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	s.forgetVanished(now)
+
 	for _, node := range change.Members {
 		m, err := decodeTags(node.Tags)
 		if err != nil || m.State == cluster.StateLeaving {
