@@ -134,7 +134,9 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 	// token only if the configuration requires it.
 	_ = json.Unmarshal(known["iss"], &c.Issuer)
 	_ = json.Unmarshal(known["aud"], &c.Audience)
-	if json.Unmarshal(known["iat"], &c.IssuedAt) != nil || c.IssuedAt != nil && c.IssuedAt.Year() > 9999 { // milliseconds
+	issuedAtErr := json.Unmarshal(known["iat"], &c.IssuedAt)
+	inMilliseconds := c.IssuedAt != nil && c.IssuedAt.Year() > 9999
+	if issuedAtErr != nil || inMilliseconds {
 		c.IssuedAt = nil
 	}
 	for name, to := range map[string]**jwt.NumericDate{"exp": &c.ExpiresAt, "nbf": &c.NotBefore} {
@@ -181,11 +183,14 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	}
 	lookup := lookup{keys: keys, within: within}
 	c := &claims{}
-	if _, err := r.parser.ParseWithClaims(token, c, lookup.find); errors.Is(err, errSlow) {
+	_, err := r.parser.ParseWithClaims(token, c, lookup.find)
+	if errors.Is(err, errSlow) {
 		return decision{outcome: undecided, detail: err}, moreTime
-	} else if err != nil {
+	}
+	if err != nil {
 		o := outcomeOf(err, lookup.keyRequested)
-		if (o == unknownKey || o == badSignature) && lookup.missing() {
+		noKeyFits := o == unknownKey || o == badSignature
+		if noKeyFits && lookup.missing() {
 			return decision{outcome: o, detail: err}, moreKeys
 		}
 		if o == expired || o == notYet || o == wrongParty { // package jwt checks the signature first
@@ -222,7 +227,10 @@ type lookup struct {
 }
 
 // missing reports whether the key of the token may exist although it is not known.
-func (l *lookup) missing() bool { return l.keys.partial || l.id != "" && !l.keys.ids[l.id] }
+func (l *lookup) missing() bool {
+	unknownID := l.id != "" && !l.keys.ids[l.id]
+	return l.keys.partial || unknownID
+}
 
 // find is a [jwt.Keyfunc].
 func (l *lookup) find(t *jwt.Token) (any, error) {
@@ -231,7 +239,8 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 		return nil, errCritical
 	}
 	l.id = keyID(t.Header["kid"])
-	candidates, cost := l.keys.candidates(t.Method.Alg(), l.id), time.Duration(0)
+	candidates := l.keys.candidates(t.Method.Alg(), l.id)
+	var cost time.Duration
 	for _, k := range candidates {
 		cost += k.cost
 	}

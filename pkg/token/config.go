@@ -47,7 +47,8 @@ func (c Config) Validate() error {
 		if len(shown) >= minSecretBytes && !strings.Contains(shown, "://") {
 			shown = keyfile.Name(shown) // it can be the keys themselves
 		}
-		p.Check(err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "",
+		isHTTP := func(scheme string) bool { return scheme == "https" || scheme == "http" }
+		p.Check(err == nil && isHTTP(u.Scheme) && u.Host != "",
 			"token-jwks: %q is not a URL such as https://auth.example.com/.well-known/jwks.json", shown)
 	}
 	p.Check(c.Refresh >= MinRefetch, "token-jwks-refresh: must be at least %s, got %s", MinRefetch, c.Refresh)

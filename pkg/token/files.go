@@ -68,7 +68,8 @@ func (v *Verifier) ReadFiles(ctx context.Context) {
 }
 
 func (v *Verifier) followFiles(ctx context.Context) {
-	if v.rereadFiles(ctx) {
+	changed := v.rereadFiles(ctx)
+	if changed {
 		v.publish()
 	}
 }
@@ -193,7 +194,8 @@ func readFile(path string, before *file) (*file, error) {
 	if err := keyfile.CheckFile(path, data); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if f.content, err = readContent(data); err == nil && before != nil {
+	f.content, err = readContent(data)
+	if err == nil && before != nil {
 		err = f.checkChange(before)
 	}
 	if err == nil && f.keys[0].verifies("HS256") {
@@ -212,8 +214,9 @@ func (f *file) withdrawnBy(data []byte) bool {
 	if len(linesOf(keyfile.Text(data))) > 0 {
 		return false
 	}
+	isSpaceOrMark := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("#/;", r) }
 	bare := func(data []byte) string {
-		return strings.Join(strings.FieldsFunc(keyfile.Text(data), func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("#/;", r) }), "")
+		return strings.Join(strings.FieldsFunc(keyfile.Text(data), isSpaceOrMark), "")
 	}
 	comments := bare(data)
 	commented := func(k *key) bool {
@@ -239,7 +242,10 @@ func (f *file) checkChange(before *file) error {
 	for _, old := range before.written() {
 		kept := slices.ContainsFunc(f.keys, func(k *key) bool { return k.fingerprint() == old.fingerprint() })
 		remains := appended || mentions(old.text) || mentions(old.secret())
-		edited, hidden = edited || remains, hidden || remains && !kept
+		edited = edited || remains
+		if remains && !kept {
+			hidden = true
+		}
 	}
 	switch {
 	case f.unclear != nil && before.unclear == nil:

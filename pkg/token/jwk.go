@@ -18,7 +18,7 @@ func readJWKS(text []byte) (keys []*key, skipped []error, err error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if json.Unmarshal(text, &set.Keys) != nil {
+	if notList := json.Unmarshal(text, &set.Keys); notList != nil {
 		if err := json.Unmarshal(text, &set); err != nil {
 			return nil, nil, fmt.Errorf("JWKS: %w", err)
 		}
@@ -31,7 +31,8 @@ func readJWKS(text []byte) (keys []*key, skipped []error, err error) {
 	}
 	for _, member := range set.Keys {
 		var j jwk
-		switch k, err := j.read(member); {
+		k, err := j.read(member)
+		switch {
 		case err != nil:
 			skipped = append(skipped, fmt.Errorf("JWK %q: %w", keyID(j.ID), err))
 		case k != nil:
@@ -64,8 +65,10 @@ func (j *jwk) read(text []byte) (*key, error) {
 	if err := json.Unmarshal(text, j); err != nil {
 		return nil, err
 	}
-	if j.USE != "" && j.USE != jwkset.UseSig ||
-		len(j.Operations) > 0 && !slices.Contains(j.Operations, "verify") && !slices.Contains(j.Operations, "sign") {
+	otherUse := j.USE != "" && j.USE != jwkset.UseSig
+	forSignatures := slices.Contains(j.Operations, "verify") || slices.Contains(j.Operations, "sign")
+	otherOperations := len(j.Operations) > 0 && !forSignatures
+	if otherUse || otherOperations {
 		return nil, nil
 	}
 	text = []byte(cmp.Or(j.N, j.X, j.K))

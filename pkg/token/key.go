@@ -121,7 +121,8 @@ func newKey(material any) (*key, error) {
 		k.material, k.private = public, m
 	}
 	var err error
-	if k.methods, err = methodsOf(k.material); err != nil {
+	k.methods, err = methodsOf(k.material)
+	if err != nil {
 		return nil, err
 	}
 	k.cost = costOf(k.material)
@@ -163,8 +164,9 @@ func newKeySet(keys []*key, partial bool) *keySet {
 func (s *keySet) candidates(method, id string) []*key {
 	var found []*key
 	for _, k := range s.keys {
-		mine := k.id == id || id == "" || k.id == "" && !s.ids[id]
-		if mine && k.verifies(method) {
+		fallback := k.id == "" && !s.ids[id]
+		fits := k.id == id || id == "" || fallback
+		if fits && k.verifies(method) {
 			found = append(found, k)
 		}
 	}

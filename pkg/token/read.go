@@ -89,7 +89,8 @@ func readMaterial(found keyfile.Material) (content, error) {
 	}
 	if found.Blocks != nil {
 		var err error
-		if c.keys, err = readBlocks(found.Blocks); err != nil {
+		c.keys, err = readBlocks(found.Blocks)
+		if err != nil {
 			return content{}, err
 		}
 	}

@@ -44,7 +44,9 @@ type proof struct {
 
 // under returns s with the policy for its tokens.
 func (s *keySet) under(p *policy) *keySet {
-	s.policy, s.proofs, s.fingerprints = p, map[*key]*proof{}, map[fingerprint]bool{}
+	s.policy = p
+	s.proofs = map[*key]*proof{}
+	s.fingerprints = map[fingerprint]bool{}
 	for _, k := range s.keys {
 		s.proofs[k] = &proof{k.fingerprint(), p}
 		s.fingerprints[s.proofs[k].key] = true
@@ -82,7 +84,7 @@ func (v *Verifier) Revoked(g *grant.Grant) bool {
 // accepts reports whether the claims of a grant meet the rules, and name the same user.
 func (r rules) accepts(g *grant.Grant) bool {
 	c := &claims{}
-	if c.UnmarshalJSON(g.Claims) != nil {
+	if err := c.UnmarshalJSON(g.Claims); err != nil {
 		return false
 	}
 	c.NotBefore, c.IssuedAt = nil, nil
@@ -107,7 +109,8 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 	}
 	var jwks []*key
 	if otherJWKS && c.JWKS != "" {
-		if jwks, err = v.download(ctx, c.JWKS); err != nil {
+		jwks, err = v.download(ctx, c.JWKS)
+		if err != nil {
 			return nil, fmt.Errorf("token-jwks: %s: %w", conf.Redact(c.JWKS), err)
 		}
 	}
@@ -136,7 +139,8 @@ func (v *Verifier) readAll(ctx context.Context, paths []string) (map[string]*fil
 	var errs []error
 	for _, path := range paths {
 		var err error
-		if files[path], err = readChanged(ctx, path, v.files[path]); err != nil {
+		files[path], err = readChanged(ctx, path, v.files[path])
+		if err != nil {
 			errs = append(errs, fmt.Errorf("token-keys: %w", err))
 		}
 	}

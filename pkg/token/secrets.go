@@ -44,7 +44,8 @@ func readSecrets(data []byte) (content, error) {
 	}
 	whole := content{keys: keys, secrets: [][]byte{keys[0].secret()}}
 	text := keyfile.Text(data)
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, isBinary) {
 		return whole, nil
 	}
 	lines := linesOf(text)
@@ -64,10 +65,11 @@ func readSecrets(data []byte) (content, error) {
 			c.add(readPart(secret))
 			c.secrets = append(c.secrets, []byte(keyfile.Value([]byte(secret))))
 		}
+		beginsText := i == 0 || !wrapped(lines[i-1])
 		switch {
 		case len(found) > 0:
 			c.add(readPart(l.text))
-		case len(lines) > 1 && c.nonKey == nil && (i == 0 || !wrapped(lines[i-1])):
+		case len(lines) > 1 && c.nonKey == nil && beginsText:
 			c.nonKey = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
 		}
 	}
@@ -95,7 +97,8 @@ func (c *content) unusedSecret(lines []line) error {
 	for _, l := range lines {
 		text := strings.TrimPrefix(keyfile.Value([]byte(l.text)), "base64:")
 		literal := strings.HasPrefix(l.text, `"`) && strings.Count(l.text, `"`) == 2 && strings.HasSuffix(l.text, `"`)
-		if literal || c.has([]byte(text)) && !strings.ContainsAny(text, " \t") && !plainLabel.MatchString(text) {
+		oneWord := c.has([]byte(text)) && !strings.ContainsAny(text, " \t") && !plainLabel.MatchString(text)
+		if literal || oneWord {
 			continue // It is one password, whatever its characters are.
 		}
 		for _, match := range labelled.FindAllStringSubmatch(endComment.ReplaceAllString(text, ""), maxKeys) {
@@ -146,8 +149,10 @@ func secretsOf(text string) []string {
 // a rule, a heading, an address or a public key.
 func notSecret(text string) bool {
 	value := keyfile.Value([]byte(text))
-	if len(value) < minSecretBytes || !strings.ContainsFunc(value, unicode.IsLetter) && !strings.ContainsFunc(value, unicode.IsDigit) ||
-		strings.Contains(value, "://") || strings.Contains(value, " ") && strings.HasSuffix(value, ":") {
+	rule := !strings.ContainsFunc(value, unicode.IsLetter) && !strings.ContainsFunc(value, unicode.IsDigit)
+	heading := strings.Contains(value, " ") && strings.HasSuffix(value, ":")
+	address := strings.Contains(value, "://")
+	if len(value) < minSecretBytes || rule || heading || address {
 		return true
 	}
 	found, err := keyfile.Find([]byte(text))

@@ -41,7 +41,8 @@ func NewSigner(file []byte, algorithm string) (*Signer, error) {
 	private := false
 	for _, k := range keys {
 		private = private || k.private != nil
-		if k.private == nil || algorithm != "" && !k.verifies(algorithm) {
+		otherAlgorithm := algorithm != "" && !k.verifies(algorithm)
+		if k.private == nil || otherAlgorithm {
 			continue
 		}
 		name := algorithm

@@ -237,7 +237,8 @@ func (v *Verifier) Run(ctx context.Context) error {
 
 func (v *Verifier) fetchIsDue() bool {
 	since := time.Since(v.fetched)
-	return since >= v.config().Refresh || v.retries && since >= retryTime
+	retryDue := v.retries && since >= retryTime
+	return since >= v.config().Refresh || retryDue
 }
 
 func (v *Verifier) waiting() bool {
@@ -254,13 +255,15 @@ func (v *Verifier) refetch(ctx context.Context) {
 		err = v.fetch(ctx)
 	}
 	v.publish()
-	v.fetched, v.retries = time.Now(), err != nil
+	v.fetched = time.Now()
+	v.retries = err != nil
 	if err != nil {
 		v.counts.jwksFailures.Add(1)
 		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", conf.Redact(v.config().JWKS), "error", err)
 	}
 	keys := v.keys.Load()
-	for _, p := range v.end(err) {
+	waiting := v.end(err)
+	for _, p := range waiting {
 		result, want := keys.policy.rules.check(p.token, keys, anyTime)
 		if want == moreKeys && err != nil {
 			result = decision{outcome: undecided, detail: errFetch}
@@ -280,7 +283,9 @@ func (v *Verifier) begin() {
 func (v *Verifier) end(err error) []parked {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.phase, v.fetching, v.failed = running, false, err != nil
+	v.phase = running
+	v.fetching = false
+	v.failed = err != nil
 	waiting := v.parked
 	v.parked = nil
 	return waiting
@@ -299,8 +304,10 @@ func (v *Verifier) publishUnder(p *policy) {
 	for _, path := range p.Keys {
 		all = append(all, v.files[path].keys...)
 	}
-	keys := newKeySet(append(all, v.jwks...), p.JWKS != "" && v.jwks == nil).under(p)
-	if keys.differs(v.keys.Swap(keys)) {
+	partial := p.JWKS != "" && v.jwks == nil
+	keys := newKeySet(append(all, v.jwks...), partial).under(p)
+	earlier := v.keys.Swap(keys)
+	if keys.differs(earlier) {
 		wait.Wake(v.revocations)
 	}
 }
