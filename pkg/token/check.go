@@ -112,6 +112,7 @@ func newRules(c Config) rules {
 	if c.RequireExpiry {
 		options = append(options, jwt.WithExpirationRequired())
 	}
+
 	return rules{jwt.NewParser(options...), jwt.NewValidator(options...), c.Leeway, int(c.MaxBytes), cmp.Or(c.UserClaim, grant.UserClaim)}
 }
 
@@ -130,6 +131,7 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 	if err != nil {
 		return err
 	}
+
 	// These claims grant nothing. One of another type counts as missing, so it rejects a
 	// token only if the configuration requires it.
 	_ = json.Unmarshal(known["iss"], &c.Issuer)
@@ -139,6 +141,7 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 	if issuedAtErr != nil || inMilliseconds {
 		c.IssuedAt = nil
 	}
+
 	for name, to := range map[string]**jwt.NumericDate{"exp": &c.ExpiresAt, "nbf": &c.NotBefore} {
 		if value, given := known[name]; given {
 			err = errors.Join(err, json.Unmarshal(value, to))
@@ -181,6 +184,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	case len(token) > r.maxBytes:
 		return refused(tooLong, "has %d bytes, more than %d; raise token-max-bytes", len(token), r.maxBytes), nothing
 	}
+
 	lookup := lookup{keys: keys, within: within}
 	c := &claims{}
 	_, err := r.parser.ParseWithClaims(token, c, lookup.find)
@@ -198,6 +202,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 		}
 		return decision{outcome: o, detail: err}, nothing
 	}
+
 	g, err := grant.ParseWithUser(c.text, r.userClaim)
 	if err != nil {
 		return decision{outcome: badClaims, detail: err}, nothing
@@ -238,6 +243,7 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 	if _, critical := t.Header["crit"]; critical {
 		return nil, errCritical
 	}
+
 	l.id = keyID(t.Header["kid"])
 	candidates := l.keys.candidates(t.Method.Alg(), l.id)
 	var cost time.Duration
@@ -250,6 +256,7 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 	if cost > l.within {
 		return nil, errSlow
 	}
+
 	// Package jwt can try several keys, but does not tell which one matched.
 	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
 	for i, k := range candidates {

@@ -41,6 +41,7 @@ func (c Config) Validate() error {
 	for _, path := range c.Keys {
 		p.Check(path != "", "token-keys: a name is empty")
 	}
+
 	if c.JWKS != "" {
 		u, err := url.Parse(c.JWKS)
 		shown := c.JWKS
@@ -51,6 +52,7 @@ func (c Config) Validate() error {
 		p.Check(err == nil && isHTTP(u.Scheme) && u.Host != "",
 			"token-jwks: %q is not a URL such as https://auth.example.com/.well-known/jwks.json", shown)
 	}
+
 	p.Check(c.Refresh >= MinRefetch, "token-jwks-refresh: must be at least %s, got %s", MinRefetch, c.Refresh)
 	for _, audience := range c.Audience {
 		p.Check(audience != "", "token-audience: a name is empty")

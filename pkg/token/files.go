@@ -46,11 +46,13 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	v.reading.Lock()
 	defer v.reading.Unlock()
 	if v.keys.Load().policy == policy { // otherwise, a reload has read other files
 		v.files = files
 	}
+
 	for path, f := range v.files {
 		v.logFileWarning(ctx, path, f)
 	}
@@ -77,6 +79,7 @@ func (v *Verifier) followFiles(ctx context.Context) {
 func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
+
 	for path, before := range v.files {
 		f, err := readChanged(ctx, path, before)
 		if err != nil {
@@ -87,6 +90,7 @@ func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 			}
 			continue
 		}
+
 		before.complaint = ""
 		if f != before {
 			v.files[path], changed = f, true
@@ -94,6 +98,7 @@ func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 			v.logFileWarning(ctx, path, f)
 		}
 	}
+
 	v.listProblems()
 	return changed
 }
@@ -115,6 +120,7 @@ func (v *Verifier) listProblems() {
 			problems = append(problems, FileProblem{File: path, Text: fmt.Sprintf("%s: %v", path, f.warning())})
 		}
 	}
+
 	slices.SortFunc(problems, func(a, b FileProblem) int { return strings.Compare(a.File, b.File) })
 	v.problems.Store(&problems)
 }
@@ -133,6 +139,7 @@ func readChanged(ctx context.Context, path string, before *file) (*file, error) 
 	if err != nil || before == nil {
 		return f, err
 	}
+
 	isNew := func(k *key) bool { return !before.has(k.secret()) }
 	switch {
 	case f.public || !slices.ContainsFunc(f.keys, isNew):
@@ -153,6 +160,7 @@ func (f *file) addedTo(before *file) string {
 	for _, l := range linesOf(keyfile.Text(before.data)) {
 		had[l.text] = true
 	}
+
 	var added []string
 	for _, l := range linesOf(keyfile.Text(f.data)) {
 		if !had[l.text] {
@@ -185,12 +193,14 @@ func readFile(path string, before *file) (*file, error) {
 	if before != nil && bytes.Equal(data, before.data) {
 		return before, nil
 	}
+
 	f := &file{data: data}
 	if before != nil && before.withdrawnBy(data) {
 		f.nonKey = errors.New("has all its keys in comments; add a key, or remove the file from token_keys")
 		f.public = before.public
 		return f, nil
 	}
+
 	if err := keyfile.CheckFile(path, data); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -204,6 +214,7 @@ func readFile(path string, before *file) (*file, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	f.public = slices.ContainsFunc(f.keys, func(k *key) bool { return k.secret() == nil })
 	return f, nil
 }
@@ -214,6 +225,7 @@ func (f *file) withdrawnBy(data []byte) bool {
 	if len(linesOf(keyfile.Text(data))) > 0 {
 		return false
 	}
+
 	isSpaceOrMark := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("#/;", r) }
 	bare := func(data []byte) string {
 		return strings.Join(strings.FieldsFunc(keyfile.Text(data), isSpaceOrMark), "")
@@ -223,6 +235,7 @@ func (f *file) withdrawnBy(data []byte) bool {
 		text := cmp.Or(bare(k.text), bare(k.secret()))
 		return text != "" && strings.Contains(comments, text)
 	}
+
 	if len(f.keys) == 0 {
 		return comments != "" // They were withdrawn before.
 	}
@@ -236,6 +249,7 @@ func (f *file) checkChange(before *file) error {
 	if cutOff && slices.ContainsFunc(f.secrets, func(s []byte) bool { return !before.has(s) }) {
 		return errors.New("ends in the middle of a previous secret; write the whole file, with a line break at its end")
 	}
+
 	mentions := keyfile.Mentions(f.data)
 	appended := bytes.HasPrefix(f.data, before.data) || mentions(before.data)
 	edited, hidden := appended, false
@@ -247,6 +261,7 @@ func (f *file) checkChange(before *file) error {
 			hidden = true
 		}
 	}
+
 	switch {
 	case f.unclear != nil && before.unclear == nil:
 		return f.unclear
@@ -263,6 +278,7 @@ func (c *content) written() []*key {
 	if len(c.secrets) == 0 {
 		return c.keys
 	}
+
 	var keys []*key
 	for i, k := range c.keys {
 		severalLines := i == 0 && len(c.secrets) == 1 && c.nonKey == nil

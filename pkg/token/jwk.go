@@ -29,6 +29,7 @@ func readJWKS(text []byte) (keys []*key, skipped []error, err error) {
 	if len(set.Keys) > maxKeys {
 		return nil, nil, fmt.Errorf("JWKS: has %d keys, more than %d", len(set.Keys), maxKeys)
 	}
+
 	for _, member := range set.Keys {
 		var j jwk
 		k, err := j.read(member)
@@ -39,6 +40,7 @@ func readJWKS(text []byte) (keys []*key, skipped []error, err error) {
 			keys = append(keys, k)
 		}
 	}
+
 	if len(keys) == 0 {
 		err = errors.New("JWKS: has no key that verifies signatures")
 	}
@@ -65,12 +67,14 @@ func (j *jwk) read(text []byte) (*key, error) {
 	if err := json.Unmarshal(text, j); err != nil {
 		return nil, err
 	}
+
 	otherUse := j.USE != "" && j.USE != jwkset.UseSig
 	forSignatures := slices.Contains(j.Operations, "verify") || slices.Contains(j.Operations, "sign")
 	otherOperations := len(j.Operations) > 0 && !forSignatures
 	if otherUse || otherOperations {
 		return nil, nil
 	}
+
 	text = []byte(cmp.Or(j.N, j.X, j.K))
 	for _, number := range []*string{&j.N, &j.E, &j.X, &j.Y, &j.K} { // some providers use the other alphabet
 		*number = strings.NewReplacer("+", "-", "/", "_").Replace(*number)
@@ -83,6 +87,7 @@ func (j *jwk) read(text []byte) (*key, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	k.id, k.text = keyID(j.ID), text
 	switch {
 	case j.Algorithm == "":

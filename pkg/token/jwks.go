@@ -54,6 +54,7 @@ func (v *Verifier) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	v.reading.Lock()
 	defer v.reading.Unlock()
 	if url == v.config().JWKS { // otherwise, a reload has replaced it
@@ -71,6 +72,7 @@ func (v *Verifier) download(ctx context.Context, url string) ([]*key, error) {
 		return nil, err
 	}
 	request.Header.Set("Accept", "application/jwk-set+json, application/json")
+
 	response, err := v.client.Do(request)
 	if err != nil {
 		return nil, errors.Unwrap(err) // without the URL, whose query can contain an API key
@@ -79,6 +81,7 @@ func (v *Verifier) download(ctx context.Context, url string) ([]*key, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("response status %s", response.Status)
 	}
+
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxKeyBytes+1))
 	switch {
 	case err != nil:
@@ -88,10 +91,12 @@ func (v *Verifier) download(ctx context.Context, url string) ([]*key, error) {
 	case bytes.Contains(text, []byte(`"jwks_uri"`)) && !bytes.Contains(text, []byte(`"kty"`)):
 		return nil, errors.New("is the configuration of an OpenID Connect provider; use the URL in its field jwks_uri")
 	}
+
 	all, skipped, err := readJWKS([]byte(keyfile.Text(text)))
 	if err != nil {
 		return nil, errors.Join(append(skipped, err)...)
 	}
+
 	var keys []*key
 	for _, k := range all {
 		if k.private != nil {
@@ -100,6 +105,7 @@ func (v *Verifier) download(ctx context.Context, url string) ([]*key, error) {
 		}
 		keys = append(keys, k)
 	}
+
 	if len(keys) == 0 {
 		return nil, errors.Join(append(skipped, errors.New("JWKS: has no usable key"))...)
 	}

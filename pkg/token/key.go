@@ -120,6 +120,7 @@ func newKey(material any) (*key, error) {
 		public, _ := m.Public().(ed25519.PublicKey)
 		k.material, k.private = public, m
 	}
+
 	var err error
 	k.methods, err = methodsOf(k.material)
 	if err != nil {

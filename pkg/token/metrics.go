@@ -24,6 +24,7 @@ func (v *Verifier) observe(meter metric.Meter) error {
 	failures := all.Counter("skein.token.refresh_failures", "", "key files and JWKS that could not be read again")
 	keys := all.Gauge("skein.token.keys", "", "keys that tokens are checked with")
 	age := all.Seconds("skein.token.jwks_age", "time since the JWKS was fetched")
+
 	return all.Observe(func(o metric.Observer) {
 		for i := range outcomeCount {
 			metrics.Int(o, verifications, v.counts.outcomes[i].Load(), "reason", i.String())

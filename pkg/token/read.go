@@ -55,6 +55,7 @@ func readContent(data []byte) (content, error) {
 	if err != nil {
 		return content{}, err
 	}
+
 	for _, k := range c.keys { // A part of the file can be a key, and so can a text that it encodes.
 		if err := keyfile.CheckSecret(string(k.secret())); err != nil {
 			return content{}, err
@@ -87,6 +88,7 @@ func readMaterial(found keyfile.Material) (content, error) {
 	if brokenJWK.MatchString(found.Rest) {
 		c.unclear = errors.New("contains a JWK that is not valid JSON")
 	}
+
 	if found.Blocks != nil {
 		var err error
 		c.keys, err = readBlocks(found.Blocks)
@@ -94,6 +96,7 @@ func readMaterial(found keyfile.Material) (content, error) {
 			return content{}, err
 		}
 	}
+
 	for _, text := range found.JWKs {
 		keys, skipped, err := readJWKS(text)
 		if err := errors.Join(append(skipped, err)...); err != nil {
@@ -101,6 +104,7 @@ func readMaterial(found keyfile.Material) (content, error) {
 		}
 		c.keys = append(c.keys, keys...)
 	}
+
 	if len(c.keys) > maxKeys {
 		return content{}, fmt.Errorf("has more than %d keys", maxKeys)
 	}
@@ -117,11 +121,13 @@ func readBlocks(blocks []*pem.Block) ([]*key, error) {
 	if len(blocks) > maxKeys {
 		return nil, fmt.Errorf("has more than %d keys", maxKeys)
 	}
+
 	var keys []*key
 	for _, block := range blocks {
 		if block.Type == "EC PARAMETERS" { // openssl puts them before the key, which repeats them
 			continue
 		}
+
 		material, err := keyfile.Key(block)
 		if err != nil {
 			return nil, fmt.Errorf("PEM block %q: %w", block.Type, err)
@@ -133,6 +139,7 @@ func readBlocks(blocks []*pem.Block) ([]*key, error) {
 		k.text = base64.RawStdEncoding.AppendEncode(nil, block.Bytes)
 		keys = append(keys, k)
 	}
+
 	if len(keys) == 0 {
 		return nil, errors.New("PEM: has parameters, but no key")
 	}

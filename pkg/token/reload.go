@@ -69,6 +69,7 @@ func (v *Verifier) Revoked(g *grant.Grant) bool {
 	if g == nil {
 		return false
 	}
+
 	keys := v.keys.Load()
 	switch p, known := g.Proof.(*proof); {
 	case !known:
@@ -87,10 +88,13 @@ func (r rules) accepts(g *grant.Grant) bool {
 	if err := c.UnmarshalJSON(g.Claims); err != nil {
 		return false
 	}
+
+	// The age of the token does not count here, but a rule may require that it expires at all.
 	c.NotBefore, c.IssuedAt = nil, nil
 	if c.ExpiresAt != nil {
 		c.ExpiresAt = jwt.NewNumericDate(time.Now().Add(time.Hour))
 	}
+
 	now, err := grant.ParseWithUser(g.Claims, r.userClaim)
 	return r.validator.Validate(c) == nil && err == nil && now.User == g.User
 }
@@ -103,10 +107,12 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 	if !reflect.DeepEqual(c, next.Config) {
 		next = newPolicy(c)
 	}
+
 	files, err := v.readAll(ctx, c.Keys)
 	if err != nil {
 		return nil, err
 	}
+
 	var jwks []*key
 	if otherJWKS && c.JWKS != "" {
 		jwks, err = v.download(ctx, c.JWKS)
@@ -114,10 +120,12 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 			return nil, fmt.Errorf("token-jwks: %s: %w", conf.Redact(c.JWKS), err)
 		}
 	}
+
 	return func() {
 		defer v.watcher.Forget()
 		v.reading.Lock()
 		defer v.reading.Unlock()
+
 		v.files = files
 		if otherJWKS {
 			v.jwks = jwks
@@ -126,6 +134,7 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 		if jwks != nil {
 			v.counts.fetched.Store(time.Now().UnixNano())
 		}
+
 		v.listProblems()
 		v.publishUnder(next)
 	}, nil
@@ -135,6 +144,7 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 func (v *Verifier) readAll(ctx context.Context, paths []string) (map[string]*file, error) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
+
 	files := map[string]*file{}
 	var errs []error
 	for _, path := range paths {

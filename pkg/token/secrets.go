@@ -42,12 +42,14 @@ func readSecrets(data []byte) (content, error) {
 	if err != nil {
 		return content{}, err
 	}
+
 	whole := content{keys: keys, secrets: [][]byte{keys[0].secret()}}
 	text := keyfile.Text(data)
 	isBinary := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
 	if !utf8.ValidString(text) || strings.ContainsFunc(text, isBinary) {
 		return whole, nil
 	}
+
 	lines := linesOf(text)
 	switch {
 	case len(lines) == 0 && remark.MatchString(strings.TrimSpace(text)):
@@ -65,6 +67,7 @@ func readSecrets(data []byte) (content, error) {
 			c.add(readPart(secret))
 			c.secrets = append(c.secrets, []byte(keyfile.Value([]byte(secret))))
 		}
+
 		beginsText := i == 0 || !wrapped(lines[i-1])
 		switch {
 		case len(found) > 0:
@@ -73,6 +76,7 @@ func readSecrets(data []byte) (content, error) {
 			c.nonKey = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
 		}
 	}
+
 	c.unclear = c.unusedSecret(lines)
 	if len(c.secrets) < len(lines) || len(lines) == 0 { // probably one secret, which must be the key for signing
 		whole.add(c.keys)
@@ -82,6 +86,7 @@ func readSecrets(data []byte) (content, error) {
 		}
 	}
 	c.add(whole.keys)
+
 	if len(lines) <= maxJoinedLines {
 		for i := 1; i < len(lines); i++ {
 			c.add(readJoined(lines[:i]))
@@ -101,6 +106,7 @@ func (c *content) unusedSecret(lines []line) error {
 		if literal || oneWord {
 			continue // It is one password, whatever its characters are.
 		}
+
 		for _, match := range labelled.FindAllStringSubmatch(endComment.ReplaceAllString(text, ""), maxKeys) {
 			if !c.has([]byte(match[1])) && match[1] != text && !notSecret(match[1]) {
 				return fmt.Errorf("line %d has other text beside a secret, so that this secret is no key; remove the text, or make it a comment with #. "+
@@ -136,6 +142,7 @@ func secretsOf(text string) []string {
 			words[i] = strings.Trim(words[i], `[]"'`)
 		}
 	}
+
 	switch {
 	case len(words) > 0 && len(words) <= maxKeys && !slices.ContainsFunc(words, notSecret):
 		return words
@@ -155,6 +162,7 @@ func notSecret(text string) bool {
 	if len(value) < minSecretBytes || rule || heading || address {
 		return true
 	}
+
 	found, err := keyfile.Find([]byte(text))
 	return err != nil || found.Found()
 }
@@ -191,6 +199,7 @@ func readSecret(data []byte) ([]*key, error) {
 	if printable(data) {
 		data = bytes.TrimSpace(data)
 	}
+
 	forms := [][]byte{data}
 	if value := []byte(keyfile.Value(data)); printable(value) && !bytes.Equal(value, data) {
 		forms = [][]byte{value, data}
@@ -199,6 +208,7 @@ func readSecret(data []byte) ([]*key, error) {
 	if decoded, _ := keyfile.Base64(strings.TrimPrefix(string(forms[0]), "base64:")); len(decoded) >= minSecretBytes {
 		forms = append(forms, decoded)
 	}
+
 	var keys []*key
 	for _, secret := range forms {
 		k, err := newKey(bytes.Clone(secret))

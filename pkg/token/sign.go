@@ -38,6 +38,7 @@ func NewSigner(file []byte, algorithm string) (*Signer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	private := false
 	for _, k := range keys {
 		private = private || k.private != nil
@@ -45,12 +46,14 @@ func NewSigner(file []byte, algorithm string) (*Signer, error) {
 		if k.private == nil || otherAlgorithm {
 			continue
 		}
+
 		name := algorithm
 		if name == "" {
 			name = k.methods[0]
 		}
 		return &Signer{k, jwt.GetSigningMethod(name)}, nil
 	}
+
 	if !private {
 		return nil, errors.New("contains a public key; signing needs a private key or a secret")
 	}
@@ -84,6 +87,7 @@ func Generate(algorithm string) (private, public []byte, err error) {
 		}
 		return []byte(base64.RawURLEncoding.EncodeToString(secret) + "\n"), nil, nil
 	}
+
 	var key crypto.Signer
 	switch algorithm {
 	case "RS256", "RS384", "RS512", "PS256", "PS384", "PS512":
@@ -129,6 +133,7 @@ func Inspect(token string) (Contents, error) {
 	if len(parts) != 3 {
 		return Contents{}, fmt.Errorf("a token has three parts with a dot between them, this has %d", len(parts))
 	}
+
 	header, err := segment("header", parts[0])
 	if err != nil {
 		return Contents{}, err
@@ -145,6 +150,7 @@ func segment(name, text string) (json.RawMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("its %s: %w", name, err)
 	}
+
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal(decoded, &object); err != nil {
 		return nil, fmt.Errorf("its %s: %w", name, err)
@@ -162,6 +168,7 @@ func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var keys []*key
 	for _, path := range c.Keys {
 		f, err := readFile(path, nil)
@@ -175,6 +182,7 @@ func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 			return nil, fmt.Errorf("fetch %s: %w", conf.Redact(c.JWKS), err)
 		}
 	}
+
 	result, _ := newRules(c).check(token, newKeySet(append(keys, v.jwks...), false), anyTime)
 	return result.grant, result.err()
 }

@@ -31,6 +31,10 @@ const (
 const maxParked = 1024
 
 // Verifier checks tokens. Verify may be called concurrently, and Run only once.
+//
+// Each check uses one immutable [keySet], which a new reading replaces as a whole. A token that cannot be decided at
+// once waits in one of two bounded places: in parked for the end of the next fetch, or in slow for a worker. When Run
+// ends, it fails the tokens in both, and no further token can enter them.
 type Verifier struct {
 	// Static after construction.
 	log         *slog.Logger
@@ -111,6 +115,7 @@ func (v *Verifier) decide(p parked, within time.Duration) {
 	for {
 		keys := v.keys.Load()
 		result, want := keys.policy.rules.check(p.token, keys, within)
+
 		then, reason := final, error(nil)
 		switch want {
 		case moreTime:
@@ -119,6 +124,7 @@ func (v *Verifier) decide(p parked, within time.Duration) {
 			then, reason = v.park(p, keys)
 		case nothing:
 		}
+
 		switch then {
 		case waits:
 			return
@@ -128,6 +134,7 @@ func (v *Verifier) decide(p parked, within time.Duration) {
 			result = decision{outcome: undecided, detail: reason}
 		case final:
 		}
+
 		v.finish(result, p.done)
 		return
 	}
@@ -153,6 +160,7 @@ const (
 func (v *Verifier) park(p parked, checked *keySet) (parking, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	recent := !v.tried.IsZero() && time.Since(v.tried) < MinRefetch
 	switch {
 	case v.keys.Load() != checked:
@@ -165,6 +173,7 @@ func (v *Verifier) park(p parked, checked *keySet) (parking, error) {
 	case recent:
 		return undecidable, errFetch
 	}
+
 	if len(v.parked) >= maxParked {
 		return undecidable, errOverloaded
 	}
@@ -180,6 +189,7 @@ func (v *Verifier) postpone(p parked) (parking, error) {
 	if v.phase == stopped {
 		return undecidable, errStopped
 	}
+
 	select {
 	case v.slow <- p:
 		return waits, nil
@@ -205,17 +215,20 @@ func (v *Verifier) work(ctx context.Context) {
 // ends, waiting tokens fail with [grant.ErrUnavailable].
 func (v *Verifier) Run(ctx context.Context) error {
 	defer v.stop()
+
 	paths := func() []string { return v.config().Keys }
 	v.watcher.ChangedNow(paths()...) // This comes first, so that a change during the reading is noticed later.
 	if err := v.readFiles(ctx); err != nil {
 		return err
 	}
+
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
 	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(keyfile.Unattended(ctx)) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}
+
 	v.refetch(ctx)
 	tick := time.NewTicker(dueInterval)
 	defer tick.Stop()
@@ -255,12 +268,14 @@ func (v *Verifier) refetch(ctx context.Context) {
 		err = v.fetch(ctx)
 	}
 	v.publish()
+
 	v.fetched = time.Now()
 	v.retries = err != nil
 	if err != nil {
 		v.counts.jwksFailures.Add(1)
 		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", conf.Redact(v.config().JWKS), "error", err)
 	}
+
 	keys := v.keys.Load()
 	waiting := v.end(err)
 	for _, p := range waiting {
@@ -304,6 +319,7 @@ func (v *Verifier) publishUnder(p *policy) {
 	for _, path := range p.Keys {
 		all = append(all, v.files[path].keys...)
 	}
+
 	partial := p.JWKS != "" && v.jwks == nil
 	keys := newKeySet(append(all, v.jwks...), partial).under(p)
 	earlier := v.keys.Swap(keys)
@@ -321,6 +337,7 @@ func (v *Verifier) stop() {
 		waiting = append(waiting, <-v.slow)
 	}
 	v.mu.Unlock()
+
 	for _, p := range waiting {
 		v.finish(decision{outcome: undecided, detail: errStopped}, p.done)
 	}
