@@ -52,16 +52,17 @@ type Reply struct {
 
 // Reply encodes r. It fails with [ErrHeader] or [ErrBinary].
 func (v Version) Reply(r Reply) (wsframe.Frame, error) {
-	if r.Response, r.Binary = v.asJSON(r.Response, r.Binary); !r.Binary {
+	r.Response, r.Binary = v.asJSON(r.Response, r.Binary)
+	if !r.Binary {
 		return textReply(v, address{r.JoinRef, r.Ref, r.Topic}, r.Status, r.Response), nil
 	}
 	if v != V2 {
 		return wsframe.Frame{}, ErrBinary
 	}
-	joinRef, ok1 := r.JoinRef.header()
-	ref, ok2 := r.Ref.header()
-	topic, ok3 := r.Topic.header()
-	if !ok1 || !ok2 || !ok3 {
+	joinRef, joinRefFits := r.JoinRef.header()
+	ref, refFits := r.Ref.header()
+	topic, topicFits := r.Topic.header()
+	if !joinRefFits || !refFits || !topicFits {
 		return wsframe.Frame{}, ErrHeader
 	}
 	return binaryFrame(replyKind, r.Response, joinRef, ref, topic, r.Status)
@@ -79,15 +80,16 @@ type Push struct {
 
 // Push encodes p. It fails with [ErrHeader] or [ErrBinary].
 func (v Version) Push(p Push) (wsframe.Frame, error) {
-	if p.Payload, p.Binary = v.asJSON(p.Payload, p.Binary); !p.Binary {
+	p.Payload, p.Binary = v.asJSON(p.Payload, p.Binary)
+	if !p.Binary {
 		return textEvent(v, address{p.JoinRef, Null, p.Topic}, p.Event, p.Payload), nil
 	}
-	joinRef, ok1 := p.JoinRef.header()
-	topic, ok2 := p.Topic.header()
+	joinRef, joinRefFits := p.JoinRef.header()
+	topic, topicFits := p.Topic.header()
 	switch {
 	case v == V1:
 		return wsframe.Frame{}, ErrBinary
-	case !ok1 || !ok2:
+	case !joinRefFits || !topicFits:
 		return wsframe.Frame{}, ErrHeader
 	case v == Supabase:
 		return userBroadcast(topic, p.Event, opaqueEncoding, nil, p.Payload)
@@ -98,7 +100,8 @@ func (v Version) Push(p Push) (wsframe.Frame, error) {
 // Broadcast encodes b, which must be valid. All subscribers receive the same frame. It
 // fails with [ErrBinary].
 func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
-	switch b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary); {
+	b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary)
+	switch {
 	case !b.Binary:
 		return textEvent(v, address{Null, Null, Text(b.Topic)}, b.Event, b.Payload), nil
 	case v == V1:
@@ -112,7 +115,8 @@ func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
 // BroadcastAt is Broadcast for clients that resume: the ref of the frame is the position of
 // b. Binary frames have no ref, and changes of presences have no position.
 func (v Version) BroadcastAt(b channel.Broadcast) (wsframe.Frame, error) {
-	if b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary); b.Binary || b.Position == (channel.Position{}) {
+	b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary)
+	if b.Binary || b.Position == (channel.Position{}) {
 		return v.Broadcast(b)
 	}
 	return textEvent(v, address{Null, Text(b.Position.String()), Text(b.Topic)}, b.Event, b.Payload), nil

@@ -36,7 +36,8 @@ func Elements(data []byte) iter.Seq[[]byte] {
 		}
 		for more := true; more; more = s.next() == ',' {
 			s.pos++
-			if element, ok := s.term(); !ok || !yield(element.raw) {
+			element, ok := s.term()
+			if !ok || !yield(element.raw) {
 				return
 			}
 		}

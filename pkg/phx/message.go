@@ -20,9 +20,11 @@ func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 		case i == last:
 			payload = t.raw
 		}
-		if c := s.next(); c == ']' && i >= last {
+		c := s.next()
+		if c == ']' && i >= last {
 			break
-		} else if c != ',' {
+		}
+		if c != ',' {
 			return head, nil, false
 		}
 	}
@@ -50,32 +52,34 @@ func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
 		}
 		switch string(name) {
 		case "join_ref":
-			once(&head[joinRef], t)
+			setOnce(&head[joinRef], t)
 		case "ref":
-			once(&head[ref], t)
+			setOnce(&head[ref], t)
 		case "topic":
-			once(&head[topic], t)
+			setOnce(&head[topic], t)
 		case "event":
-			once(&head[event], t)
+			setOnce(&head[event], t)
 		case "payload":
 			if payload == nil {
 				payload = t.raw
 			}
 		}
-		if c := s.next(); c == '}' {
+		c := s.next()
+		if c == '}' {
 			break
-		} else if c != ',' {
+		}
+		if c != ',' {
 			return head, nil, false
 		}
 	}
 	s.pos++
-	once(&head[joinRef], token{raw: []byte(Null)})
+	setOnce(&head[joinRef], token{raw: []byte(Null)})
 	complete := head[ref].raw != nil && head[topic].raw != nil && head[event].raw != nil && payload != nil
 	return head, payload, complete && s.start() == len(s.data)
 }
 
-// once sets t if it is not set yet.
-func once(t *token, to token) {
+// setOnce sets t if it is not set yet.
+func setOnce(t *token, to token) {
 	if t.raw == nil {
 		*t = to
 	}

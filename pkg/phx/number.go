@@ -21,14 +21,16 @@ func (s *scanner) number() bool {
 	float := false
 	if s.at(s.pos) == '.' {
 		s.pos++
-		if float = s.digits(); !float {
+		float = s.digits()
+		if !float {
 			return false
 		}
 	}
 	mantissa, exponent := s.data[start:s.pos], 0
 	if c := s.at(s.pos); c == 'e' || c == 'E' {
 		s.pos++
-		if exponent, float = s.exponent(); !float {
+		exponent, float = s.exponent()
+		if !float {
 			return false
 		}
 	}

@@ -51,8 +51,11 @@ func (s *scanner) value() bool {
 		switch c := s.next(); c {
 		case '{', '[':
 			s.pos++
-			if open.depth >= MaxDepth && (!s.tolerant || open.depth == MaxBackendDepth) {
-				return false
+			if open.depth >= MaxDepth {
+				tooDeep := !s.tolerant || open.depth == MaxBackendDepth
+				if tooDeep {
+					return false
+				}
 			}
 			open.push(c == '{')
 			if s.next() != c+2 { // its closing bracket, in ASCII
@@ -68,15 +71,15 @@ func (s *scanner) value() bool {
 				return false
 			}
 		}
-		if more, ok := s.behind(&open); !more {
+		if more, ok := s.afterValue(&open); !more {
 			return ok
 		}
 	}
 }
 
-// behind consumes the text after a value, up to the start of the next value if there is
+// afterValue consumes the text after a value, up to the start of the next value if there is
 // one.
-func (s *scanner) behind(open *nesting) (more, ok bool) {
+func (s *scanner) afterValue(open *nesting) (more, ok bool) {
 	for open.depth > 0 {
 		c := s.next()
 		switch {
@@ -127,7 +130,8 @@ func (s *scanner) literal(word string) bool {
 func (s *scanner) str() bool {
 	s.escapes = false
 	s.pos++
-	for s.pos += ordinary(s.data[s.pos:]); s.pos < len(s.data); {
+	s.pos += ordinary(s.data[s.pos:])
+	for s.pos < len(s.data) {
 		var n int
 		switch c := s.data[s.pos]; {
 		case c == '"':
@@ -135,14 +139,17 @@ func (s *scanner) str() bool {
 			return true
 		case c == '\\':
 			var r rune
-			if r, n = unescape(s.data[s.pos:]); n == 0 || utf16.IsSurrogate(r) && !s.tolerant {
+			r, n = unescape(s.data[s.pos:])
+			forbidden := utf16.IsSurrogate(r) && !s.tolerant
+			if n == 0 || forbidden {
 				return false
 			}
 			s.escapes = true
 		case c < ' ':
 			return false
 		case c >= utf8.RuneSelf:
-			if _, n = utf8.DecodeRune(s.data[s.pos:]); n == 1 {
+			_, n = utf8.DecodeRune(s.data[s.pos:])
+			if n == 1 {
 				if !s.tolerant {
 					return false
 				}
@@ -164,7 +171,8 @@ func ordinary(text []byte) int {
 		// Subtraction sets the high bit of each byte that is too small. A borrow only changes
 		// the bytes after such a byte.
 		w := binary.LittleEndian.Uint64(text[n:])
-		if special := (w | (w - ' '*ones) | ((w ^ '"'*ones) - ones) | ((w ^ '\\'*ones) - ones)) & highs; special != 0 {
+		special := (w | (w - ' '*ones) | ((w ^ '"'*ones) - ones) | ((w ^ '\\'*ones) - ones)) & highs
+		if special != 0 {
 			return n + bits.TrailingZeros64(special)/8
 		}
 	}

@@ -53,7 +53,8 @@ func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsfram
 		f = append(appendQuoted(f, event), '\n')
 		start := len(f)
 		// EventSource has its own events "open" and "error".
-		if event != "open" && event != "error" && !strings.ContainsFunc(event, unicode.IsControl) {
+		named := event != "open" && event != "error" && !strings.ContainsFunc(event, unicode.IsControl)
+		if named {
 			f = append(append(append(f, "event: "...), event...), '\n')
 		}
 		f = append(append(f, `data: {"topic":`...), a.topic...)
@@ -65,8 +66,8 @@ func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsfram
 			}
 		}
 		f = append(f, "}\n\n"...)
-		line := append(strconv.AppendInt(make([]byte, 0, 16), int64(len(f)-start), 16), crlf...)
-		return append(slices.Insert(f, start, line...), crlf...)
+		sizeLine := append(strconv.AppendInt(make([]byte, 0, 16), int64(len(f)-start), 16), crlf...)
+		return append(slices.Insert(f, start, sizeLine...), crlf...)
 	})
 }
 

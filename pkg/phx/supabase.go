@@ -89,7 +89,8 @@ func (v Version) Replayed(b channel.Broadcast) (wsframe.Frame, error) {
 
 func (v Version) supabaseBroadcast(b channel.Broadcast, meta []byte) (wsframe.Frame, error) {
 	b.Topic = strings.TrimSuffix(b.Topic, channel.PrivateSuffix)
-	switch b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary); {
+	b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary)
+	switch {
 	case b.Binary && v != Supabase:
 		return wsframe.Frame{}, ErrBinary
 	case b.Binary:

@@ -130,7 +130,8 @@ func unquote[S ~string | ~[]byte](b []byte, s S) ([]byte, bool) {
 		case r < ' ' || r == '"':
 			return nil, false
 		case r == '\\':
-			if r, n = unescape(s[i:]); n == 0 {
+			r, n = unescape(s[i:])
+			if n == 0 {
 				return nil, false
 			}
 		case r >= utf8.RuneSelf:
