@@ -59,6 +59,7 @@ func (v Version) Reply(r Reply) (wsframe.Frame, error) {
 	if v != V2 {
 		return wsframe.Frame{}, ErrBinary
 	}
+
 	joinRef, joinRefFits := r.JoinRef.header()
 	ref, refFits := r.Ref.header()
 	topic, topicFits := r.Topic.header()
@@ -84,6 +85,7 @@ func (v Version) Push(p Push) (wsframe.Frame, error) {
 	if !p.Binary {
 		return textEvent(v, address{p.JoinRef, Null, p.Topic}, p.Event, p.Payload), nil
 	}
+
 	joinRef, joinRefFits := p.JoinRef.header()
 	topic, topicFits := p.Topic.header()
 	switch {
@@ -162,6 +164,7 @@ func (a address) open(v Version, f []byte, event string) []byte {
 		f = appendQuoted(append(f, `,"event":`...), event)
 		return append(f, `,"payload":`...)
 	}
+
 	f = append(append(f, '['), a.joinRef...)
 	f = append(append(f, ','), a.ref...)
 	f = append(append(f, ','), a.topic...)
@@ -181,6 +184,7 @@ func textReply[P ~string | ~[]byte](v Version, a address, status string, respons
 		payload := appendQuoted(append(append([]byte(`{"response":`), response...), `,"status":`...), status)
 		return streamEvent(a, channel.EventReply, append(payload, '}'))
 	}
+
 	const fixed = len(`"phx_reply"{"response":,"status":""}`)
 	return wsframe.Build(wsframe.Text, a.len(v)+fixed+len(response)+len(status), func(f []byte) []byte {
 		f = append(a.open(v, f, channel.EventReply), `{"response":`...)
@@ -209,6 +213,7 @@ func binaryFrame(kind byte, payload []byte, fields ...string) (wsframe.Frame, er
 		}
 		size += 1 + len(f)
 	}
+
 	return wsframe.Build(wsframe.Binary, size, func(b []byte) []byte {
 		b = append(b, kind)
 		for _, f := range fields {

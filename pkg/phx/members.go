@@ -11,6 +11,7 @@ func Each(data []byte) iter.Seq2[[]byte, []byte] {
 		if s.next() != '{' {
 			return
 		}
+
 		for more := true; more; more = s.next() == ',' {
 			s.pos++
 			name, ok := s.name()
@@ -34,6 +35,7 @@ func Elements(data []byte) iter.Seq[[]byte] {
 		if s.next() != '[' {
 			return
 		}
+
 		for more := true; more; more = s.next() == ',' {
 			s.pos++
 			element, ok := s.term()
@@ -79,6 +81,7 @@ func (s *scanner) count(limit int) (n int) {
 		}
 		n++
 	}
+
 	if s.next() == ']' {
 		s.pos++
 	}
@@ -111,6 +114,7 @@ func WithMember(object []byte, name string, value []byte) []byte {
 		}
 		b = append(append(AppendText(b, name), ':'), value...)
 	}
+
 	for other, value := range Each(object) {
 		if string(other) != name {
 			add(string(other), value)

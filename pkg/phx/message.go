@@ -7,6 +7,7 @@ func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 	if s.next() != '[' {
 		return head, nil, false
 	}
+
 	const last = len(head) // the payload
 	for i := 0; ; i++ {
 		s.pos++ // the bracket or a comma
@@ -20,6 +21,7 @@ func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 		case i == last:
 			payload = t.raw
 		}
+
 		c := s.next()
 		if c == ']' && i >= last {
 			break
@@ -28,6 +30,7 @@ func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 			return head, nil, false
 		}
 	}
+
 	s.pos++
 	return head, payload, s.start() == len(s.data)
 }
@@ -40,6 +43,7 @@ func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
 	if s.next() != '{' {
 		return head, nil, false
 	}
+
 	for {
 		s.pos++ // the brace or a comma
 		name, ok := s.name()
@@ -50,6 +54,7 @@ func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
 		if !ok {
 			return head, nil, false
 		}
+
 		switch string(name) {
 		case "join_ref":
 			setOnce(&head[joinRef], t)
@@ -64,6 +69,7 @@ func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
 				payload = t.raw
 			}
 		}
+
 		c := s.next()
 		if c == '}' {
 			break
@@ -72,6 +78,7 @@ func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
 			return head, nil, false
 		}
 	}
+
 	s.pos++
 	setOnce(&head[joinRef], token{raw: []byte(Null)})
 	complete := head[ref].raw != nil && head[topic].raw != nil && head[event].raw != nil && payload != nil
@@ -91,6 +98,7 @@ func (s *scanner) term() (token, bool) {
 	if !s.value() {
 		return token{}, false
 	}
+
 	t := token{raw: s.data[start:s.pos]}
 	if t.raw[0] == '"' && s.escapes {
 		t.form = escaped
@@ -107,10 +115,12 @@ func (s *scanner) name() ([]byte, bool) {
 	if !s.str() {
 		return nil, false
 	}
+
 	name := s.data[start : s.pos-1]
 	if s.escapes {
 		name, _ = unquote(nil, name) // str has checked it
 	}
+
 	if s.next() != ':' {
 		return nil, false
 	}

@@ -17,6 +17,7 @@ func (s *scanner) number() bool {
 	} else if !s.digits() {
 		return false
 	}
+
 	point := s.pos
 	float := false
 	if s.at(s.pos) == '.' {
@@ -26,6 +27,7 @@ func (s *scanner) number() bool {
 			return false
 		}
 	}
+
 	mantissa, exponent := s.data[start:s.pos], 0
 	if c := s.at(s.pos); c == 'e' || c == 'E' {
 		s.pos++
@@ -34,6 +36,7 @@ func (s *scanner) number() bool {
 			return false
 		}
 	}
+
 	return !float || s.tolerant || finite(mantissa, point-start+exponent)
 }
 
@@ -53,6 +56,7 @@ func (s *scanner) exponent() (n int, ok bool) {
 	if sign == '+' || sign == '-' {
 		s.pos++
 	}
+
 	start := s.pos
 	if !s.digits() {
 		return 0, false
@@ -62,6 +66,7 @@ func (s *scanner) exponent() (n int, ok bool) {
 			n = 10*n + int(c-'0')
 		}
 	}
+
 	if sign == '-' {
 		n = -n
 	}
@@ -82,6 +87,7 @@ func finite(mantissa []byte, point int) bool {
 	if point < len(overflow) {
 		return true
 	}
+
 	digits := bytes.TrimLeft(mantissa, "0.")
 	point -= len(mantissa) - len(digits)
 	if bytes.IndexByte(mantissa[:len(mantissa)-len(digits)], '.') >= 0 {
@@ -90,6 +96,7 @@ func finite(mantissa []byte, point int) bool {
 	if len(digits) == 0 || point != len(overflow) {
 		return len(digits) == 0 || point < len(overflow)
 	}
+
 	same := 0 // leading digits that equal those of overflow
 	for _, c := range digits {
 		switch {

@@ -91,6 +91,7 @@ func (v Version) decodeText(data []byte) (Message, error) {
 	if !ok {
 		return Message{}, fmt.Errorf("%w: byte %d", ErrMalformed, s.pos)
 	}
+
 	m, err := newMessage(head)
 	m.Payload, m.Object = payload, payload[0] == '{'
 	return m, err
@@ -104,11 +105,13 @@ func decodeBinary(data []byte) (Message, error) {
 	if len(data) < lengths || data[0] != pushKind {
 		return Message{}, fmt.Errorf("%w: not a binary push", ErrMalformed)
 	}
+
 	var head [4]token
 	rest, err := cutTokens(head[:], data[1:lengths], data[lengths:])
 	if err != nil {
 		return Message{}, err
 	}
+
 	m, err := newMessage(head)
 	m.Payload, m.Binary = rest, true
 	return m, err
@@ -137,6 +140,7 @@ func newMessage(head [4]token) (Message, error) {
 	if len(head[0].raw) > MaxRefLen || len(head[1].raw) > MaxRefLen {
 		return Message{}, fmt.Errorf("%w: ref of more than %d bytes", ErrMalformed, MaxRefLen)
 	}
+
 	var scratch [128]byte
 	var ends [4]int
 	text := scratch[:0]
@@ -144,6 +148,7 @@ func newMessage(head [4]token) (Message, error) {
 		text = t.appendTo(text)
 		ends[i] = len(text)
 	}
+
 	terms := Term(text)
 	return Message{
 		JoinRef: terms[:ends[0]],

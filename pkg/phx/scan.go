@@ -10,6 +10,9 @@ import (
 
 // scanner validates JSON in one pass. If a method returns false, the data is not valid
 // JSON, and pos is near the error.
+//
+// The methods that are named after a part of JSON consume it, so the order of the calls in a condition is that of the
+// grammar.
 type scanner struct {
 	data    []byte
 	pos     int
@@ -57,6 +60,7 @@ func (s *scanner) value() bool {
 					return false
 				}
 			}
+
 			open.push(c == '{')
 			if s.next() != c+2 { // its closing bracket, in ASCII
 				if c == '{' && !s.key() {
@@ -71,6 +75,7 @@ func (s *scanner) value() bool {
 				return false
 			}
 		}
+
 		if more, ok := s.afterValue(&open); !more {
 			return ok
 		}
@@ -130,6 +135,7 @@ func (s *scanner) literal(word string) bool {
 func (s *scanner) str() bool {
 	s.escapes = false
 	s.pos++
+
 	s.pos += ordinary(s.data[s.pos:])
 	for s.pos < len(s.data) {
 		var n int
@@ -176,6 +182,7 @@ func ordinary(text []byte) int {
 			return n + bits.TrailingZeros64(special)/8
 		}
 	}
+
 	for n < len(text) && text[n] >= ' ' && text[n] < utf8.RuneSelf && text[n] != '"' && text[n] != '\\' {
 		n++
 	}

@@ -51,12 +51,14 @@ func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsfram
 			f = append(append(f, term...), '\n')
 		}
 		f = append(appendQuoted(f, event), '\n')
+
 		start := len(f)
 		// EventSource has its own events "open" and "error".
 		named := event != "open" && event != "error" && !strings.ContainsFunc(event, unicode.IsControl)
 		if named {
 			f = append(append(append(f, "event: "...), event...), '\n')
 		}
+
 		f = append(append(f, `data: {"topic":`...), a.topic...)
 		f = appendQuoted(append(f, `,"event":`...), event)
 		f = append(append(f, `,"payload":`...), payload...)
@@ -66,6 +68,7 @@ func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsfram
 			}
 		}
 		f = append(f, "}\n\n"...)
+
 		sizeLine := append(strconv.AppendInt(make([]byte, 0, 16), int64(len(f)-start), 16), crlf...)
 		return append(slices.Insert(f, start, sizeLine...), crlf...)
 	})

@@ -31,6 +31,7 @@ func decodeUserPush(data []byte) (Message, error) {
 	if len(data) < lengths {
 		return Message{}, fmt.Errorf("%w: truncated broadcast", ErrMalformed)
 	}
+
 	var tokens [strings]token
 	payload, err := cutTokens(tokens[:], data[1:1+strings], data[lengths:])
 	if err != nil {
@@ -40,6 +41,7 @@ func decodeUserPush(data []byte) (Message, error) {
 	if err != nil {
 		return Message{}, err
 	}
+
 	event := m.Event
 	m.Event = eventBroadcast
 	switch data[lengths-1] {
@@ -100,6 +102,7 @@ func (v Version) supabaseBroadcast(b channel.Broadcast, meta []byte) (wsframe.Fr
 	case b.Event != envelopeEvent:
 		b.Event, b.Payload = envelopeEvent, wrapUserPush(Text(b.Event), b.Payload)
 	}
+
 	// The Kotlin client reads a payload that is no object only from a binary frame. Names
 	// that are too long for its header still fit into a text frame.
 	if payload := Members(b.Payload, "payload")[0]; v == Supabase && len(payload) > 0 && payload[0] != '{' {
@@ -107,6 +110,7 @@ func (v Version) supabaseBroadcast(b channel.Broadcast, meta []byte) (wsframe.Fr
 			return f, nil
 		}
 	}
+
 	if meta != nil {
 		b.Payload = WithMember(b.Payload, "meta", meta)
 	}
@@ -119,6 +123,7 @@ func userBroadcast(topic, event string, encoding byte, meta, payload []byte) (ws
 	if len(topic) > maxHeaderField || len(event) > maxHeaderField {
 		return wsframe.Frame{}, ErrHeader
 	}
+
 	const fixed = 5
 	return wsframe.Build(wsframe.Binary, fixed+len(topic)+len(event)+len(meta)+len(payload), func(b []byte) []byte {
 		b = append(b, userBroadcastKind, byte(len(topic)), byte(len(event)), byte(len(meta)), encoding) //nolint:gosec // at most maxHeaderField

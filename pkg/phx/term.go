@@ -26,6 +26,7 @@ func (t Term) Text() (string, bool) {
 	if len(t) < 2 || t[0] != '"' || t[len(t)-1] != '"' {
 		return "", false
 	}
+
 	s := string(t[1 : len(t)-1])
 	if isLiteral(s) {
 		return s, true
@@ -102,6 +103,7 @@ func appendQuoted[S ~string | ~[]byte](b []byte, s S) []byte {
 		} else if c >= ' ' && c != '"' && c != '\\' {
 			continue
 		}
+
 		b = append(b, s[done:i]...)
 		done = i + 1
 		switch {
@@ -163,6 +165,7 @@ func unescape[S ~string | ~[]byte](s S) (rune, int) {
 	case 't':
 		return '\t', 2
 	}
+
 	const one, two = len(`\u0000`), len(`\u0000\u0000`)
 	first, ok := codeUnit(s)
 	if !ok {
@@ -182,6 +185,7 @@ func codeUnit[S ~string | ~[]byte](s S) (rune, bool) {
 	if len(s) < 6 || s[0] != '\\' || s[1] != 'u' {
 		return 0, false
 	}
+
 	var r rune
 	for i := 2; i < 6; i++ {
 		c := s[i]
