@@ -43,7 +43,8 @@ func audit(log *slog.Logger, which func(method string) bool) grpc.UnaryServerInt
 		began := time.Now()
 		resp, err := handler(ctx, req)
 		text := requestText(req)
-		if !repeatsRead(ctx, &reads, info.FullMethod, text) {
+		repeated := repeatsRead(ctx, &reads, info.FullMethod, text)
+		if !repeated {
 			AuditedCall{info.FullMethod, Caller(ctx), text, began}.Log(ctx, log, err)
 		}
 		return resp, err

@@ -73,7 +73,8 @@ func (c *Calls) run(parent context.Context, serve func(context.Context) error) e
 	}
 	defer c.remove(id)
 	err = serve(ctx)
-	if err != nil && ctx.Err() != nil && parent.Err() == nil {
+	endedHere := err != nil && ctx.Err() != nil && parent.Err() == nil
+	if endedHere {
 		return context.Cause(ctx)
 	}
 	return err

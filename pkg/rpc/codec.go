@@ -38,10 +38,12 @@ const rejectionField = protowire.MaxValidNumber
 func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	err := c.CodecV2.Unmarshal(data, v)
 	m, ok := v.(protoreflect.ProtoMessage)
-	if _, exceeded := errors.AsType[grpccall.ExceededError](err); !ok || !exceeded || grpccall.IsBatch(m.ProtoReflect().Descriptor()) {
+	_, exceeded := errors.AsType[grpccall.ExceededError](err)
+	if !ok || !exceeded || grpccall.IsBatch(m.ProtoReflect().Descriptor()) {
 		return err
 	}
-	m.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, rejectionField, protowire.BytesType), err.Error()))
+	tag := protowire.AppendTag(nil, rejectionField, protowire.BytesType)
+	m.ProtoReflect().SetUnknown(protowire.AppendString(tag, err.Error()))
 	return nil
 }
 

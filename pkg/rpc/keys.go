@@ -25,10 +25,12 @@ func Undoing(ctx context.Context) context.Context { return context.WithValue(ctx
 // replace the current ones. It refuses to open servers that need a key so far, except for
 // [Undoing]. The zero value stays without protection.
 func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace func(), _ error) {
-	switch {
-	case s.keys == nil:
+	if s.keys == nil {
 		return func() {}, nil
-	case len(list.APIKeys) == 0 && s.tls == nil && s.Keys().Len() > 0 && ctx.Value(undoKey{}) == nil:
+	}
+
+	wouldOpen := len(list.APIKeys) == 0 && s.tls == nil && s.Keys().Len() > 0
+	if wouldOpen && ctx.Value(undoKey{}) == nil {
 		return nil, errWouldOpen
 	}
 	keys, err := s.loadKeys(list)

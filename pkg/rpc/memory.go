@@ -19,7 +19,6 @@ func ListenMemory() Memory { return Memory{bufconn.Listen(memorySize)} }
 
 // Client connects to the server of the listener.
 func (m Memory) Client(extra ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return Dial("passthrough:///memory", append([]grpc.DialOption{grpc.WithContextDialer(
-		func(ctx context.Context, _ string) (net.Conn, error) { return m.DialContext(ctx) },
-	)}, extra...)...)
+	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return m.DialContext(ctx) })
+	return Dial("passthrough:///memory", append([]grpc.DialOption{dialer}, extra...)...)
 }

@@ -53,7 +53,8 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 	security := Security{keys: &apikey.Current{}, ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
 	security.timeout = s.FailureTimeout
 	if s.TLS.Enabled() {
-		if security.tls, err = tlsfiles.Load(s.TLS, tel.Log); err != nil {
+		security.tls, err = tlsfiles.Load(s.TLS, tel.Log)
+		if err != nil {
 			return Security{}, err
 		}
 		if err := security.tls.Observe(tel.Meter); err != nil {
@@ -104,7 +105,12 @@ func (s Security) Gate(rules apikey.Rules) []grpc.ServerOption {
 }
 
 // Open reports whether calls that [Security.Gate] checks need no API key.
-func (s Security) Open() bool { return s.refusals == nil || s.tls == nil && s.Keys().Len() == 0 }
+func (s Security) Open() bool {
+	if s.refusals == nil { // the zero value
+		return true
+	}
+	return s.tls == nil && s.Keys().Len() == 0
+}
 
 // Knows reports whether the value of an Authorization header contains a configured key.
 // The gate checks which calls this key may make.
