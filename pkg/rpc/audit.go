@@ -40,8 +40,10 @@ func audit(log *slog.Logger, which func(method string) bool) grpc.UnaryServerInt
 		if !which(info.FullMethod) {
 			return handler(ctx, req)
 		}
+
 		began := time.Now()
 		resp, err := handler(ctx, req)
+
 		text := requestText(req)
 		repeated := repeatsRead(ctx, &reads, info.FullMethod, text)
 		if !repeated {
@@ -80,6 +82,7 @@ func repeatsRead(ctx context.Context, reads *loglimit.Limiter, method, request s
 	if !strings.HasPrefix(name, "List") && !strings.HasPrefix(name, "Get") {
 		return false
 	}
+
 	host, _, err := net.SplitHostPort(address(ctx)) // each connection has another port
 	if err != nil {
 		host = address(ctx)

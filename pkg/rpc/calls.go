@@ -67,11 +67,13 @@ func (c *Calls) Unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, han
 func (c *Calls) run(parent context.Context, serve func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
+
 	id, err := c.add(cancel)
 	if err != nil {
 		return err
 	}
 	defer c.remove(id)
+
 	err = serve(ctx)
 	endedHere := err != nil && ctx.Err() != nil && parent.Err() == nil
 	if endedHere {
@@ -86,6 +88,7 @@ func (c *Calls) add(cancel context.CancelCauseFunc) (id uint64, err error) {
 	if c.refused != nil {
 		return 0, c.refused
 	}
+
 	if c.cancel == nil {
 		c.cancel = map[uint64]context.CancelCauseFunc{}
 	}

@@ -29,6 +29,7 @@ func OtherCluster(err error) bool {
 	if status.Code(err) != codes.Unavailable {
 		return false
 	}
+
 	for _, detail := range status.Convert(err).Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetReason() == otherCluster {
 			return true
@@ -79,10 +80,12 @@ func (c clusterCheck) admit(ctx context.Context, method string) error {
 		if theirs == c.name {
 			continue
 		}
+
 		text := fmt.Sprintf("the caller belongs to cluster %.255q, and the server to cluster %q", theirs, c.name)
 		if method != probeMethod {
 			c.refusals.Add(ctx, refusal.OtherCluster, address(ctx), "call of another cluster refused", "method", method, "error", text)
 		}
+
 		rejection, err := status.New(codes.Unavailable, text).WithDetails(&errdetails.ErrorInfo{Reason: otherCluster, Domain: "skein"})
 		if err != nil {
 			return status.Error(codes.Unavailable, text)

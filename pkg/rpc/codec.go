@@ -42,6 +42,7 @@ func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok || !exceeded || grpccall.IsBatch(m.ProtoReflect().Descriptor()) {
 		return err
 	}
+
 	tag := protowire.AppendTag(nil, rejectionField, protowire.BytesType)
 	m.ProtoReflect().SetUnknown(protowire.AppendString(tag, err.Error()))
 	return nil
@@ -53,11 +54,13 @@ func rejection(request any) error {
 	if !ok {
 		return nil
 	}
+
 	unknown := m.ProtoReflect().GetUnknown()
 	number, _, size := protowire.ConsumeTag(unknown)
 	if number != rejectionField {
 		return nil
 	}
+
 	reason, _ := protowire.ConsumeString(unknown[size:])
 	return status.Errorf(codes.InvalidArgument, "%.200s", reason) // a caller can also set the field
 }

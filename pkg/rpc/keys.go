@@ -33,6 +33,7 @@ func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace fu
 	if wouldOpen && ctx.Value(undoKey{}) == nil {
 		return nil, errWouldOpen
 	}
+
 	keys, err := s.loadKeys(list)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ func (s Security) checkLocal(ctx context.Context, method string) error {
 	if err == nil || !strings.HasPrefix(method, "/skein.") || s.Knows(strings.Join(headers.Get("authorization"), ",")) {
 		return nil
 	}
+
 	text := err.Error() + "; " + hostcheck.NeedsKey
 	if from, ok := peer.FromContext(ctx); ok {
 		s.refusals.Add(ctx, refusal.NoKey, from.Addr.String(), "call refused", "method", method, "error", text)

@@ -50,8 +50,10 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 	if err != nil {
 		return Security{}, err
 	}
+
 	security := Security{keys: &apikey.Current{}, ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
 	security.timeout = s.FailureTimeout
+
 	if s.TLS.Enabled() {
 		security.tls, err = tlsfiles.Load(s.TLS, tel.Log)
 		if err != nil {
@@ -61,10 +63,12 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 			return Security{}, err
 		}
 	}
+
 	if s.AcceptOwnKey {
 		hash := apikey.SHA256(s.OwnKey)
 		security.own = &apikey.Key{Name: "skein-dev-" + hash[:8], SHA256: hash, Scopes: []string{string(apikey.Admin)}}
 	}
+
 	keys, err := security.loadKeys(s.Keys)
 	if err != nil {
 		return Security{}, err
@@ -134,6 +138,7 @@ func (s Security) client(refusals *refusal.Log) []grpc.DialOption {
 	case s.tls != nil:
 		return append(s.cluster.client(), grpc.WithTransportCredentials(s.tls.ClientCredentials(refusals)))
 	}
+
 	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, refusals)))
 	if s.ownKey != "" {
 		return append(options, apikey.Send(s.ownKey))

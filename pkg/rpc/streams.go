@@ -24,14 +24,17 @@ func traceOpening(tracer telemetry.Tracer) grpc.StreamServerInterceptor {
 		if !strings.HasPrefix(method, "skein.") || tracing.IsInternal(method) {
 			return handle(service, stream)
 		}
+
 		ctx, span := tracer.Begin(stream.Context(), "", method, trace.SpanKindServer)
 		if span == nil {
 			return handle(service, stream)
 		}
+
 		span.SetAttributes(semconv.RPCSystemNameGRPC, semconv.RPCMethod(method))
 		if from, ok := peer.FromContext(ctx); ok && from.LocalAddr != nil && from.LocalAddr.Network() == "tcp" {
 			span.SetAttributes(tracing.Server(from.LocalAddr.String())...)
 		}
+
 		traced := &opening{ServerStream: stream, ctx: ctx, span: span}
 		err := handle(service, traced)
 		traced.end(err)
