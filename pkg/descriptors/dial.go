@@ -24,15 +24,16 @@ func (l *Limiter) Spare() int {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	room -= l.open + b.leaves(l.dialed.open)
+	room -= l.open
+	room -= b.keptFree(l.dialed.open) // for the groups that have fewer connections
 	if l.clients == nil {
-		room = min(room, b.dialed()-l.dialed.open)
+		room = min(room, b.maxDialed()-l.dialed.open)
 	}
 	return int(max(room, 0))
 }
 
-// dialed returns how many connections a process with members may open.
-func (b Budget) dialed() int64 { return int64(b.Connections - b.Connections/4) }
+// maxDialed returns how many connections a process with members may open.
+func (b Budget) maxDialed() int64 { return int64(b.Connections - b.Connections/4) }
 
 // Dial opens a connection that counts toward the budget until it is closed. Without [Limiter.Share], such
 // connections get at most three quarters of the budget, so that a slow server cannot keep edges and
@@ -41,7 +42,8 @@ func (l *Limiter) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if l == nil {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	if !l.take(ctx, &l.dialed) {
+	fits := l.take(ctx, &l.dialed)
+	if !fits {
 		limit := l.budget().Connections
 		l.refusals.Add(ctx, refusal.Descriptors, address, "connection not opened: "+ErrLimit.Error(), "connections", limit)
 		if ctx.Err() != nil { // Like a slow connect, this lets a call try again until its own deadline.

@@ -54,15 +54,16 @@ func (l *Limiter) ForClients() Budget {
 	clients := int64(min(l.clients(), smallGroup))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	room := max(0, l.pool(b)-l.open-b.leaves(clients))
+	room := max(0, l.pool(b)-l.open-b.keptFree(clients))
 	// Some rejections always remain, because they also carry the requests of existing long-poll sessions.
-	connections := min(int64(b.Connections), room-min(int64(b.Rejections/8), room/2))
+	forRejections := min(int64(b.Rejections/8), room/2)
+	connections := min(int64(b.Connections), room-forRejections)
 	return Budget{Connections: int(connections), Rejections: int(min(int64(b.Rejections), room-connections))}
 }
 
-// leaves returns how many descriptors of the pool a group of this size must leave free: with the smallest reserve,
+// keptFree returns how many descriptors of the pool a group of this size must leave free: with the smallest reserve,
 // one for each doubling.
-func (b Budget) leaves(open int64) int64 {
+func (b Budget) keptFree(open int64) int64 {
 	return int64(bits.Len64(uint64(open))) * b.reserve() / minReserve //nolint:gosec // a count
 }
 
@@ -72,7 +73,7 @@ func (b Budget) reserve() int64 { return 2 * int64(b.Rejections) }
 func (l *Limiter) pool(b Budget) int64 {
 	connections := int64(b.Connections)
 	if l.clients == nil {
-		return connections + b.leaves(connections) // one group alone gets exactly the budget
+		return connections + b.keptFree(connections) // one group alone gets exactly the budget
 	}
 	spare := b.reserve() / 8 // for health checks, reloads and Redis
 	return connections + b.reserve() - spare - int64(l.files)
@@ -81,12 +82,16 @@ func (l *Limiter) pool(b Budget) int64 {
 // take counts a connection if it fits. After [Limiter.Share], it waits for that until ctx ends.
 func (l *Limiter) take(ctx context.Context, g *group) bool {
 	pauses := wait.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond, Shorter: 0.5}
-	for !l.takeNow(g) { // It polls, because neither a leaving client nor prlimit notifies it.
-		if l.clients == nil || !wait.Sleep(ctx, pauses.Next()) {
+	for { // It polls, because neither a leaving client nor prlimit notifies it.
+		taken := l.takeNow(g)
+		if taken || l.clients == nil {
+			return taken
+		}
+
+		if !wait.Sleep(ctx, pauses.Next()) {
 			return false
 		}
 	}
-	return true
 }
 
 func (l *Limiter) takeNow(g *group) bool {
@@ -97,8 +102,8 @@ func (l *Limiter) takeNow(g *group) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	displacesMembers := l.clients == nil && g == &l.dialed && g.open >= b.dialed()
-	if displacesMembers || room-l.open <= b.leaves(g.open) {
+	displacesMembers := l.clients == nil && g == &l.dialed && g.open >= b.maxDialed()
+	if displacesMembers || room-l.open <= b.keptFree(g.open) {
 		return false
 	}
 	l.open++
