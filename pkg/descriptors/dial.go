@@ -17,16 +17,18 @@ func (l *Limiter) Spare() int {
 	if l == nil {
 		return Unlimited().Connections
 	}
+
 	b := l.budget()
 	room := l.pool(b)
 	if l.clients != nil {
 		room -= int64(l.clients())
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	room -= l.open
 	room -= b.keptFree(l.dialed.open) // for the groups that have fewer connections
-	if l.clients == nil {
+	if l.clients == nil {             // the process has members, whose connections need the rest
 		room = min(room, b.maxDialed()-l.dialed.open)
 	}
 	return int(max(room, 0))
@@ -42,6 +44,7 @@ func (l *Limiter) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if l == nil {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
+
 	fits := l.take(ctx, &l.dialed)
 	if !fits {
 		limit := l.budget().Connections
@@ -51,6 +54,7 @@ func (l *Limiter) Dial(ctx context.Context, network, address string) (net.Conn, 
 		}
 		return nil, ErrLimit
 	}
+
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err != nil {
 		l.release(&l.dialed)

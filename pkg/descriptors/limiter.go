@@ -49,12 +49,15 @@ func (l *Limiter) ForClients() Budget {
 	if l.clients == nil {
 		return b
 	}
+
 	// Clients leave only what a small group leaves, because the other groups also use the room for rejections.
 	const smallGroup = 8
 	clients := int64(min(l.clients(), smallGroup))
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	room := max(0, l.pool(b)-l.open-b.keptFree(clients))
+
 	// Some rejections always remain, because they also carry the requests of existing long-poll sessions.
 	forRejections := min(int64(b.Rejections/8), room/2)
 	connections := min(int64(b.Connections), room-forRejections)
@@ -100,12 +103,14 @@ func (l *Limiter) takeNow(g *group) bool {
 	if l.clients != nil {
 		room -= int64(l.clients())
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	displacesMembers := l.clients == nil && g == &l.dialed && g.open >= b.maxDialed()
 	if displacesMembers || room-l.open <= b.keptFree(g.open) {
 		return false
 	}
+
 	l.open++
 	g.open++
 	return true
