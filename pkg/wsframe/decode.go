@@ -155,7 +155,9 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 		return Message{}, &Error{CodeTooBig, "message over the limit"}
 	}
 	if !h.final {
-		d.message, d.op, d.deflated = append(d.message, payload...), op, deflated
+		d.message = append(d.message, payload...)
+		d.op = op
+		d.deflated = deflated
 		return Message{Op: Continuation}, nil
 	}
 	if h.op == Continuation {
@@ -164,7 +166,8 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 	}
 	if deflated {
 		var err error
-		if payload, err = z.inflate(payload, limits.Message); err != nil {
+		payload, err = z.inflate(payload, limits.Message)
+		if err != nil {
 			return Message{}, err
 		}
 	}
@@ -210,7 +213,8 @@ func (d *progress) header(b []byte, limits Limits, deflate bool) (header, error)
 		return header{}, nil
 	}
 	h := header{op: Opcode(b[0] & 0x0f), final: b[0]&0x80 != 0}
-	h.deflated = deflate && b[0]&rsv1 != 0 && (h.op == Text || h.op == Binary)
+	beginsMessage := h.op == Text || h.op == Binary
+	h.deflated = deflate && b[0]&rsv1 != 0 && beginsMessage
 	if err := d.check(h, b); err != nil {
 		return header{}, err
 	}

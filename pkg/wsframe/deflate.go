@@ -26,11 +26,14 @@ const flushed = "\x00\x00\xff\xff"
 // connections only once: this takes about 7 µs for a KiB, and the result can be shared
 // like any frame. Deflate may be called concurrently, and keeps no memory.
 func Deflate(f Frame) Frame {
-	if op := f.Op(); op != Text && op != Binary || f.Deflated() {
+	op := f.Op()
+	isData := op == Text || op == Binary
+	if !isData || f.Deflated() {
 		return f
 	}
 	out := bytes.NewBuffer(make([]byte, MaxHeader, MaxHeader+len(f.Payload())/2+64))
-	if flate.StatelessDeflate(out, f.Payload(), false, nil) != nil || !bytes.HasSuffix(out.Bytes(), []byte(flushed)) {
+	err := flate.StatelessDeflate(out, f.Payload(), false, nil)
+	if err != nil || !bytes.HasSuffix(out.Bytes(), []byte(flushed)) {
 		return f // this never happens, because a buffer does not fail
 	}
 	d := seal(f.Op(), out.Bytes()[:out.Len()-len(flushed)])
@@ -104,7 +107,8 @@ func (z *Inflater) inflate(payload []byte, limit int) ([]byte, error) {
 	if cap(z.out) > inflateKeep || z.out == nil {
 		z.out = make([]byte, 0, inflateStart)
 	}
-	z.in, z.out = append(append(z.in[:0], payload...), trailer...), z.out[:0]
+	z.in = append(append(z.in[:0], payload...), trailer...)
+	z.out = z.out[:0]
 	z.source.Reset(z.in)
 	if z.buffer == nil {
 		z.buffer = bufio.NewReader(feeder{z})
@@ -131,8 +135,10 @@ func (z *Inflater) left() int { return z.source.Len() + z.buffer.Buffered() }
 
 // reset begins a new stream at the current position of the source.
 func (z *Inflater) reset() {
-	if r, ok := z.reader.(flate.Resetter); ok && r.Reset(z.buffer, nil) == nil {
-		return
+	if r, ok := z.reader.(flate.Resetter); ok {
+		if err := r.Reset(z.buffer, nil); err == nil {
+			return
+		}
 	}
 	z.reader = flate.NewReader(z.buffer)
 }
