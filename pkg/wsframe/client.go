@@ -9,6 +9,7 @@ func AppendClient(dst []byte, op Opcode, final bool, key [4]byte, payload []byte
 	if final {
 		first |= 0x80
 	}
+
 	switch n := len(payload); headerLen(n) {
 	case 2:
 		dst = append(dst, first, 0x80|byte(n)) //nolint:gosec // fits, by headerLen
@@ -17,6 +18,7 @@ func AppendClient(dst []byte, op Opcode, final bool, key [4]byte, payload []byte
 	default:
 		dst = binary.BigEndian.AppendUint64(append(dst, first, 0x80|127), uint64(n))
 	}
+
 	dst = append(dst, key[:]...)
 	start := len(dst)
 	dst = append(dst, payload...)

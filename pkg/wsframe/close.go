@@ -17,6 +17,7 @@ func NewClose(code Code, reason string) Frame {
 	if code == CodeNoStatus {
 		return New(Close, nil)
 	}
+
 	if len(reason) > MaxControl-2 {
 		end := MaxControl - 2
 		for end > 0 && !utf8.RuneStart(reason[end]) {
@@ -38,6 +39,7 @@ func ParseClose(payload []byte) (Code, string, error) {
 	case 1:
 		return 0, "", &Error{CodeProtocol, "close payload of one byte"}
 	}
+
 	code, reason := Code(binary.BigEndian.Uint16(payload)), payload[2:]
 	if !code.sendable() {
 		return 0, "", &Error{CodeProtocol, "close code out of range"}

@@ -67,6 +67,8 @@ func (d *Decoder) Next(data []byte, limits Limits, z *Inflater) (m Message, rest
 		}
 		return m, rest, ok, err
 	}
+
+	// Most frames arrive whole, so the state moves to the heap only if something remains.
 	var p progress
 	m, rest, ok, err = p.next(data, limits, z)
 	if !p.idle() {
@@ -82,6 +84,7 @@ func (d *progress) next(data []byte, limits Limits, z *Inflater) (m Message, res
 	if err != nil || frame == nil {
 		return Message{}, nil, false, err
 	}
+
 	payload := frame[h.len:]
 	unmask(payload, [maskLen]byte(frame[h.len-maskLen:]))
 	m, err = d.accept(h, payload, limits, z)
@@ -102,11 +105,14 @@ func (d *progress) frame(data []byte, limits Limits, deflate bool) (frame, rest 
 		}
 		return data[:h.total()], data[h.total():], h, nil
 	}
+
+	// The header is completed first, because only it tells how much of data belongs to this frame.
 	for {
 		h, err = d.header(d.partial, limits, deflate)
 		if err != nil {
 			return nil, nil, h, err
 		}
+
 		want := headerWant(d.partial)
 		if h.len > 0 {
 			want = h.total()
@@ -114,6 +120,7 @@ func (d *progress) frame(data []byte, limits Limits, deflate bool) (frame, rest 
 		n := min(want-len(d.partial), len(data))
 		d.keep(data[:n], h)
 		data = data[n:]
+
 		switch {
 		case len(d.partial) < want:
 			return nil, nil, h, nil
@@ -147,6 +154,7 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 	if h.op.IsControl() {
 		return Message{Op: h.op, Payload: payload}, nil
 	}
+
 	op, deflated := h.op, h.deflated
 	if h.op == Continuation {
 		op, deflated = d.op, d.deflated
@@ -154,6 +162,7 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 	if len(d.message)+len(payload) > limits.wire(deflated) {
 		return Message{}, &Error{CodeTooBig, "message over the limit"}
 	}
+
 	if !h.final {
 		d.message = append(d.message, payload...)
 		d.op = op
@@ -164,6 +173,7 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 		payload, d.message = append(d.message, payload...), nil
 		d.op, d.deflated = Continuation, false
 	}
+
 	if deflated {
 		var err error
 		payload, err = z.inflate(payload, limits.Message)
@@ -212,16 +222,19 @@ func (d *progress) header(b []byte, limits Limits, deflate bool) (header, error)
 	if len(b) < 2 {
 		return header{}, nil
 	}
+
 	h := header{op: Opcode(b[0] & 0x0f), final: b[0]&0x80 != 0}
 	beginsMessage := h.op == Text || h.op == Binary
 	h.deflated = deflate && b[0]&rsv1 != 0 && beginsMessage
 	if err := d.check(h, b); err != nil {
 		return header{}, err
 	}
+
 	want := headerWant(b)
 	if len(b) < want {
 		return header{}, nil
 	}
+
 	size := uint64(b[1] & 0x7f)
 	switch size {
 	case 126:
@@ -229,12 +242,14 @@ func (d *progress) header(b []byte, limits Limits, deflate bool) (header, error)
 	case 127:
 		size = binary.BigEndian.Uint64(b[2:])
 	}
+
 	if size>>63 != 0 {
 		return header{}, &Error{CodeProtocol, "length with its highest bit set"}
 	}
 	if size > uint64(max(limits.Frame, 0)) || want+int(size) > limits.Frame {
 		return header{}, &Error{CodeTooBig, "frame over the limit"}
 	}
+
 	h.len, h.payload = want, int(size)
 	return h, nil
 }
@@ -255,6 +270,7 @@ func (d *progress) check(h header, b []byte) error {
 	case h.op.IsControl() && !h.final:
 		return &Error{CodeProtocol, "fragmented control frame"}
 	}
+
 	switch h.op {
 	case Close, Ping, Pong:
 	case Continuation:
@@ -275,6 +291,7 @@ func (d *progress) check(h header, b []byte) error {
 func unmask(b []byte, key [maskLen]byte) {
 	k := uint64(binary.LittleEndian.Uint32(key[:]))
 	k |= k << 32
+
 	for len(b) >= 32 {
 		binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)^k)
 		binary.LittleEndian.PutUint64(b[8:], binary.LittleEndian.Uint64(b[8:])^k)

@@ -31,11 +31,13 @@ func Deflate(f Frame) Frame {
 	if !isData || f.Deflated() {
 		return f
 	}
+
 	out := bytes.NewBuffer(make([]byte, MaxHeader, MaxHeader+len(f.Payload())/2+64))
 	err := flate.StatelessDeflate(out, f.Payload(), false, nil)
 	if err != nil || !bytes.HasSuffix(out.Bytes(), []byte(flushed)) {
 		return f // this never happens, because a buffer does not fail
 	}
+
 	d := seal(f.Op(), out.Bytes()[:out.Len()-len(flushed)])
 	d.wire[0] |= rsv1
 	if d.Len() >= f.Len() {
@@ -101,12 +103,14 @@ func (z *Inflater) inflate(payload []byte, limit int) ([]byte, error) {
 	if len(payload) == 0 { // nothing was compressed
 		return payload, nil
 	}
+
 	if cap(z.in) > inflateKeep {
 		z.in = nil
 	}
 	if cap(z.out) > inflateKeep || z.out == nil {
 		z.out = make([]byte, 0, inflateStart)
 	}
+
 	z.in = append(append(z.in[:0], payload...), trailer...)
 	z.out = z.out[:0]
 	z.source.Reset(z.in)
@@ -114,6 +118,7 @@ func (z *Inflater) inflate(payload []byte, limit int) ([]byte, error) {
 		z.buffer = bufio.NewReader(feeder{z})
 	}
 	z.buffer.Reset(feeder{z})
+
 	for {
 		z.reset()
 		err := z.read(limit)
@@ -149,6 +154,7 @@ func (z *Inflater) read(limit int) error {
 		if len(z.out) == cap(z.out) {
 			z.out = append(z.out, 0)[:len(z.out)]
 		}
+
 		n, err := z.reader.Read(z.out[len(z.out):cap(z.out)])
 		z.out = z.out[:len(z.out)+n]
 		switch {
