@@ -109,7 +109,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if a.server.Shutdown(ctx) != nil {
+	if err := a.server.Shutdown(ctx); err != nil {
 		_ = a.server.Close() // it only reports that the time has passed
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {

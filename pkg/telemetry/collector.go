@@ -80,7 +80,10 @@ func (c *collector[E]) send(ctx context.Context, export func(context.Context, E)
 		asked = c.ask(began)
 	}
 	unwatch := context.AfterFunc(c.stopping, func() {
-		for left := c.remaining(asked); left > 0 && wait.Sleep(ctx, left); {
+		for left := c.remaining(asked); left > 0; {
+			if !wait.Sleep(ctx, left) {
+				break
+			}
 			left = c.remaining(asked) // responses to other exports extend it
 		}
 		cancel(errNoResponse)
@@ -132,7 +135,9 @@ func (c *collector[E]) record(began time.Time, isLast bool, err error) {
 	defer c.mu.Unlock()
 	switch _, partly := rejectedItems(err); {
 	case err == nil || partly:
-		c.latency, c.responded, c.asked = time.Since(began), time.Now(), time.Time{}
+		c.latency = time.Since(began)
+		c.responded = time.Now()
+		c.asked = time.Time{}
 	case isLast:
 		c.failure = err
 	case c.stopped.IsZero():

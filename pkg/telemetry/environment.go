@@ -49,8 +49,9 @@ func (c Config) EffectiveTraceRatio() float64 { return readEnvironment(c).ratio 
 
 func readEnvironment(cfg Config) *environment {
 	e := &environment{ratio: cfg.TraceRatio}
+	disabled := e.choice("OTEL_SDK_DISABLED", "true", "false") == "true"
 	switch {
-	case e.choice("OTEL_SDK_DISABLED", "true", "false") != "true":
+	case !disabled:
 		e.metrics = e.target(metrics, "")
 	case cfg.OTLPEndpoint == "":
 		return e
@@ -62,7 +63,8 @@ func readEnvironment(cfg Config) *environment {
 	e.list("OTEL_PROPAGATORS", "tracecontext")
 	e.checkOtherEndpoints()
 	e.readSampler(cfg)
-	e.queueSize, e.batchSize = e.spans("OTEL_BSP_MAX_QUEUE_SIZE"), e.spans("OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
+	e.queueSize = e.spans("OTEL_BSP_MAX_QUEUE_SIZE")
+	e.batchSize = e.spans("OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
 	return e
 }
 
@@ -100,7 +102,8 @@ func (e *environment) choice(name string, supported ...string) string {
 
 // otlpVariable returns the name of the variable for one signal if it is set, or else the general name.
 func otlpVariable(signal, setting string) (name string, specific bool) {
-	if name = "OTEL_EXPORTER_OTLP_" + signal + "_" + setting; os.Getenv(name) != "" {
+	name = "OTEL_EXPORTER_OTLP_" + signal + "_" + setting
+	if os.Getenv(name) != "" {
 		return name, true
 	}
 	return "OTEL_EXPORTER_OTLP_" + setting, false
@@ -108,7 +111,8 @@ func otlpVariable(signal, setting string) (name string, specific bool) {
 
 // otlpChoice is [environment.choice] for the variable of one signal, or else for the general one.
 func (e *environment) otlpChoice(signal, setting string, supported ...string) string {
-	if value := e.choice("OTEL_EXPORTER_OTLP_"+signal+"_"+setting, supported...); value != "" {
+	value := e.choice("OTEL_EXPORTER_OTLP_"+signal+"_"+setting, supported...)
+	if value != "" {
 		return value
 	}
 	return e.choice("OTEL_EXPORTER_OTLP_"+setting, supported...)
@@ -164,19 +168,22 @@ func (e *environment) checkOtherEndpoints() {
 
 // target returns the target of a signal. option takes precedence over the variables.
 func (e *environment) target(signal, option string) target {
-	exporters, supported := "OTEL_"+signal+"_EXPORTER", []string{"otlp", "none"}
+	exporters := "OTEL_" + signal + "_EXPORTER"
+	supported := []string{"otlp", "none"}
 	if signal == metrics {
 		supported = append(supported, "prometheus")
 	}
 	selected := e.list(exporters, supported...)
 	requested := slices.Contains(selected, "otlp")
-	protocol, insecure := e.protocol(signal), e.otlpChoice(signal, "INSECURE", "true", "false") == "true"
+	protocol := e.protocol(signal)
+	insecure := e.otlpChoice(signal, "INSECURE", "true", "false") == "true"
 	name, complete := otlpVariable(signal, "ENDPOINT")
 	endpoint := strings.TrimSpace(os.Getenv(name))
+	needsRequest := endpoint == "" || len(selected) > 0
 	switch {
 	case option != "":
 		endpoint, complete = option, strings.HasSuffix(option, "/v1/traces")
-	case !requested && (endpoint == "" || len(selected) > 0):
+	case !requested && needsRequest:
 		return target{}
 	case endpoint == "" && protocol == "grpc":
 		endpoint = "http://localhost:4317"
@@ -192,7 +199,11 @@ func (e *environment) target(signal, option string) target {
 		return target{url: endpoint}
 	}
 	// gRPC is the default of released versions, so only an address that is clearly for HTTP selects that.
-	http := protocol == "http/protobuf" || protocol == "" && (u.Port() == "4318" || u.Port() != "4317" && len(u.Path) > 1)
+	http := protocol == "http/protobuf"
+	if protocol == "" {
+		hasHTTPPath := u.Port() != "4317" && len(u.Path) > 1
+		http = u.Port() == "4318" || hasHTTPPath
+	}
 	if http && !complete {
 		u = u.JoinPath("v1", strings.ToLower(signal))
 	}
@@ -204,7 +215,8 @@ func (e *environment) target(signal, option string) target {
 // parseEndpoint accepts a URL, or host:port, which uses TLS unless insecure is set. Of the targets
 // of gRPC, it accepts dns:///host:port, which means the same, and unix:///path.
 func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
-	switch endpoint = strings.TrimPrefix(endpoint, "dns:///"); {
+	endpoint = strings.TrimPrefix(endpoint, "dns:///")
+	switch {
 	case strings.Contains(endpoint, "://"):
 	case insecure:
 		endpoint = "http://" + endpoint
@@ -212,7 +224,9 @@ func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
 		endpoint = "https://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme == "dns" || u.Hostname() == "" && (u.Scheme != "unix" || u.Path == "") {
+	isSocket := err == nil && u.Scheme == "unix" && u.Path != ""
+	hasHost := err == nil && u.Scheme != "dns" && u.Hostname() != ""
+	if !isSocket && !hasHost {
 		return nil, errors.New("is neither a URL, such as http://collector:4317, nor host:port")
 	}
 	return u, nil

@@ -102,10 +102,12 @@ func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := withoutHeaders(s.probe(limited))
-	switch n, partly := rejectedItems(err); {
+	n, partly := rejectedItems(err)
+	onlyWarns := partly && n <= 0
+	switch {
 	case ctx.Err() != nil:
 		return
-	case err == nil || partly && n <= 0 || wantsData(err):
+	case err == nil || onlyWarns || wantsData(err):
 		err = nil
 	case limited.Err() != nil && limit < probeTime: // a distant collector may still respond in time for an export
 		return
@@ -124,7 +126,8 @@ func wantsData(err error) bool {
 
 func (s *exportStatus) setFailure(err error) {
 	s.mu.Lock()
-	began, ended := s.failure == nil && err != nil, s.failure != nil && err == nil
+	began := s.failure == nil && err != nil
+	ended := s.failure != nil && err == nil
 	s.failure = err
 	if ended {
 		s.loss = nil // it had the same cause
@@ -144,7 +147,11 @@ func (s *exportStatus) setFailure(err error) {
 func (s *exportStatus) watch(ctx context.Context) {
 	retries := wait.Backoff{First: time.Second, Max: 4 * time.Second, Shorter: 0.2}
 	for {
-		if s.problem() != nil || s.signal == traces && s.idle() {
+		due := s.problem() != nil
+		if !due && s.signal == traces {
+			due = s.idle()
+		}
+		if due {
 			s.check(ctx, probeTime)
 		}
 		pause := idleInterval

@@ -107,6 +107,8 @@ func adviceFor(to target, err error, inContainer bool) string {
 	_, partly := rejectedItems(err)
 	// A server of another protocol speaks first or closes the connection. The text depends on when it does so.
 	hangsUp := mentions(err, "connection reset", "EOF", "broken pipe", "readLoopPeek", "closed idle", "closed network")
+	notHTTP := hangsUp || mentions(err, "malformed HTTP", ": 415 ")
+	notGRPC := hangsUp || mentions(err, "server preface", "frame too large", "HTTP status", "content-type")
 	switch {
 	case partly:
 		return "The collector is reachable, but rejects some of the data. Read its log, and check its limits."
@@ -132,9 +134,9 @@ func adviceFor(to target, err error, inContainer bool) string {
 			"password or a parameter of the URL."
 	case strings.HasSuffix(u.Path, "/v1/traces/v1/traces"):
 		return "Remove /v1/traces from OTEL_EXPORTER_OTLP_ENDPOINT, because Skein appends it."
-	case to.http && (hangsUp || mentions(err, "malformed HTTP", ": 415 ")):
+	case to.http && notHTTP:
 		return "The port may speak gRPC, or need https://. For gRPC, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc. " + ports
-	case !to.http && (hangsUp || mentions(err, "server preface", "frame too large", "HTTP status", "content-type")):
+	case !to.http && notGRPC:
 		return "The port does not respond with gRPC. For HTTP, set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf. For " +
 			"TLS, begin the endpoint with https://. " + ports
 	case mentions(err, errWebPage.Error(), "redirects", ": 404 ", ": 405 ", "code = Unimplemented"):

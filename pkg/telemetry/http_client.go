@@ -70,9 +70,13 @@ func exportTimeout() time.Duration {
 
 // collectorTLS omits the files that it cannot use. The SDK reads them too, and logs why.
 func collectorTLS() *tls.Config {
-	config, roots := &tls.Config{MinVersion: tls.VersionTLS12}, x509.NewCertPool()
-	if ca, err := os.ReadFile(spanSetting("CERTIFICATE")); err == nil && roots.AppendCertsFromPEM(ca) {
-		config.RootCAs = roots
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	roots := x509.NewCertPool()
+	if ca, err := os.ReadFile(spanSetting("CERTIFICATE")); err == nil {
+		added := roots.AppendCertsFromPEM(ca)
+		if added {
+			config.RootCAs = roots
+		}
 	}
 	if own, err := tls.LoadX509KeyPair(spanSetting("CLIENT_CERTIFICATE"), spanSetting("CLIENT_KEY")); err == nil {
 		config.Certificates = []tls.Certificate{own}

@@ -32,9 +32,9 @@ const (
 
 // startLog creates the logger.
 func (t *Telemetry) startLog(stderr io.Writer, id Identity) {
-	lines := slog.NewJSONHandler(display.JSONLines(stderr), &slog.HandlerOptions{Level: t.Level, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
-		return bounded(readable(groups, a))
-	}}).WithAttrs([]slog.Attr{slog.String("service", id.Service), slog.String("id", id.ID)})
+	replace := func(groups []string, a slog.Attr) slog.Attr { return bounded(readable(groups, a)) }
+	handler := slog.NewJSONHandler(display.JSONLines(stderr), &slog.HandlerOptions{Level: t.Level, ReplaceAttr: replace})
+	lines := handler.WithAttrs([]slog.Attr{slog.String("service", id.Service), slog.String("id", id.ID)})
 	t.repeats = &repeats{summaries: lines, kinds: map[kind]*allowance{}}
 	t.Log = slog.New(limitedHandler{traceHandler{lines}, t.repeats})
 	pipe, ok := stderr.(*proc.Output)
@@ -91,7 +91,10 @@ type libraryHandler struct{ slog.Handler }
 func (h libraryHandler) Handle(ctx context.Context, r slog.Record) error {
 	line := slog.NewRecord(r.Time, r.Level, "message of a library", r.PC)
 	line.AddAttrs(slog.String("error", r.Message))
-	r.Attrs(func(a slog.Attr) bool { line.AddAttrs(a); return true })
+	r.Attrs(func(a slog.Attr) bool {
+		line.AddAttrs(a)
+		return true
+	})
 	return h.Handler.Handle(ctx, line)
 }
 

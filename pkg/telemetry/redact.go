@@ -72,7 +72,11 @@ func secretsIn(value string) []string {
 		value = plain
 	}
 	words := strings.Fields(value)
-	if len(words) < 2 || !strings.EqualFold(words[0], "Basic") && !strings.EqualFold(words[0], "Bearer") {
+	if len(words) < 2 {
+		return words
+	}
+	hasScheme := strings.EqualFold(words[0], "Basic") || strings.EqualFold(words[0], "Bearer")
+	if !hasScheme {
 		return words
 	}
 	if login, err := base64.StdEncoding.DecodeString(words[1]); err == nil {

@@ -85,12 +85,14 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 		a = &allowance{}
 		l.kinds[k] = a
 	}
-	if a.lines.Take(time.Now(), lineTime, limit) {
+	allowed := a.lines.Take(time.Now(), lineTime, limit)
+	if allowed {
 		return a.take(), true
 	}
 	l.total.Add(1)
 	a.message, a.level = r.Message, r.Level
-	if a.suppressed++; a.suppressed == 1 {
+	a.suppressed++
+	if a.suppressed == 1 {
 		a.summary = time.AfterFunc(quietTime, func() { l.summarize(k) })
 	}
 	return 0, false
@@ -110,7 +112,9 @@ func (a *allowance) take() int {
 func (l *repeats) summarize(k kind) {
 	l.mu.Lock()
 	a := l.kinds[k]
-	n, level, message := a.take(), a.level, a.message
+	n := a.take()
+	level := a.level
+	message := a.message
 	l.mu.Unlock()
 	if n > 0 {
 		notice(l.summaries, level, "repeated log lines were suppressed", "message", message, "subject", k.subject, "suppressed", n)
