@@ -39,6 +39,7 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
 	}))
+
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -48,6 +49,7 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+
 	return &Admin{listener, mux, &http.Server{
 		Handler:           t.Hosts.Handler(localOnly(listener, mux)),
 		ReadHeaderTimeout: 5 * time.Second,
@@ -90,6 +92,7 @@ func Readiness(ready func() error) http.Handler {
 func respond(w http.ResponseWriter, problem error) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
+
 	text := "ok\n"
 	if problem != nil {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -107,11 +110,13 @@ func (a *Admin) Run(ctx context.Context) error {
 		return fmt.Errorf("admin server: %w", err)
 	case <-ctx.Done():
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	if err := a.server.Shutdown(ctx); err != nil {
 		_ = a.server.Close() // it only reports that the time has passed
 	}
+
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin server: %w", err)
 	}

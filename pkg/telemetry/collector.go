@@ -25,6 +25,10 @@ type exporter interface{ Shutdown(context.Context) error }
 
 // collector sends one signal, and keeps a collector that is down from delaying the stop of the
 // process. All methods may be called concurrently.
+//
+// Until stop is called, exports use the exporter that retries. After that, each export is cancelled when the
+// collector has been silent for too long, new ones make a single attempt, and the first of these that fails ends all
+// later ones.
 type collector[E exporter] struct {
 	// Static after construction.
 	retrying E
@@ -51,6 +55,7 @@ func newCollector[E exporter](
 	if err != nil {
 		return nil, err
 	}
+
 	c := &collector[E]{retrying: retrying, opened: []E{retrying}}
 	c.stopping, c.announce = context.WithCancel(ctx) //nolint:gosec // stop calls it
 	c.last = sync.OnceValues(func() (E, error) {
@@ -72,6 +77,7 @@ func (c *collector[E]) send(ctx context.Context, export func(context.Context, E)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	began := time.Now()
@@ -79,6 +85,7 @@ func (c *collector[E]) send(ctx context.Context, export func(context.Context, E)
 	if isLast {
 		asked = c.ask(began)
 	}
+
 	unwatch := context.AfterFunc(c.stopping, func() {
 		for left := c.remaining(asked); left > 0; {
 			if !wait.Sleep(ctx, left) {
@@ -89,10 +96,12 @@ func (c *collector[E]) send(ctx context.Context, export func(context.Context, E)
 		cancel(errNoResponse)
 	})
 	defer unwatch()
+
 	err = withoutHeaders(export(ctx, to))
 	if err != nil && errors.Is(context.Cause(ctx), errNoResponse) && !errors.Is(err, errNoResponse) {
 		err = fmt.Errorf("%w: %w", errNoResponse, err)
 	}
+
 	c.record(began, isLast, err)
 	c.status.record(err)
 	return err
@@ -102,6 +111,7 @@ func (c *collector[E]) choose(isLast bool) (E, error) {
 	if !isLast {
 		return c.retrying, nil
 	}
+
 	c.mu.Lock()
 	failure := c.failure
 	c.mu.Unlock()

@@ -58,10 +58,12 @@ func readEnvironment(cfg Config) *environment {
 	default:
 		e.overridden("OTEL_SDK_DISABLED", "otlp-endpoint")
 	}
+
 	e.traces = e.target(traces, cfg.OTLPEndpoint)
 	e.list("OTEL_LOGS_EXPORTER", "none", "console")
 	e.list("OTEL_PROPAGATORS", "tracecontext")
 	e.checkOtherEndpoints()
+
 	e.readSampler(cfg)
 	e.queueSize = e.spans("OTEL_BSP_MAX_QUEUE_SIZE")
 	e.batchSize = e.spans("OTEL_BSP_MAX_EXPORT_BATCH_SIZE")
@@ -124,6 +126,7 @@ func (e *environment) protocol(signal string) string {
 	if protocol != "http/json" {
 		return protocol
 	}
+
 	name, _ := otlpVariable(signal, "PROTOCOL")
 	e.warnings = append(e.warnings, conf.Warning{
 		Option: name, Text: `"http/json" is not supported, so http/protobuf is used`, Fix: "Use grpc or http/protobuf.", Minor: true,
@@ -153,6 +156,7 @@ func (e *environment) checkOtherEndpoints() {
 	if e.traces.url != "" || strings.Contains(strings.ToLower(os.Getenv("OTEL_TRACES_EXPORTER")), "none") {
 		return
 	}
+
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(entry, "=")
 		if value != "" && anyEndpoint.MatchString(name) && !knownEndpoint.MatchString(name) {
@@ -175,10 +179,12 @@ func (e *environment) target(signal, option string) target {
 	}
 	selected := e.list(exporters, supported...)
 	requested := slices.Contains(selected, "otlp")
+
 	protocol := e.protocol(signal)
 	insecure := e.otlpChoice(signal, "INSECURE", "true", "false") == "true"
 	name, complete := otlpVariable(signal, "ENDPOINT")
 	endpoint := strings.TrimSpace(os.Getenv(name))
+
 	needsRequest := endpoint == "" || len(selected) > 0
 	switch {
 	case option != "":
@@ -190,6 +196,7 @@ func (e *environment) target(signal, option string) target {
 	case endpoint == "":
 		endpoint = "http://localhost:4318"
 	}
+
 	u, err := parseEndpoint(endpoint, insecure)
 	if err != nil {
 		e.warn(name, err.Error()+", so nothing is exported to it", "Correct the address.")
@@ -198,6 +205,7 @@ func (e *environment) target(signal, option string) target {
 	if u.Scheme == "unix" {
 		return target{url: endpoint}
 	}
+
 	// gRPC is the default of released versions, so only an address that is clearly for HTTP selects that.
 	http := protocol == "http/protobuf"
 	if protocol == "" {
@@ -207,6 +215,7 @@ func (e *environment) target(signal, option string) target {
 	if http && !complete {
 		u = u.JoinPath("v1", strings.ToLower(signal))
 	}
+
 	to := target{url: u.String(), http: http}
 	e.checkPlaintext(signal, to)
 	return to
@@ -223,6 +232,7 @@ func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
 	default:
 		endpoint = "https://" + endpoint
 	}
+
 	u, err := url.Parse(endpoint)
 	isSocket := err == nil && u.Scheme == "unix" && u.Path != ""
 	hasHost := err == nil && u.Scheme != "dns" && u.Hostname() != ""

@@ -141,6 +141,7 @@ func rejectedItems(err error) (n int, partly bool) {
 	if !errors.As(err, &typed) || reflect.TypeOf(typed).Kind() != reflect.Struct {
 		return 0, false
 	}
+
 	items := reflect.ValueOf(typed).FieldByName("RejectedItems")
 	if !items.CanInt() {
 		return 0, false
@@ -162,6 +163,7 @@ func (e metricExporter) Export(ctx context.Context, data *metricdata.ResourceMet
 	if e.optional.absent() {
 		return nil
 	}
+
 	err := e.to.send(ctx, func(ctx context.Context, to sdkmetric.Exporter) error { return to.Export(ctx, data) })
 	if err != nil {
 		e.log.WarnContext(ctx, "metrics were not exported, set OTEL_METRICS_EXPORTER=none if the collector takes only traces", "error", err)

@@ -52,6 +52,7 @@ func (s *exportStatus) problem() error {
 	if s == nil {
 		return nil
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure == nil && time.Since(s.exported) < lossTime {
@@ -68,10 +69,12 @@ func (s *exportStatus) record(err error) {
 	if n, partly := rejectedItems(err); partly && n <= 0 {
 		err = nil // only a warning
 	}
+
 	known := s.problem() != nil
 	s.mu.Lock()
 	s.loss, s.exported = err, time.Now()
 	s.mu.Unlock()
+
 	if err == nil {
 		s.setFailure(nil)
 	} else if !known {
@@ -90,6 +93,7 @@ func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 	if s == nil || s.optional.absent() {
 		return
 	}
+
 	s.mu.Lock()
 	unused := s.unused()
 	if unused {
@@ -99,6 +103,7 @@ func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 	if unused {
 		return
 	}
+
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := withoutHeaders(s.probe(limited))
@@ -114,6 +119,7 @@ func (s *exportStatus) check(ctx context.Context, limit time.Duration) {
 	case limited.Err() != nil:
 		err = fmt.Errorf("no response within %s: %w", limit, err)
 	}
+
 	s.setFailure(err)
 }
 
@@ -133,6 +139,7 @@ func (s *exportStatus) setFailure(err error) {
 		s.loss = nil // it had the same cause
 	}
 	s.mu.Unlock()
+
 	signal := strings.ToLower(s.signal)
 	if began {
 		wait.Wake(s.changed)
@@ -154,12 +161,14 @@ func (s *exportStatus) watch(ctx context.Context) {
 		if due {
 			s.check(ctx, probeTime)
 		}
+
 		pause := idleInterval
 		if s.problem() == nil {
 			retries.Failures = 0
 		} else {
 			pause = retries.Next()
 		}
+
 		select {
 		case <-ctx.Done():
 			return

@@ -32,6 +32,7 @@ func (t *Telemetry) Findings() []*adminv1.Finding {
 			Advice:  t.spanStatus.advice(err) + " To export no traces, set OTEL_TRACES_EXPORTER=none.",
 		})
 	}
+
 	var all []*adminv1.Finding
 	if t.losses.overflows() {
 		all = append(all, checks.TelemetryIncomplete.Finding(checks.Details{
@@ -40,6 +41,7 @@ func (t *Telemetry) Findings() []*adminv1.Finding {
 			Advice:  "Check the load of the collector, record fewer traces, or raise OTEL_BSP_MAX_QUEUE_SIZE.",
 		}))
 	}
+
 	if err := t.metricStatus.problem(); err != nil && !onlyForTraces(err) {
 		endpoint := t.metricStatus.endpoint()
 		all = append(all, checks.TelemetryIncomplete.Finding(checks.Details{
@@ -107,6 +109,7 @@ func adviceFor(to target, err error, inContainer bool) string {
 	_, partly := rejectedItems(err)
 	// A server of another protocol speaks first or closes the connection. The text depends on when it does so.
 	hangsUp := mentions(err, "connection reset", "EOF", "broken pipe", "readLoopPeek", "closed idle", "closed network")
+
 	notHTTP := hangsUp || mentions(err, "malformed HTTP", ": 415 ")
 	notGRPC := hangsUp || mentions(err, "server preface", "frame too large", "HTTP status", "content-type")
 	switch {

@@ -34,6 +34,7 @@ func newHTTPClient(to target, retry bool) httpClient {
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: collectorTLS(), ForceAttemptHTTP2: true,
 		IdleConnTimeout: 90 * time.Second,
 	}}
+
 	checked := otlptracehttp.WithHTTPClient(&http.Client{Transport: checkedTransport{c.transport}})
 	c.Client = otlptracehttp.NewClient(append(spansOverHTTP(to, retry), checked)...)
 	return c
@@ -92,19 +93,23 @@ func (t checkedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method != http.MethodPost { // net/http follows the statuses 301 to 303 without the body
 		return nil, errors.New("the endpoint redirects to this address, which would drop the spans")
 	}
+
 	resp, err := t.RoundTripper.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
+
 	// After an error, the next read of the body fails too.
 	start, _ := io.ReadAll(io.LimitReader(resp.Body, 512))
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		start = append([]byte(resp.Status+" "), start...) // for these, the SDK quotes only the body
 	}
+
 	if resp.StatusCode/100 == 2 && isWebPage(resp.Header.Get("Content-Type"), start) {
 		return nil, errors.Join(errWebPage, resp.Body.Close())
 	}
+
 	resp.Body = struct {
 		io.Reader
 		io.Closer

@@ -37,6 +37,7 @@ func (t *Telemetry) startLog(stderr io.Writer, id Identity) {
 	lines := handler.WithAttrs([]slog.Attr{slog.String("service", id.Service), slog.String("id", id.ID)})
 	t.repeats = &repeats{summaries: lines, kinds: map[kind]*allowance{}}
 	t.Log = slog.New(limitedHandler{traceHandler{lines}, t.repeats})
+
 	pipe, ok := stderr.(*proc.Output)
 	if !ok {
 		return
@@ -45,6 +46,7 @@ func (t *Telemetry) startLog(stderr io.Writer, id Identity) {
 	pipe.OnRecovery(func(dropped uint64) {
 		notice(lines, slog.LevelWarn, "log lines were dropped, because the reader of the log was slow or failed", "dropped", dropped)
 	})
+
 	// Libraries would write to stderr themselves, without any limit. For example, net/http logs
 	// each unexpected response of a backend.
 	slog.SetDefault(slog.New(libraryHandler{t.Log.Handler()}))
@@ -67,6 +69,7 @@ func bounded(a slog.Attr) slog.Attr {
 	if a.Value.Kind() != slog.KindAny {
 		return a
 	}
+
 	if err, ok := a.Value.Any().(error); ok {
 		return slog.String(a.Key, cut(fmt.Sprint(err), maxValue))
 	}
@@ -112,6 +115,7 @@ func (h sdkHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Message == "parse url" {
 		return nil // of an endpoint such as 127.0.0.1:4317; [environment] reads these itself
 	}
+
 	line := slog.NewRecord(r.Time, slog.LevelWarn, "OpenTelemetry ignores a value", r.PC)
 	line.AddAttrs(slog.String("step", r.Message))
 	r.Attrs(func(a slog.Attr) bool {
@@ -153,6 +157,7 @@ func (t *Telemetry) LogProblem() error {
 func (t *Telemetry) observeLog() error {
 	all := observed.New(t.Meter)
 	dropped := all.Counter("skein.log.dropped", "", "Log lines that were not written, by reason.")
+
 	return all.Observe(func(o metric.Observer) {
 		s := t.logStatus()
 		observed.Int(o, dropped, s.Full, "reason", "queue_full")

@@ -44,6 +44,7 @@ func (o *optional) seek(ctx context.Context, log *slog.Logger, lookup func(conte
 			log.InfoContext(ctx, "found the optional collector", "host", o.host, "signal", o.signal)
 			return
 		}
+
 		log.DebugContext(ctx, "the optional collector is absent", "host", o.host, "error", err)
 		if !wait.Sleep(ctx, backoff.Next()) {
 			return

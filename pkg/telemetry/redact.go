@@ -54,6 +54,7 @@ func withoutHeaders(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	text := err.Error()
 	for _, signal := range []string{"", traces + "_", metrics + "_"} {
 		for header := range strings.SplitSeq(os.Getenv("OTEL_EXPORTER_OTLP_"+signal+"HEADERS"), ",") {
@@ -71,6 +72,7 @@ func secretsIn(value string) []string {
 	if plain, err := url.PathUnescape(value); err == nil {
 		value = plain
 	}
+
 	words := strings.Fields(value)
 	if len(words) < 2 {
 		return words
@@ -79,6 +81,7 @@ func secretsIn(value string) []string {
 	if !hasScheme {
 		return words
 	}
+
 	if login, err := base64.StdEncoding.DecodeString(words[1]); err == nil {
 		if _, password, _ := strings.Cut(string(login), ":"); password != "" && utf8.Valid(login) {
 			words = append(words, password)

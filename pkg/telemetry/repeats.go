@@ -42,6 +42,7 @@ func kindOf(r slog.Record) (k kind, limit int) {
 		}
 		return true
 	})
+
 	if r.Level >= slog.LevelError {
 		limit = errorBurst
 	}
@@ -74,6 +75,7 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 	if r.Level < slog.LevelInfo {
 		return 0, true // the operator has requested every line
 	}
+
 	k, limit := kindOf(r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,10 +87,12 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 		a = &allowance{}
 		l.kinds[k] = a
 	}
+
 	allowed := a.lines.Take(time.Now(), lineTime, limit)
 	if allowed {
 		return a.take(), true
 	}
+
 	l.total.Add(1)
 	a.message, a.level = r.Message, r.Level
 	a.suppressed++
@@ -116,6 +120,7 @@ func (l *repeats) summarize(k kind) {
 	level := a.level
 	message := a.message
 	l.mu.Unlock()
+
 	if n > 0 {
 		notice(l.summaries, level, "repeated log lines were suppressed", "message", message, "subject", k.subject, "suppressed", n)
 	}
@@ -126,6 +131,7 @@ func (l *repeats) flush() {
 	l.mu.Lock()
 	kinds := slices.Collect(maps.Keys(l.kinds))
 	l.mu.Unlock()
+
 	for _, k := range kinds {
 		l.summarize(k)
 	}
@@ -144,6 +150,7 @@ func (h limitedHandler) Handle(ctx context.Context, r slog.Record) error {
 	if !ok {
 		return nil
 	}
+
 	if suppressed > 0 {
 		r = r.Clone()
 		r.AddAttrs(slog.Int("suppressed", suppressed))
