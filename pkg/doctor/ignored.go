@@ -41,11 +41,13 @@ func (s sources) mayUse(setting *adminv1.IgnoredSetting) bool {
 
 // ignoredSettings finds the variables and keys that only such processes have that do not read them.
 func ignoredSettings(f Fleet) []Finding {
-	settings, ids := map[string]*adminv1.IgnoredSetting{}, map[string][]string{}
+	settings := map[string]*adminv1.IgnoredSetting{}
+	ids := map[string][]string{}
 	for _, s := range f.sources {
 		for _, setting := range s.settings.GetIgnored() {
 			name := cmp.Or(setting.GetVariable(), setting.GetKey())
-			settings[name], ids[name] = setting, append(ids[name], s.id)
+			settings[name] = setting
+			ids[name] = append(ids[name], s.id)
 		}
 	}
 	var all []Finding

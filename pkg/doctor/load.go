@@ -27,7 +27,8 @@ func planners(f Fleet) []Finding {
 			"Start two skein-presence with --join.",
 		)}
 	}
-	if !slices.ContainsFunc(f.Presence, func(p Member) bool { return p.Problem == "" && !p.NoReports }) {
+	hasReports := func(p Member) bool { return p.Problem == "" && !p.NoReports }
+	if !slices.ContainsFunc(f.Presence, hasReports) {
 		return nil // the load reports are unknown; another check reports the cause
 	}
 	var unreported, alone []string

@@ -89,8 +89,9 @@ func attachments(f Fleet) []Finding {
 		var cutOff []string
 		for _, e := range f.Edges {
 			synced, attached := r.Attached[e.ID]
+			missing := !attached && r.Problem == "" && r.Ready && !r.Unknown
 			switch {
-			case slices.Contains(e.Report.GetUnreachableRouters(), r.ID), !attached && r.Problem == "" && r.Ready && !r.Unknown:
+			case slices.Contains(e.Report.GetUnreachableRouters(), r.ID), missing:
 				cutOff = append(cutOff, e.ID)
 			case attached && !synced && r.Ready:
 				unsynced[e.ID] = append(unsynced[e.ID], r.ID)

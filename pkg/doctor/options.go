@@ -60,7 +60,8 @@ func options(f Fleet) []Finding {
 		if text == "" {
 			continue
 		}
-		about, check := sharedOptionNamed(name), checks.MixedOptions
+		about := sharedOptionNamed(name)
+		check := checks.MixedOptions
 		withoutPresence := maps.Clone(f.Options[name]) // An application may have no presence lists.
 		for _, p := range f.Presence {
 			delete(withoutPresence, p.ID)

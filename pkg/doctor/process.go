@@ -82,7 +82,8 @@ func versions(f Fleet) []Finding {
 // onlyBuildsDiffer reports whether all processes have the same release, and all of one service the same build.
 // That lasts for as long as each service has an image tag of its own.
 func (f Fleet) onlyBuildsDiffer(versions map[string]string) bool {
-	releases, builds := map[string]bool{}, map[string]string{}
+	releases := map[string]bool{}
+	builds := map[string]string{}
 	uniform := true
 	add := func(service, id string) {
 		release, _, _ := strings.Cut(versions[id], "+")

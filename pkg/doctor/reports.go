@@ -60,8 +60,8 @@ var ownService = regexp.MustCompile(`(^| )(?:edge |router |presence instance )?(
 
 // runs reports whether a process with this id has responded, or is attached as an edge.
 func (f Fleet) runs(id string) bool {
-	return slices.ContainsFunc(f.members(), func(m Member) bool { return m.ID == id && m.Problem == "" }) ||
-		slices.ContainsFunc(f.Edges, func(e Edge) bool { return e.ID == id })
+	responded := slices.ContainsFunc(f.members(), func(m Member) bool { return m.ID == id && m.Problem == "" })
+	return responded || slices.ContainsFunc(f.Edges, func(e Edge) bool { return e.ID == id })
 }
 
 // redundancy finds a fleet that lacks or cannot lose its only router or edge.

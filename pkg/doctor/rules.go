@@ -80,7 +80,8 @@ func variantsOf(rules []Rules) []*variant {
 			return v.Service == r.Service && v.Group == r.Group && maps.Equal(v.Digests, r.Digests)
 		})
 		if i < 0 {
-			i, all = len(all), append(all, &variant{Rules: r, others: map[string]bool{}})
+			i = len(all)
+			all = append(all, &variant{Rules: r, others: map[string]bool{}})
 		}
 		all[i].ids = append(all[i].ids, r.ID)
 		if r.Loaded.After(all[i].Loaded) {
@@ -99,9 +100,10 @@ func vote(key ruleKey, circle []*variant) {
 	if len(votes) < 2 {
 		return
 	}
-	common := key.value(slices.MaxFunc(circle, func(a, b *variant) int {
+	byVotesThenAge := func(a, b *variant) int {
 		return cmp.Or(cmp.Compare(votes[key.value(a.Rules)], votes[key.value(b.Rules)]), a.Loaded.Compare(b.Loaded))
-	}).Rules)
+	}
+	common := key.value(slices.MaxFunc(circle, byVotesThenAge).Rules)
 	for _, v := range circle {
 		if key.value(v.Rules) == common || slices.Contains(v.keys, key.element) { // a missing element explains its keys
 			continue
@@ -158,14 +160,17 @@ func (k ruleKey) value(r Rules) string {
 // returns false if the process may have any value.
 func (k ruleKey) circle(r Rules) (string, bool) {
 	hasElement := r.Digests[k.element] != ""
+	perProcess := slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option)
+	usedByBoth := k.field == "handler" || strings.HasPrefix(k.field, "history.")
+	needsElement := k.field != "" || k.option == "mounts"
 	switch {
 	case r.Digests[k.option] == "", k.option == topicrules.ConnectInFile: // another service or version
 		return "", false
-	case slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option), strings.HasPrefix(k.option, "trace_"):
+	case perProcess, strings.HasPrefix(k.option, "trace_"):
 		return "", false // operators set them for single processes
-	case k.option == "namespaces" && (k.field == "handler" || strings.HasPrefix(k.field, "history.")): // edges and routers both use them
+	case k.option == "namespaces" && usedByBoth: // edges and routers both use them
 		return "", true
-	case !hasElement && (k.field != "" || k.option == "mounts"): // edges may serve different mounts
+	case !hasElement && needsElement: // edges may serve different mounts
 		return "", false
 	case k.option == "namespaces": // all groups share the topics, so a topic is only as private as on the most open edge
 		return r.Service, true
@@ -198,7 +203,8 @@ func mixedRules(f Fleet) []Finding {
 		))
 	}
 	for _, w := range weak {
-		if slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, checks.EdgeOpen) }) {
+		unreported := slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, checks.EdgeOpen) })
+		if unreported {
 			all = append(all, w.finding())
 		}
 	}
