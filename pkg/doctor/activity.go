@@ -22,11 +22,13 @@ func deliveries(f Fleet) []Finding {
 		if p99 <= MaxDeliveryMs {
 			continue
 		}
+
 		remedy := "Check the CPU usage of its machine."
 		if !f.single() {
 			remedy = "Check the CPU usage of its machine, and the network between this machine and the routers. Until it is solved, skein " +
 				display.Command(display.Arguments("drain", []string{e.ID})...) + " moves its clients to other edges."
 		}
+
 		all = append(all, newFinding(
 			checks.EdgeSlow, e.ID, fmt.Sprintf("edge %s delivers messages %.1f s late: 1 %% of them need at least this time", e.ID, p99/1000),
 			fmt.Sprintf("Its %d clients receive messages late. They stay connected.", e.Report.GetConnections()),
@@ -49,6 +51,7 @@ func queues(f Fleet) []Finding {
 		if len(long) == 0 {
 			continue
 		}
+
 		all = append(all, newFinding(
 			checks.RouterQueue, r.ID, fmt.Sprintf("router %s has long queues: %s", r.ID, strings.Join(long, ", ")),
 			"These receivers get messages late. If a queue is full, further messages are dropped.",

@@ -96,6 +96,7 @@ func Examine(f Fleet) []Finding {
 	if f.single() { // it has no process to compare with, or to move clients to
 		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}
 	}
+
 	for _, check := range checks {
 		all = append(all, check(f)...)
 	}
@@ -127,6 +128,7 @@ func differences(valueByID map[string]string, describe func(value string) string
 	if len(ids) < 2 {
 		return ""
 	}
+
 	var parts []string
 	byFrequency := func(a, b string) int { return cmp.Or(cmp.Compare(len(ids[b]), len(ids[a])), cmp.Compare(a, b)) }
 	for _, value := range slices.SortedFunc(maps.Keys(ids), byFrequency) {

@@ -50,6 +50,7 @@ func ignoredSettings(f Fleet) []Finding {
 			ids[name] = append(ids[name], s.id)
 		}
 	}
+
 	var all []Finding
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		setting := settings[name]
@@ -58,6 +59,7 @@ func ignoredSettings(f Fleet) []Finding {
 		if used || setting.GetKey() == "output" || name == "connect" {
 			continue
 		}
+
 		slices.Sort(ids[name])
 		switch shared := f.shares(setting); {
 		case shared && setting.GetKey() == "database": // unlike other options, it leaves rows waiting
@@ -94,12 +96,14 @@ func ignoredFinding(check checks.Row, setting *adminv1.IgnoredSetting, ids []str
 	if name == "" {
 		name, subject = "the key "+setting.GetKey()+" in the file", setting.GetKey()
 	}
+
 	names := map[string]string{"edge": "edges", "router": "routers", "presence": "presence instances"}
 	var services []string
 	for _, reader := range setting.GetReaders() {
 		services = append(services, cmp.Or(names[reader], reader))
 	}
 	readers := strings.Join(services, " and ")
+
 	text := fmt.Sprintf("only %s read it, and none of them has it", readers)
 	meaning := fmt.Sprintf("The %s use the default of %s.", readers, setting.GetKey())
 	do := fmt.Sprintf("Set it for the %s, or remove it.", readers)
@@ -114,6 +118,7 @@ func ignoredFinding(check checks.Row, setting *adminv1.IgnoredSetting, ids []str
 	case setting.GetKey() == "connect":
 		meaning = "Anybody can connect, except at a mount with its own connect."
 	}
+
 	text = fmt.Sprintf("%s has no effect on %s: %s", name, some(ids, 10), text)
 	return newFinding(check, subject, text, meaning, do)
 }

@@ -27,10 +27,12 @@ func planners(f Fleet) []Finding {
 			"Start two skein-presence with --join.",
 		)}
 	}
+
 	hasReports := func(p Member) bool { return p.Problem == "" && !p.NoReports }
 	if !slices.ContainsFunc(f.Presence, hasReports) {
 		return nil // the load reports are unknown; another check reports the cause
 	}
+
 	var unreported, alone []string
 	for _, e := range f.Edges {
 		switch {
@@ -41,6 +43,7 @@ func planners(f Fleet) []Finding {
 			alone = append(alone, e.ID)
 		}
 	}
+
 	var all []Finding
 	if len(unreported) > 0 {
 		all = append(all, newFinding(
@@ -49,6 +52,7 @@ func planners(f Fleet) []Finding {
 			"Check that they can reach the gRPC addresses of the presence instances in skein members. Their logs contain the reason.",
 		))
 	}
+
 	if len(alone) > 0 {
 		all = append(all, newFinding(
 			checks.NoPlanner, strings.Join(alone, ", "), "edges have no planner: "+strings.Join(alone, ", "),
@@ -89,12 +93,14 @@ func warnings(f Fleet) []Finding {
 			))
 			continue
 		}
+
 		if aboutStall(f, text) {
 			all = append(all, newFinding(
 				checks.IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", checks.StalledAdvice,
 			))
 			continue
 		}
+
 		if aboutBalancers(text) {
 			all = append(all, newFinding(
 				checks.IgnoredHints, "balancers", text,
@@ -103,6 +109,7 @@ func warnings(f Fleet) []Finding {
 			))
 			continue
 		}
+
 		all = append(all, newFinding(
 			checks.PlannerWarning, text, text,
 			"Rebalancing does not work as well as it could.",
@@ -136,6 +143,7 @@ func overrides(f Fleet) []Finding {
 			checks.PausedRebalancing, subject, text, "No connections are rebalanced, even if edges start or stop.", do,
 		))
 	}
+
 	if f.Status.GetOverrides().GetPaused() {
 		found("fleet", "rebalancing is paused by "+cmp.Or(Operator(f.Status.GetOverrides().GetPausedBy()), "an operator"), "Continue with: skein rebalance resume")
 	}
@@ -155,6 +163,7 @@ func Operator(author string) string {
 	if name, _, named := strings.Cut(author, " through "); named {
 		return name
 	}
+
 	name, _, named := strings.Cut(author, " at ")
 	if port := strings.LastIndexByte(name, ':'); !named && port >= 0 {
 		return name[:port]

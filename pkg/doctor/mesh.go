@@ -15,6 +15,7 @@ func reach(f Fleet) []Finding {
 	if f.Local { // a single process opens only the ports that its flags configure
 		return nil
 	}
+
 	var all []Finding
 	for _, r := range f.Routers {
 		if r.Problem == "" {
@@ -27,6 +28,7 @@ func reach(f Fleet) []Finding {
 				"set grpc-advertise of that router. Gossip removes a stopped process within seconds.",
 		))
 	}
+
 	for _, p := range f.Presence {
 		if p.Problem == "" {
 			continue
@@ -54,6 +56,7 @@ func views(f Fleet) []Finding {
 			views[e.ID] = fmt.Sprintf("%016x", e.Report.GetView())
 		}
 	}
+
 	return disagreement("views", views,
 		"They disagree about the owners of some topics. Messages of these topics use more traffic, and can arrive in a different order.",
 		"This is normal for some seconds after a change. If it lasts, check that all members in skein members can exchange gossip, and have the same gossip key and cluster name.")
@@ -67,6 +70,7 @@ func elections(f Fleet) []Finding {
 			planners[p.ID] = p.Elected
 		}
 	}
+
 	return disagreement("planners", planners,
 		"The presence instances cannot see each other. Their presence lists can differ.",
 		"Check that the presence instances can exchange gossip, and have the same gossip key and cluster name.")
@@ -100,6 +104,7 @@ func attachments(f Fleet) []Finding {
 		if len(cutOff) == 0 {
 			continue
 		}
+
 		edges := "edges "
 		if len(cutOff) == 1 {
 			edges = "edge "
@@ -111,6 +116,7 @@ func attachments(f Fleet) []Finding {
 				mtuAdvice+" Until the edges reach it, stop the router: the remaining routers take over its topics.",
 		))
 	}
+
 	for _, e := range f.Edges {
 		if routers := unsynced[e.ID]; len(routers) > 0 {
 			all = append(all, newFinding(
@@ -135,6 +141,7 @@ func readiness(f Fleet) []Finding {
 	if f.single() {
 		elsewhere, remedy = "", "Raise "+limit
 	}
+
 	var all []Finding
 	for _, e := range f.Edges {
 		if e.Report.GetFull() {
@@ -143,6 +150,7 @@ func readiness(f Fleet) []Finding {
 				"Its clients stay connected. New clients get status 503"+elsewhere+".", remedy,
 			))
 		}
+
 		if !f.single() && e.Report.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING {
 			all = append(all, newFinding(
 				checks.EdgeNotReady, e.ID+" starting", fmt.Sprintf("edge %s is not ready", e.ID),

@@ -60,6 +60,7 @@ func options(f Fleet) []Finding {
 		if text == "" {
 			continue
 		}
+
 		about := sharedOptionNamed(name)
 		check := checks.MixedOptions
 		withoutPresence := maps.Clone(f.Options[name]) // An application may have no presence lists.
@@ -69,6 +70,7 @@ func options(f Fleet) []Finding {
 		if about.harmless || differences(withoutPresence, describe) == "" {
 			check = checks.UnevenOptions
 		}
+
 		all = append(all, newFinding(check, name, "processes differ in "+name+": "+text, about.meaning, about.do))
 	}
 	return all
@@ -98,12 +100,14 @@ func services(f Fleet) []Finding {
 		if meaning == "" {
 			continue
 		}
+
 		values := map[string][]string{}
 		for _, v := range variants {
 			if v.Digests[key.option] != "" {
 				values[v.Service] = append(values[v.Service], key.value(v.Rules))
 			}
 		}
+
 		edges, routers := values["edge"], values["router"]
 		agree := slices.ContainsFunc(edges, func(value string) bool { return slices.Contains(routers, value) })
 		if !agree && len(edges) > 0 && len(routers) > 0 {

@@ -39,9 +39,11 @@ func openPresence(f Fleet) []Finding {
 			open = append(open, r.ID)
 		}
 	}
+
 	if withTLS || !protected || len(open) == 0 {
 		return nil
 	}
+
 	ids := strings.Join(open, ", ")
 	return []Finding{newFinding(
 		checks.WeakerRules, ids, "routers have API keys, but callers of "+ids+" need none (api_keys)",

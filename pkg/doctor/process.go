@@ -22,6 +22,7 @@ func clocks(f Fleet) []Finding {
 		id string
 		Clock
 	}
+
 	var known []clocked
 	add := func(id string, c Clock) {
 		if c.Known {
@@ -34,9 +35,11 @@ func clocks(f Fleet) []Finding {
 	for _, e := range f.Edges {
 		add(e.ID, e.Clock)
 	}
+
 	if len(known) < 2 {
 		return nil
 	}
+
 	slices.SortFunc(known, func(a, b clocked) int { return int(a.Offset - b.Offset) })
 	middle := known[(len(known)-1)/2]
 	var all []Finding
@@ -45,6 +48,7 @@ func clocks(f Fleet) []Finding {
 		if off.Abs()-margin <= maxSkew {
 			continue
 		}
+
 		relation := "ahead of"
 		if off < 0 {
 			relation = "behind"
@@ -68,10 +72,12 @@ func versions(f Fleet) []Finding {
 	for _, e := range f.Edges {
 		versions[e.ID] = version.Display(e.Version)
 	}
+
 	text := differences(versions, func(value string) string { return value + " on " })
 	if text == "" || f.onlyBuildsDiffer(versions) {
 		return nil
 	}
+
 	return []Finding{newFinding(
 		checks.MixedVersions, "fleet", "processes run different versions: "+text,
 		"This is normal during an upgrade. New features may not work yet.",
@@ -91,6 +97,7 @@ func (f Fleet) onlyBuildsDiffer(versions map[string]string) bool {
 		builds[service] = cmp.Or(builds[service], versions[id])
 		uniform = uniform && builds[service] == versions[id]
 	}
+
 	for _, m := range f.Routers {
 		add("router", m.ID)
 	}
@@ -114,6 +121,7 @@ func gossip(f Fleet) []Finding {
 	if len(open) == 0 {
 		return nil
 	}
+
 	return []Finding{newFinding(
 		checks.GossipWithoutKey, strings.Join(open, ", "), "gossip is not encrypted: "+strings.Join(open, ", "),
 		"Any host that can reach these ports can read the list of members, and join the fleet as a router.",

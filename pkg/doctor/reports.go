@@ -23,12 +23,14 @@ func Reported(f Fleet) []Finding {
 		if strings.HasPrefix(string(r.Finding.Check), Vanished) && f.runs(r.Finding.Subject) {
 			continue
 		}
+
 		key := [2]string{string(r.Finding.Check), r.Finding.Subject}
 		if from[key] == nil {
 			all = append(all, r.Finding)
 		}
 		from[key] = append(from[key], r.From)
 	}
+
 	for i, finding := range all {
 		ids := from[[2]string{string(finding.Check), finding.Subject}]
 		slices.Sort(ids)
@@ -36,6 +38,7 @@ func Reported(f Fleet) []Finding {
 			all[i].Text += " (reported by " + strings.Join(ids, ", ") + ")"
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return strings.Compare(string(a.Check)+" "+a.Subject, string(b.Check)+" "+b.Subject)
 	})
@@ -69,6 +72,7 @@ func redundancy(f Fleet) []Finding {
 	if f.Local {
 		return nil
 	}
+
 	var all []Finding
 	var routers []string
 	for _, r := range f.Routers {
@@ -76,6 +80,7 @@ func redundancy(f Fleet) []Finding {
 			routers = append(routers, r.ID)
 		}
 	}
+
 	if len(f.Routers) == 0 {
 		all = append(all, newFinding(
 			checks.NoRouter, "fleet", "the list of members has no router",
@@ -90,6 +95,7 @@ func redundancy(f Fleet) []Finding {
 			"Run at least two routers, better three on different machines. If there were more, run skein members to see which of them still run, and read the logs of the stopped ones.",
 		))
 	}
+
 	switch len(f.Edges) {
 	case 0:
 		all = append(all, newFinding(

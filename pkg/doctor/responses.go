@@ -37,6 +37,7 @@ func CallMember(ctx context.Context, client adminv1.AdminServiceClient, id strin
 	if members.GetSelf() != id {
 		return Response{Problem: members.GetSelf() + " responds there"}, nil
 	}
+
 	r := CallEdge(ctx, client, "")
 	r.Members, r.access = members, accessOf(called, nil)
 	return r, nil
@@ -48,6 +49,7 @@ func CallEdge(ctx context.Context, router adminv1.AdminServiceClient, id string)
 	sent := time.Now()
 	resp, err := router.GetNode(ctx, &adminv1.GetNodeRequest{Node: id})
 	half := time.Since(sent) / 2
+
 	r := Response{Node: resp.GetNode()}
 	if err == nil && r.Node.GetClock() != nil {
 		r.Clock = Clock{Known: true, Offset: r.Node.GetClock().AsTime().Sub(sent.Add(half)), Error: half}
@@ -73,6 +75,7 @@ func (r Responses) Fleet() Fleet {
 		}
 		return edges[id]
 	}
+
 	for _, m := range r.Members {
 		p := r.Processes[m.GetId()]
 		member := p.member(m)
@@ -86,6 +89,7 @@ func (r Responses) Fleet() Fleet {
 			f.Routers = append(f.Routers, member)
 			continue
 		}
+
 		f.sources = append(f.sources, sourcesOf(m.GetId(), "presence", p.Node))
 		loads := r.Loads[m.GetId()]
 		member.Elected, member.NoReports = loads.GetElected(), loads == nil
@@ -97,6 +101,7 @@ func (r Responses) Fleet() Fleet {
 		}
 		f.Presence = append(f.Presence, member)
 	}
+
 	for _, e := range edges {
 		f.Edges = append(f.Edges, *e)
 	}
@@ -104,6 +109,7 @@ func (r Responses) Fleet() Fleet {
 	slices.SortFunc(f.Routers, byID)
 	slices.SortFunc(f.Presence, byID)
 	slices.SortFunc(f.Edges, func(a, b Edge) int { return cmp.Compare(a.ID, b.ID) })
+
 	for _, m := range f.members() {
 		report(&f, m.ID, r.Processes[m.ID].Node)
 		addRules(&f, m.ID, "", r.Processes[m.ID].Node)
@@ -116,6 +122,7 @@ func (r Responses) Fleet() Fleet {
 		report(&f, e.ID, r.Processes[e.ID].Node)
 		addRules(&f, e.ID, e.Report.GetGroup(), r.Processes[e.ID].Node)
 	}
+
 	slices.SortStableFunc(f.Refusals, func(a, b Refusals) int { return cmp.Compare(b.Count, a.Count) })
 	return f
 }
@@ -135,6 +142,7 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 	if node.GetService() == "router" && node.GetGossip() == nil {
 		f.Local = true // a router without gossip has no other processes
 	}
+
 	shared := map[string]string{}
 	if node.GetService() != "" {
 		shared[failure.OptionName] = failure.Default.String() // no release reports the default
@@ -149,6 +157,7 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 		}
 		f.Options[name][id] = value
 	}
+
 	for _, r := range node.GetRefusals() {
 		f.Refusals = append(f.Refusals, Refusals{Node: id, Reason: r.GetReason(), Count: r.GetCount(), Example: r.GetExample()})
 	}

@@ -55,6 +55,7 @@ func Compare(rules []Rules) []Comparison {
 			vote(key, circle)
 		}
 	}
+
 	all := make([]Comparison, len(variants))
 	for i, v := range variants {
 		slices.Sort(v.ids)
@@ -83,6 +84,7 @@ func variantsOf(rules []Rules) []*variant {
 			i = len(all)
 			all = append(all, &variant{Rules: r, others: map[string]bool{}})
 		}
+
 		all[i].ids = append(all[i].ids, r.ID)
 		if r.Loaded.After(all[i].Loaded) {
 			all[i].Loaded = r.Loaded
@@ -100,14 +102,17 @@ func vote(key ruleKey, circle []*variant) {
 	if len(votes) < 2 {
 		return
 	}
+
 	byVotesThenAge := func(a, b *variant) int {
 		return cmp.Or(cmp.Compare(votes[key.value(a.Rules)], votes[key.value(b.Rules)]), a.Loaded.Compare(b.Loaded))
 	}
 	common := key.value(slices.MaxFunc(circle, byVotesThenAge).Rules)
+
 	for _, v := range circle {
 		if key.value(v.Rules) == common || slices.Contains(v.keys, key.element) { // a missing element explains its keys
 			continue
 		}
+
 		v.keys = append(v.keys, key.text)
 		for _, other := range circle {
 			if key.value(other.Rules) == common {
@@ -134,6 +139,7 @@ func keysOf(variants []*variant) []ruleKey {
 	for _, v := range variants {
 		maps.Copy(all, v.Digests)
 	}
+
 	var keys []ruleKey
 	lists := map[string]bool{}
 	for _, text := range slices.Sorted(maps.Keys(all)) {
@@ -183,6 +189,7 @@ func (k ruleKey) circle(r Rules) (string, bool) {
 func mixedRules(f Fleet) []Finding {
 	const meaning = "What a client or a backend may do depends on the process that it reaches. After a change, this is " +
 		"normal until all processes have reloaded, which takes up to two minutes in Kubernetes."
+
 	var all []Finding
 	rules := f.rulesInEffect()
 	weak := weaknesses(variantsOf(rules))
@@ -190,6 +197,7 @@ func mixedRules(f Fleet) []Finding {
 		if len(c.Keys) == 0 {
 			continue
 		}
+
 		var allowed strings.Builder
 		weak = slices.DeleteFunc(weak, func(w weakness) bool {
 			if w.involves(c) {
@@ -202,6 +210,7 @@ func mixedRules(f Fleet) []Finding {
 			"Give these processes the same file and secrets, and run skein config reload. An option in a flag or a variable changes only with a restart.",
 		))
 	}
+
 	for _, w := range weak {
 		unreported := slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, checks.EdgeOpen) })
 		if unreported {

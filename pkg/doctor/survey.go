@@ -34,17 +34,20 @@ func CallMembers[M any](
 		Processes: map[string]Response{}, Members: map[string]*grpc.ClientConn{}, Edges: map[string]*grpc.ClientConn{},
 		timeout: timeout,
 	}
+
 	callEach(s, members, func(id string, m M) Response {
 		conn, err := connect(m)
 		if err != nil {
 			return Response{Problem: err.Error()}
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		r, err := CallMember(ctx, adminv1.NewAdminServiceClient(conn), id)
 		if err != nil {
 			r.Problem = explain(err)
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.Members[id] = conn

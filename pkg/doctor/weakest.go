@@ -37,6 +37,7 @@ func weaknesses(variants []*variant) []weakness {
 	for i, v := range variants {
 		rules[i] = topicrules.Read(v.Digests)
 	}
+
 	found := map[string]weakness{}
 	for i, v := range variants {
 		allowed, restricted := topicrules.Allowances{}, false
@@ -54,11 +55,13 @@ func weaknesses(variants []*variant) []weakness {
 				allowed.AddOptions(rules[i], rules[j])
 			}
 		}
+
 		if text := allowed.String(); text != "" {
 			omitted := restricted && rules[i].BuiltIn()
 			found[text] = weakness{slices.Concat(found[text].ids, v.ids), text, omitted}
 		}
 	}
+
 	var all []weakness
 	for _, text := range slices.Sorted(maps.Keys(found)) {
 		slices.Sort(found[text].ids)
