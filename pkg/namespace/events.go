@@ -26,7 +26,8 @@ func defaultEvents() BackendEvents {
 func (e BackendEvents) ReportsTopic(topic string) bool {
 	return e.EventsHandler != "" && slices.ContainsFunc(e.EventsTopics, func(pattern string) bool {
 		prefix, wild := strings.CutSuffix(pattern, "*")
-		return topic == pattern || wild && strings.HasPrefix(topic, prefix)
+		underPrefix := wild && strings.HasPrefix(topic, prefix)
+		return topic == pattern || underPrefix
 	})
 }
 

@@ -18,7 +18,8 @@ type index struct {
 // add adds a pattern. Ranks must increase.
 func (x *index) add(topics string, rank int) {
 	texts := strings.Split(shape(topics), "*")
-	node, longest := x.open(texts[0]), ""
+	node := x.open(texts[0])
+	longest := ""
 	for _, text := range texts[1:] {
 		if len(text) > len(longest) {
 			longest = text
@@ -41,7 +42,8 @@ func (x *index) open(text string) *index {
 	child := x.child(text[0])
 	if child == nil {
 		child = &index{text: text}
-		x.first, x.children = append(x.first, text[0]), append(x.children, child)
+		x.first = append(x.first, text[0])
+		x.children = append(x.children, child)
 	}
 	common := 0
 	for common < min(len(text), len(child.text)) && text[common] == child.text[common] {

@@ -35,7 +35,8 @@ func (p Presence) validate(check func(ok bool, format string, args ...any)) {
 	if !claims {
 		name, _ = strings.CutPrefix(p.Key, KeyParams)
 	}
-	known := p.Key == "" || p.Key == KeyHandler || name != p.Key && name != ""
+	namesSource := name != p.Key && name != ""
+	known := p.Key == "" || p.Key == KeyHandler || namesSource
 	check(known, "presence.key: %q is none of claims.NAME, params.NAME and handler", p.Key)
 	check(p.MaxListed > 0, "presence.max_listed: must be positive, got %d", p.MaxListed)
 	check(len(p.Update) == 0 || p.Enabled(), "presence.update: it needs a presence list; set presence.key")

@@ -44,7 +44,8 @@ func (s Settings) Validate() error {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
 	}
 	p.Check(s.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", s.ConnectTimeout)
-	p.Check(!strings.ContainsAny(s.TenantClaim, "{}") && !strings.Contains("."+s.TenantClaim+".", "..") || s.TenantClaim == "",
+	validName := !strings.ContainsAny(s.TenantClaim, "{}") && !strings.Contains("."+s.TenantClaim+".", "..")
+	p.Check(validName || s.TenantClaim == "",
 		"tenant-claim: want the name of a claim or an assign, such as org_id or app_metadata.org, got %q", s.TenantClaim)
 	p.Add(s.Compatibility.Validate())
 	s.validateEvents(&p)
@@ -58,12 +59,13 @@ var httpURL = regexp.MustCompile(`(?i)^https?://(([\w.~!$&'()*+,;=:@-]|%[0-9a-f]
 func checkTarget(name, target string) error {
 	scheme, _, hasScheme := strings.Cut(strings.ToLower(target), ":/")
 	var problem string
+	isHTTP := scheme == "http" || scheme == "https"
 	switch {
 	case strings.ContainsAny(target, " \t\r\n"):
 		problem = "has a space"
 	case httpURL.MatchString(target):
 		return nil
-	case hasScheme && (scheme == "http" || scheme == "https"):
+	case hasScheme && isHTTP:
 		problem = "is not a valid URL"
 	case !hasScheme && strings.Contains(target, "/") && !strings.HasPrefix(target, "unix"):
 		problem = "has a path, but no http:// or https://"

@@ -20,14 +20,19 @@ func (s Settings) Effective() []Namespace {
 		if strings.HasPrefix(n.Topics, SupabasePrefix) {
 			all[i].Dialect, configured = DialectSupabase, true
 		}
-		if prefix, ok := strings.CutSuffix(shape(n.Topics), "*"); ok && strings.HasPrefix(SupabasePrefix, prefix) && len(prefix) >= len(shape(wider.Topics)) {
+		prefix, ok := strings.CutSuffix(shape(n.Topics), "*")
+		containsAll := ok && strings.HasPrefix(SupabasePrefix, prefix)
+		if containsAll && len(prefix) >= len(shape(wider.Topics)) {
 			wider = n
 		}
 	}
-	if strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() || configured && wider.Topics == "" {
+	onlyNarrower := configured && wider.Topics == ""
+	if strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() || onlyNarrower {
 		return all
 	}
-	wider.Topics, wider.Dialect, wider.Presence.Update = SupabasePrefix+"*", DialectSupabase, nil
+	wider.Topics = SupabasePrefix + "*"
+	wider.Dialect = DialectSupabase
+	wider.Presence.Update = nil
 	wider.SetDefaults()
 	return append(all, wider)
 }
