@@ -21,6 +21,7 @@ func (s *Set) HistoryTopics() string {
 			without = append(without, "not "+n.Topics)
 		}
 	}
+
 	slices.Sort(with)
 	slices.Sort(without)
 	return cmp.Or(strings.Join(append(with, without...), ", "), "none")

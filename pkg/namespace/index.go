@@ -25,6 +25,7 @@ func (x *index) add(topics string, rank int) {
 			longest = text
 		}
 	}
+
 	if longest != "" {
 		if node.inner == nil {
 			node.inner = &index{}
@@ -39,17 +40,19 @@ func (x *index) open(text string) *index {
 	if text == "" {
 		return x
 	}
+
 	child := x.child(text[0])
 	if child == nil {
 		child = &index{text: text}
 		x.first = append(x.first, text[0])
 		x.children = append(x.children, child)
 	}
+
 	common := 0
 	for common < min(len(text), len(child.text)) && text[common] == child.text[common] {
 		common++
 	}
-	if common < len(child.text) {
+	if common < len(child.text) { // the texts part within the child, so it is split there
 		lower := *child
 		lower.text = child.text[common:]
 		*child = index{text: text[:common], first: []byte{lower.text[0]}, children: []*index{&lower}}
@@ -80,9 +83,11 @@ func (s *search) visit(x *index, rest string) {
 			s.visit(child, rest[len(child.text):])
 		}
 	}
+
 	for i := 0; x.inner != nil && i < len(rest); i++ {
 		s.visit(x.inner, rest[i:])
 	}
+
 	for _, rank := range x.ranks {
 		if rank < s.best && s.patterns[rank].Match(s.topic) {
 			s.best = rank

@@ -43,7 +43,7 @@ const (
 	DialectSupabase Dialect = "supabase" // broadcast and presence of Supabase's realtime-js
 )
 
-// Namespace contains the rules for one kind of topics. Each option has a row in internal/rulechange.
+// Namespace contains the rules for one kind of topics. Each option has a row in internal/topicrules.
 type Namespace struct {
 	Topics   string        `conf:"topics" each:"true" usage:"topics of this namespace: an exact name, a prefix such as room:*, * for all, or a list of these. With a claim in braces, such as user:{sub}, a client can join only the topics with its own value"`
 	Join     Join          `conf:"join" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend"`
@@ -140,17 +140,20 @@ func (n *Namespace) Validate() error {
 	check := func(ok bool, format string, args ...any) {
 		problems.Check(ok, "namespace %q: "+format, append([]any{n.Topics}, args...)...)
 	}
+
 	validateTopics(n.Topics, check)
 	check(slices.Contains([]Join{JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
 	check(slices.Contains([]Push{PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),
 		"push: %q is none of relay, relay_others, deny and handler", n.Push)
 	check(n.Dialect == DialectPhoenix || n.Dialect == DialectSupabase, "dialect: %q is not supabase", n.Dialect)
+
 	needs := n.Join == JoinHandler || n.Push == PushHandler || n.Presence.Key == KeyHandler
 	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
 	check(needs || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
 	check(!n.PushOnlyClients || n.Join != JoinOpen || n.Bound() || n.Dialect == DialectSupabase,
 		"push_only_clients: every client may read, because join is open; set join to token")
+
 	n.validateEvents(check)
 	n.Presence.validate(check)
 	check(len(n.Presence.Update) == 0 || n.Dialect == DialectPhoenix, "presence.update: Supabase clients call track instead; omit it")
@@ -171,6 +174,7 @@ func (n *Namespace) validateEvents(check func(ok bool, format string, args ...an
 		check(event != "", "latest_events: an event has no name; remove it")
 		check(!channel.ServerOwns(event, false), "latest_events: %q belongs to the server; remove it", event)
 	}
+
 	check(len(n.ClientEvents) == 0 || n.Push != PushDeny, "client_events: push is deny; set it to relay, relay_others or handler")
 	check(n.Sender == "" || n.Push == PushRelay || n.Push == PushRelayOthers, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)
 	check(n.Sender != "true" && n.Sender != "false", "sender: must be the name of a field, such as from, got %s", n.Sender)

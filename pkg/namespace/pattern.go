@@ -37,6 +37,7 @@ func (n *Namespace) MatchClaims(topic string, has func(claim, value string) bool
 	if !bound {
 		return matches(n.Topics, topic)
 	}
+
 	topic, ok := strings.CutPrefix(topic, prefix)
 	for ok && bound {
 		var claim, separator, value string

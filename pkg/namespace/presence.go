@@ -40,6 +40,7 @@ func (p Presence) validate(check func(ok bool, format string, args ...any)) {
 	check(known, "presence.key: %q is none of claims.NAME, params.NAME and handler", p.Key)
 	check(p.MaxListed > 0, "presence.max_listed: must be positive, got %d", p.MaxListed)
 	check(len(p.Update) == 0 || p.Enabled(), "presence.update: it needs a presence list; set presence.key")
+
 	for _, field := range p.Update {
 		check(!strings.Contains(field, "*") && !strings.HasPrefix(field, "phx_"), "presence.update: %q is not the name of a field that clients can set", field)
 		verified := slices.ContainsFunc(p.Meta, func(source string) bool { return isClaim(source) && strings.HasSuffix(source, "."+field) })

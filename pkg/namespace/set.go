@@ -35,6 +35,7 @@ func NewSet(all []Namespace) (*Set, error) {
 		if err := n.distinct(seen); err != nil {
 			return nil, err
 		}
+
 		s.history = s.history || n.History.Enabled()
 		if strings.HasSuffix(n.Topics, "*") || n.Bound() {
 			s.patterns = append(s.patterns, &n)
@@ -42,10 +43,13 @@ func NewSet(all []Namespace) (*Set, error) {
 			s.exact[n.Topics] = &n
 		}
 	}
+
+	// The longest text before the first star or claim takes precedence, and then the longest pattern.
 	slices.SortStableFunc(s.patterns, func(a, b *Namespace) int {
 		x, y := shape(a.Topics), shape(b.Topics)
 		return cmp.Or(cmp.Compare(strings.Index(y, "*"), strings.Index(x, "*")), cmp.Compare(len(y), len(x)), strings.Compare(x, y))
 	})
+
 	for rank, n := range s.patterns {
 		s.index.add(n.Topics, rank)
 	}
@@ -81,6 +85,7 @@ func (s *Set) find(topic string) *Namespace {
 	if n := s.exact[topic]; n != nil {
 		return n
 	}
+
 	found := search{patterns: s.patterns, topic: topic, best: len(s.patterns)}
 	found.visit(&s.index, topic)
 	if found.best < len(s.patterns) {

@@ -40,6 +40,7 @@ func (s Settings) Validate() error {
 		}
 		p.Add(n.distinct(seen))
 	}
+
 	if s.ConnectHandler != "" {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
 	}
@@ -74,5 +75,6 @@ func checkTarget(name, target string) error {
 	default:
 		return nil
 	}
+
 	return fmt.Errorf("%s: %q %s: want a URL such as https://app.example/skein, or a gRPC target such as chat:50051", name, target, problem)
 }

@@ -14,6 +14,7 @@ func (s Settings) Effective() []Namespace {
 	if !s.Supabase {
 		return s.Namespaces
 	}
+
 	all, configured := slices.Clone(s.Namespaces), false
 	var wider Namespace // the most specific one that contains all channels
 	for i, n := range all {
@@ -30,6 +31,7 @@ func (s Settings) Effective() []Namespace {
 	if strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() || onlyNarrower {
 		return all
 	}
+
 	wider.Topics = SupabasePrefix + "*"
 	wider.Dialect = DialectSupabase
 	wider.Presence.Update = nil
