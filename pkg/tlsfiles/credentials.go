@@ -118,7 +118,8 @@ func (t *transport) OverrideServerName(name string) error {
 // refused counts a failed handshake. It ignores peers that only closed the connection, as
 // load balancers and port scanners do.
 func (t *transport) refused(ctx context.Context, conn net.Conn, err error, text string) {
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed) {
+	closedByPeer := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	if closedByPeer || errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed) {
 		return
 	}
 	t.refusals.Add(ctx, reasonOf(err), conn.RemoteAddr().String(), text, "error", err)

@@ -92,7 +92,8 @@ func load(s TLS, r role, log *slog.Logger) (*Files, error) {
 func (f *Files) current() *material {
 	if f.checking.TryLock() {
 		defer f.checking.Unlock()
-		if f.watcher.Changed(f.paths()...) {
+		changed := f.watcher.Changed(f.paths()...)
+		if changed {
 			f.reload()
 		}
 	}
@@ -107,7 +108,8 @@ func (f *Files) Reload() {
 	}
 	f.checking.Lock()
 	defer f.checking.Unlock()
-	if f.watcher.ChangedNow(f.paths()...) {
+	changed := f.watcher.ChangedNow(f.paths()...)
+	if changed {
 		f.reload()
 	}
 }

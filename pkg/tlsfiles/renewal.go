@@ -19,15 +19,19 @@ import (
 // pair and the authorities together if it can, and otherwise one of them.
 func (f *Files) renew(old *material, now time.Time) *material {
 	p, pairErr := readPair(f.settings)
-	if pairErr != nil || p != nil && p.equal(old.pair) {
-		p = old.pair
-	} else if pairErr = f.checkPair(p, old.pair, now); pairErr != nil {
+	samePair := pairErr == nil && p != nil && p.equal(old.pair)
+	if pairErr == nil && !samePair {
+		pairErr = f.checkPair(p, old.pair, now)
+	}
+	if pairErr != nil || samePair {
 		p = old.pair
 	}
 	a, authoritiesErr := readAuthorities(f.settings.CA)
-	if authoritiesErr != nil || a != nil && a.equal(old.authorities) {
-		a = old.authorities
-	} else if authoritiesErr = f.checkAuthorities(a, old.authorities, now); authoritiesErr != nil {
+	sameAuthorities := authoritiesErr == nil && a != nil && a.equal(old.authorities)
+	if authoritiesErr == nil && !sameAuthorities {
+		authoritiesErr = f.checkAuthorities(a, old.authorities, now)
+	}
+	if authoritiesErr != nil || sameAuthorities {
 		a = old.authorities
 	}
 
@@ -35,7 +39,8 @@ func (f *Files) renew(old *material, now time.Time) *material {
 	if p != old.pair || a != old.authorities {
 		err = f.checkChain(p, a, now)
 	}
-	if err != nil && f.checkChain(old.pair, old.authorities, now) == nil {
+	breaksChain := err != nil && f.checkChain(old.pair, old.authorities, now) == nil
+	if breaksChain {
 		if p != old.pair && f.checkChain(p, old.authorities, now) != nil {
 			p, pairErr = old.pair, err
 		}
@@ -76,8 +81,10 @@ func (f *Files) checkPair(next, old *pair, now time.Time) error {
 			return err
 		}
 	}
-	if f.role != inFleet && len(next.chain) == 1 && len(old.chain) > 1 && bytes.Equal(next.chain[0].RawIssuer, old.chain[0].RawIssuer) &&
-		!bytes.Equal(old.chain[1].RawIssuer, old.chain[1].RawSubject) {
+	aloneOutsideFleet := f.role != inFleet && len(next.chain) == 1
+	sameIssuer := bytes.Equal(next.chain[0].RawIssuer, old.chain[0].RawIssuer)
+	hadIntermediate := len(old.chain) > 1 && !bytes.Equal(old.chain[1].RawIssuer, old.chain[1].RawSubject)
+	if aloneOutsideFleet && sameIssuer && hadIntermediate {
 		return fmt.Errorf("%s lacks the intermediate certificate of %q; use the file with the full chain", f.settings.Cert, next.chain[0].Issuer)
 	}
 	if f.role == toPublic || f.serves.Load() {

@@ -65,7 +65,8 @@ func Open(dir string, now time.Time) (*Authority, Action, error) {
 
 // readPair reads two files. The content of a missing file is nil.
 func readPair(certPath, keyPath string) (cert, key []byte, err error) {
-	if cert, err = readIfAny(certPath); err == nil {
+	cert, err = readIfAny(certPath)
+	if err == nil {
 		key, err = readIfAny(keyPath)
 	}
 	return cert, key, err
@@ -96,7 +97,8 @@ func create(dir string, now time.Time) (*Authority, error) {
 		return nil, fmt.Errorf("make an authority: %w", err)
 	}
 	_, err = f.Write(key)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return nil, fmt.Errorf("make an authority: %w", err)
 	}
 	return a, replace(filepath.Join(dir, certFile), a.PEM(), 0o644)
@@ -230,7 +232,8 @@ func replace(path string, text []byte, mode os.FileMode) error {
 		return err
 	}
 	_, err = f.Write(text)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
