@@ -89,6 +89,7 @@ func (t *transport) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthIn
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 		},
 	}
+
 	secured, info, err := credentials.NewTLS(config).ServerHandshake(conn)
 	if err != nil {
 		t.refused(context.Background(), conn, err, "TLS: client refused") //nolint:forbidigo // gRPC provides no context
@@ -142,6 +143,7 @@ func reasonOf(err error) refusal.Reason {
 	case errors.As(err, &plain):
 		return refusal.Plaintext
 	}
+
 	for _, untyped := range []struct {
 		suffix string
 		reason refusal.Reason

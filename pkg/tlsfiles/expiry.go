@@ -34,6 +34,7 @@ func (e Expiry) Soon(now time.Time) bool {
 func (f *Files) Expiries() []Expiry {
 	f.Reload()
 	m := f.loaded.Load()
+
 	var all []Expiry
 	if m.pair != nil {
 		first := m.pair.firstToExpire()
@@ -43,6 +44,7 @@ func (f *Files) Expiries() []Expiry {
 		}
 		all = append(all, e)
 	}
+
 	if m.authorities != nil {
 		last := m.authorities.lastToExpire()
 		all = append(all, Expiry{File: f.settings.CA, From: last.NotBefore, At: last.NotAfter, Rejected: m.authoritiesProblem})

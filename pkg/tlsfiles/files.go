@@ -76,11 +76,13 @@ func LoadBackend(fleet TLS, authorities string, log *slog.Logger) (*Files, error
 func load(s TLS, r role, log *slog.Logger) (*Files, error) {
 	f := &Files{settings: s, log: log, role: r}
 	f.watcher.ChangedNow(f.paths()...) // This comes first, so that a change during the reading is noticed later.
+
 	p, pairErr := readPair(s)
 	a, authoritiesErr := readAuthorities(s.CA)
 	if err := errors.Join(pairErr, authoritiesErr); err != nil {
 		return nil, err
 	}
+
 	f.loaded.Store(&material{pair: p, authorities: a})
 	if err := f.checkUsage(p); err != nil {
 		log.Warn("TLS: peers will reject the certificate", "error", err)
@@ -106,6 +108,7 @@ func (f *Files) Reload() {
 	if f.own != nil {
 		f.own.Reload()
 	}
+
 	f.checking.Lock()
 	defer f.checking.Unlock()
 	changed := f.watcher.ChangedNow(f.paths()...)
@@ -118,6 +121,7 @@ func (f *Files) reload() {
 	before := f.loaded.Load()
 	m := f.renew(before, time.Now())
 	f.loaded.Store(m)
+
 	accepted := m.pairProblem == "" && m.authoritiesProblem == ""
 	if !accepted {
 		f.watcher.Forget() // A rejected certificate can become valid without a change.
@@ -127,6 +131,7 @@ func (f *Files) reload() {
 			f.log.Warn("TLS: changed files cannot be used, keeping the previous certificates", "error", problem)
 		}
 	}
+
 	repaired := accepted && before.pairProblem+before.authoritiesProblem != ""
 	if m.pair != before.pair || m.authorities != before.authorities || repaired {
 		args := []any{"cert", f.settings.Cert, "ca", f.settings.CA}

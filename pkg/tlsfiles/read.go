@@ -23,6 +23,7 @@ func readPair(s TLS) (*pair, error) {
 	if s.Cert == "" {
 		return nil, nil
 	}
+
 	chain, chainErr := keyfile.PEM(s.Cert)
 	key, keyErr := keyfile.PEM(s.Key)
 	if err := errors.Join(chainErr, keyErr); err != nil {
@@ -32,6 +33,7 @@ func readPair(s TLS) (*pair, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: certificate %s with key %s: %w", s.Cert, s.Key, err)
 	}
+
 	p := &pair{certificate: certificate}
 	for _, der := range certificate.Certificate {
 		c, err := x509.ParseCertificate(der)
@@ -40,6 +42,7 @@ func readPair(s TLS) (*pair, error) {
 		}
 		p.chain = append(p.chain, c)
 	}
+
 	p.cutOff, err = keyfile.CutOff(s.Cert)
 	return p, err
 }
@@ -59,10 +62,12 @@ func readAuthorities(file string) (*authorities, error) {
 	if file == "" {
 		return nil, nil
 	}
+
 	text, err := keyfile.PEM(file)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: authorities: %w", err)
 	}
+
 	a := &authorities{pool: x509.NewCertPool()}
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if c, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" { // crypto/x509 skips others, too
@@ -73,6 +78,7 @@ func readAuthorities(file string) (*authorities, error) {
 	if len(a.all) == 0 {
 		return nil, fmt.Errorf("TLS: authorities: %s contains no PEM certificate", file)
 	}
+
 	a.cutOff, err = keyfile.CutOff(file)
 	return a, err
 }

@@ -26,6 +26,7 @@ func (f *Files) renew(old *material, now time.Time) *material {
 	if pairErr != nil || samePair {
 		p = old.pair
 	}
+
 	a, authoritiesErr := readAuthorities(f.settings.CA)
 	sameAuthorities := authoritiesErr == nil && a != nil && a.equal(old.authorities)
 	if authoritiesErr == nil && !sameAuthorities {
@@ -48,6 +49,7 @@ func (f *Files) renew(old *material, now time.Time) *material {
 			a, authoritiesErr = old.authorities, fmt.Errorf("%s lacks the authority of the certificate in use; keep it until %s is replaced", f.settings.CA, f.settings.Cert)
 		}
 	}
+
 	return &material{pair: p, authorities: a, pairProblem: textOf(pairErr), authoritiesProblem: textOf(authoritiesErr)}
 }
 
@@ -71,6 +73,7 @@ func (f *Files) checkPair(next, old *pair, now time.Time) error {
 	if next == nil || f.checkTime(old.chain[:1], now) != nil {
 		return nil //nolint:nilerr // nothing works that could be kept
 	}
+
 	for _, check := range []func(*pair) error{
 		func(p *pair) error { return checkComplete(f.settings.Cert, p.cutOff) },
 		func(p *pair) error { return f.checkTime(p.chain[:1], now) },
@@ -81,12 +84,14 @@ func (f *Files) checkPair(next, old *pair, now time.Time) error {
 			return err
 		}
 	}
+
 	aloneOutsideFleet := f.role != inFleet && len(next.chain) == 1
 	sameIssuer := bytes.Equal(next.chain[0].RawIssuer, old.chain[0].RawIssuer)
 	hadIntermediate := len(old.chain) > 1 && !bytes.Equal(old.chain[1].RawIssuer, old.chain[1].RawSubject)
 	if aloneOutsideFleet && sameIssuer && hadIntermediate {
 		return fmt.Errorf("%s lacks the intermediate certificate of %q; use the file with the full chain", f.settings.Cert, next.chain[0].Issuer)
 	}
+
 	if f.role == toPublic || f.serves.Load() {
 		return f.checkNames(next.chain[0], old.chain[0])
 	}
@@ -98,6 +103,7 @@ func (f *Files) checkAuthorities(next, old *authorities, now time.Time) error {
 	if next == nil {
 		return nil
 	}
+
 	valid := func(c *x509.Certificate) bool { return !now.Before(c.NotBefore) && !now.After(c.NotAfter) }
 	if !slices.ContainsFunc(next.all, valid) && slices.ContainsFunc(old.all, valid) {
 		return fmt.Errorf("%s has no authority that is valid now", f.settings.CA)
@@ -129,6 +135,7 @@ func (f *Files) checkUsage(p *pair) error {
 	if p == nil {
 		return nil
 	}
+
 	for _, use := range []struct {
 		needed bool
 		usage  x509.ExtKeyUsage
@@ -152,6 +159,7 @@ func (f *Files) checkChain(p *pair, a *authorities, now time.Time) error {
 	if p == nil || f.role == toServer {
 		return nil
 	}
+
 	options := x509.VerifyOptions{
 		Roots: a.certPool(), Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}
@@ -162,6 +170,7 @@ func (f *Files) checkChain(p *pair, a *authorities, now time.Time) error {
 	if err == nil {
 		return nil
 	}
+
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		err = errors.New("a certificate of the chain has expired or is not valid yet") // without the current time, to be logged once
 	}
@@ -179,6 +188,7 @@ func (f *Files) checkNames(next, old *x509.Certificate) error {
 			return fmt.Errorf("%s is not valid for the name %s, which peers use", f.settings.Cert, name)
 		}
 	}
+
 	before := namesOf(old)
 	if len(before) > 0 && !validForAny(next, before) && !validForAny(old, namesOf(next)) {
 		return fmt.Errorf("%s is valid for none of the previous names: %s", f.settings.Cert, strings.Join(before, ", "))
@@ -221,6 +231,7 @@ func (f *Files) reachedAs(name string, local net.Addr) {
 	if p := f.loaded.Load().pair; p == nil || p.chain[0].VerifyHostname(name) != nil {
 		return
 	}
+
 	f.dialed.mu.Lock()
 	defer f.dialed.mu.Unlock()
 	if len(f.dialed.all) < maxNames && !slices.Contains(f.dialed.all, name) {

@@ -51,6 +51,7 @@ func New(now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a := &Authority{key: key, certificate: &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "skein authority"},
 		NotBefore: now.Add(-Backdate), NotAfter: now.Add(Lifetime),
@@ -74,6 +75,7 @@ func (a *Authority) Issue(l Leaf) (Pair, error) {
 	if err != nil {
 		return Pair{}, err
 	}
+
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: l.Name},
 		NotBefore: l.From, NotAfter: l.Until,
@@ -88,6 +90,7 @@ func (a *Authority) Issue(l Leaf) (Pair, error) {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
+
 	certificate, err := a.sign(template, key)
 	if err != nil {
 		return Pair{}, err

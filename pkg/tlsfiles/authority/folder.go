@@ -48,6 +48,7 @@ func Open(dir string, now time.Time) (*Authority, Action, error) {
 	case cert == nil || key == nil:
 		return nil, "", fmt.Errorf("authority: %s contains only one of %s and %s; restore the other one, or remove this one to create a new authority", dir, certFile, keyFile)
 	}
+
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return nil, "", fmt.Errorf("authority: %s and %s in %s: %w", certFile, keyFile, dir, err)
@@ -92,6 +93,7 @@ func create(dir string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := os.OpenFile(filepath.Join(dir, keyFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // the operator configures the path
 	if err != nil {
 		return nil, fmt.Errorf("make an authority: %w", err)
@@ -101,6 +103,7 @@ func create(dir string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make an authority: %w", err)
 	}
+
 	return a, replace(filepath.Join(dir, certFile), a.PEM(), 0o644)
 }
 
@@ -112,6 +115,7 @@ func (a *Authority) Trust(dir string) error {
 	if err != nil || contains(text, a.certificate.Raw) {
 		return err
 	}
+
 	if len(text) > 0 && !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')
 	}
@@ -162,6 +166,7 @@ func (a *Authority) EnsureCertificate(dir string, w Wanted, now time.Time) (Stat
 	if err != nil {
 		return State{}, err
 	}
+
 	state := State{Did: Made, Until: earlier(now.Add(w.For), a.Until()).UTC().Truncate(time.Second)}
 	if cert != nil && key != nil {
 		has, why := a.examine(cert, key, w, now)
@@ -170,10 +175,12 @@ func (a *Authority) EnsureCertificate(dir string, w Wanted, now time.Time) (Stat
 		}
 		state.Did, state.Why = Renewed, why
 	}
+
 	pair, err := a.Issue(Leaf{w.Name, w.Hosts, now.Add(-Backdate), state.Until})
 	if err != nil {
 		return State{}, err
 	}
+
 	// A process that reads the files between these steps detects that they do not match,
 	// and reads them again.
 	return state, errors.Join(replace(keyPath, pair.Key, 0o600), replace(certPath, pair.Cert, 0o644))
@@ -185,6 +192,7 @@ func (a *Authority) examine(cert, key []byte, w Wanted, now time.Time) (*x509.Ce
 	if err != nil {
 		return nil, err.Error()
 	}
+
 	has := pair.Leaf
 	switch {
 	case has.CheckSignatureFrom(a.certificate) != nil:
@@ -231,6 +239,7 @@ func replace(path string, text []byte, mode os.FileMode) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(text)
 	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 	if err == nil {
