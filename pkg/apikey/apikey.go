@@ -69,7 +69,8 @@ func (l List) Validate() error {
 		bad := func(format string, args ...any) {
 			errs = append(errs, fmt.Errorf("api-keys: key %d, %q: %w", i+1, k.Name, fmt.Errorf(format, args...)))
 		}
-		if k.Name == "" || len(k.Name) > maxName || strings.ContainsFunc(k.Name, func(r rune) bool { return r < '!' || r > '~' }) {
+		unprintable := func(r rune) bool { return r < '!' || r > '~' }
+		if k.Name == "" || len(k.Name) > maxName || strings.ContainsFunc(k.Name, unprintable) {
 			bad("name: must be 1 to %d printable ASCII characters without spaces", maxName)
 		}
 		if names[k.Name] {
@@ -183,7 +184,10 @@ func (k Key) may(s Scope) bool { return s == Anyone || s == AnyKey || Allow(k.Sc
 
 // Allow reports whether scopes of a key include a scope.
 func Allow(scopes []string, s Scope) bool {
-	return slices.Contains(scopes, string(s)) || s != Mesh && slices.Contains(scopes, string(Admin))
+	if slices.Contains(scopes, string(s)) {
+		return true
+	}
+	return s != Mesh && slices.Contains(scopes, string(Admin))
 }
 
 // covers reports whether the key may use a topic, or all topics of a pattern that ends
@@ -191,7 +195,8 @@ func Allow(scopes []string, s Scope) bool {
 func (k Key) covers(topic string) bool {
 	return slices.ContainsFunc(k.Topics, func(own string) bool {
 		prefix, many := strings.CutSuffix(own, "*")
-		return own == topic || many && strings.HasPrefix(strings.TrimSuffix(topic, "*"), prefix)
+		underPrefix := many && strings.HasPrefix(strings.TrimSuffix(topic, "*"), prefix)
+		return own == topic || underPrefix
 	})
 }
 

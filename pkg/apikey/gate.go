@@ -98,7 +98,13 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 
 // open reports whether callers need neither a certificate nor a key for a call.
 func (g *Gate) open(ctx context.Context, rule Rule) bool {
-	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh && !grpccall.FromBackend(ctx))
+	if g.tls {
+		return false
+	}
+	if g.keys.Keys().Len() == 0 {
+		return true
+	}
+	return rule.Scope == Mesh && !grpccall.FromBackend(ctx)
 }
 
 // Unary is a [grpc.UnaryServerInterceptor].

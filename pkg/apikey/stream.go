@@ -20,7 +20,8 @@ func (g *Gate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	s := &stream{admitted: admitted{ss, ctx}, cancel: cancel, revoked: make(chan struct{}), listens: info.IsClientStream, pass: pass}
-	defer g.keys.Watch(s.review)()
+	stopWatching := g.keys.Watch(s.review)
+	defer stopWatching()
 	s.review()
 	if s.refusal() == nil { // the keys may have changed before Watch
 		err = handler(srv, s)
@@ -63,7 +64,8 @@ func (s *stream) review() {
 		return
 	}
 	var err error
-	if s.pass, err = s.pass.gate.admit(s.ctx, s.pass.method); err == nil && s.request != nil {
+	s.pass, err = s.pass.gate.admit(s.ctx, s.pass.method)
+	if err == nil && s.request != nil {
 		err = s.pass.check(s.ctx, s.request)
 	}
 	s.refused = err
