@@ -69,6 +69,7 @@ func (l List) Validate() error {
 		bad := func(format string, args ...any) {
 			errs = append(errs, fmt.Errorf("api-keys: key %d, %q: %w", i+1, k.Name, fmt.Errorf(format, args...)))
 		}
+
 		unprintable := func(r rune) bool { return r < '!' || r > '~' }
 		if k.Name == "" || len(k.Name) > maxName || strings.ContainsFunc(k.Name, unprintable) {
 			bad("name: must be 1 to %d printable ASCII characters without spaces", maxName)
@@ -77,12 +78,14 @@ func (l List) Validate() error {
 			bad("name: is given twice")
 		}
 		names[k.Name] = true
+
 		if (k.SHA256 == "") == (k.File == "") {
 			bad("give either sha256 or file")
 		}
 		if _, err := parseHash(k.SHA256); k.SHA256 != "" && err != nil {
 			bad("sha256: %w", err)
 		}
+
 		if len(k.Scopes) == 0 {
 			bad("scopes: at least one of %s is needed", strings.Join(Scopes(), ", "))
 		}
@@ -91,6 +94,7 @@ func (l List) Validate() error {
 				bad("scopes: %q is none of %s", scope, strings.Join(Scopes(), ", "))
 			}
 		}
+
 		if k.Topics != nil && len(k.Topics) == 0 {
 			bad("topics: the list is empty; omit it to allow all topics")
 		}
@@ -128,6 +132,7 @@ func Load(l List) (*Keys, error) {
 		if err != nil {
 			return nil, fmt.Errorf("api-keys: key %q: %w", k.Name, err)
 		}
+
 		for _, h := range hashes {
 			if other, taken := keys.known[h]; taken && other.Name != k.Name {
 				return nil, fmt.Errorf("api-keys: %q and %q are the same key", other.Name, k.Name)
@@ -143,11 +148,13 @@ func (k *Keys) load(key Key) ([]hash, error) {
 		h, err := parseHash(key.SHA256)
 		return []hash{h}, err
 	}
+
 	read, err := readFile(key.File)
 	if err != nil {
 		return nil, err
 	}
 	k.read[key.Name] = read
+
 	hashes := make([]hash, len(read))
 	for i, text := range read {
 		hashes[i] = hashOf(text)

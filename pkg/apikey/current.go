@@ -26,9 +26,11 @@ func (c *Current) Keys() *Keys {
 // Replace replaces the keys, and ends the streams that they no longer allow.
 func (c *Current) Replace(keys *Keys) {
 	c.keys.Store(keys)
+
 	c.mu.Lock()
 	watchers := slices.Collect(maps.Keys(c.watchers))
 	c.mu.Unlock()
+
 	for _, replaced := range watchers {
 		(*replaced)()
 	}
@@ -39,12 +41,14 @@ func (c *Current) Watch(replaced func()) (stop func()) {
 	if c == nil {
 		return func() {}
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.watchers == nil {
 		c.watchers = map[*func()]struct{}{}
 	}
 	c.watchers[&replaced] = struct{}{}
+
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()

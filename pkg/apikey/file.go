@@ -17,6 +17,7 @@ func readFile(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, key := range keys {
 		if len(key) < minKey || len(key) > maxKey || strings.ContainsAny(key, " \t\x00") || joinedKeys.MatchString(key) {
 			return nil, fmt.Errorf("file %s must contain one key of %d to %d bytes in each line", path, minKey, maxKey)
@@ -31,6 +32,7 @@ func (k *Keys) CheckChange(previous *Keys) error {
 	if k == nil || previous == nil {
 		return nil
 	}
+
 	for name, keys := range k.read {
 		if err := keyfile.CheckChange(previous.read[name], keys); err != nil {
 			return fmt.Errorf("api-keys: key %q: %w", name, err)

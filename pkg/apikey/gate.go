@@ -91,6 +91,7 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	if key, ok := bearer(ctx); ok && g.keys.Keys().Has(key) {
 		return ctx, nil
 	}
+
 	ctx, cancel := context.WithTimeout(grpccall.FromStranger(ctx), unknownTime)
 	context.AfterFunc(ctx, cancel) // ctx ends with the call
 	return ctx, nil
@@ -153,6 +154,7 @@ func (g *Gate) admit(ctx context.Context, method string) (pass, error) {
 	case rule.Scope == Mesh:
 		return p, g.refuse(ctx, refusal.NotMesh, p, codes.Unauthenticated, "this call is for services of the fleet: it needs a client certificate")
 	}
+
 	sent, ok := bearer(ctx)
 	if !ok {
 		return p, g.refuse(ctx, refusal.NoKey, p, codes.Unauthenticated, "an API key is needed: send metadata authorization: Bearer KEY")
@@ -161,10 +163,12 @@ func (g *Gate) admit(ctx context.Context, method string) (pass, error) {
 	if !known {
 		return p, g.refuse(ctx, refusal.UnknownKey, p, codes.Unauthenticated, "the API key is not known here")
 	}
+
 	p.key, p.caller = key, "key "+key.Name
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		tracing.Text(span, tracing.APIKey, key.Name)
 	}
+
 	if !key.may(rule.Scope) {
 		return p, g.refuse(ctx, refusal.Scope, p, codes.PermissionDenied, "API key "+key.Name+" does not have the scope "+string(rule.Scope))
 	}
@@ -176,6 +180,7 @@ func (p pass) check(ctx context.Context, request any) error {
 	if len(p.key.Topics) == 0 || p.rule.Scope == AnyKey {
 		return nil
 	}
+
 	var topics []string
 	if p.rule.Topics != nil {
 		topics = p.rule.Topics(request)
@@ -183,6 +188,7 @@ func (p pass) check(ctx context.Context, request any) error {
 	if len(topics) == 0 {
 		return p.gate.refuse(ctx, refusal.Topic, p, codes.PermissionDenied, "API key "+p.key.Name+" is limited to some topics, but this call names none")
 	}
+
 	for _, topic := range topics {
 		if !p.key.covers(topic) {
 			return p.gate.refuse(ctx, refusal.Topic, p, codes.PermissionDenied, "API key "+p.key.Name+" does not allow all topics of this call")
@@ -202,6 +208,7 @@ func certificate(ctx context.Context) (name string, ok bool) {
 	if grpccall.FromOwn(ctx) {
 		return "of this process", true
 	}
+
 	from, ok := peer.FromContext(ctx)
 	if !ok {
 		return "", false

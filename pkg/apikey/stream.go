@@ -13,19 +13,23 @@ func (g *Gate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 	if err != nil {
 		return err
 	}
+
 	ctx := context.WithValue(ss.Context(), callerKey{}, pass.caller)
 	if _, certified := certificate(ctx); certified || pass.rule.Scope == Mesh || pass.rule.Scope == Anyone {
 		return handler(srv, &admitted{ss, ctx})
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	s := &stream{admitted: admitted{ss, ctx}, cancel: cancel, revoked: make(chan struct{}), listens: info.IsClientStream, pass: pass}
 	stopWatching := g.keys.Watch(s.review)
 	defer stopWatching()
+
 	s.review()
 	if s.refusal() == nil { // the keys may have changed before Watch
 		err = handler(srv, s)
 	}
+
 	if refused := s.refusal(); refused != nil {
 		return refused
 	}
@@ -43,6 +47,9 @@ type admitted struct {
 func (s *admitted) Context() context.Context { return s.ctx }
 
 // stream is a stream that depends on the keys.
+//
+// It is allowed until a review fails, and then revoked for good. refused never changes after that, so whoever has
+// seen revoked closed may read it without the lock.
 type stream struct {
 	// Static after construction.
 	admitted
@@ -63,6 +70,7 @@ func (s *stream) review() {
 	if s.refused != nil {
 		return
 	}
+
 	var err error
 	s.pass, err = s.pass.gate.admit(s.ctx, s.pass.method)
 	if err == nil && s.request != nil {
@@ -98,6 +106,7 @@ func (s *stream) RecvMsg(m any) error {
 	if err := s.receive(m); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refused != nil {
@@ -115,6 +124,7 @@ func (s *stream) receive(m any) error {
 	if err := s.refusal(); err != nil {
 		return err
 	}
+
 	received := make(chan error, 1)
 	go func() { received <- s.ServerStream.RecvMsg(m) }()
 	select {
