@@ -27,14 +27,17 @@ func (s *Server) parse() (rueidis.ClientOption, error) {
 	rest, query, _ := strings.Cut(rest[at+1:], "?")
 
 	base, mode, _ := strings.Cut(scheme, "+")
-	if (base != "redis" && base != "rediss") || (mode == "") == strings.Contains(scheme, "+") {
+	knownBase := base == "redis" || base == "rediss"
+	emptyMode := mode == "" && strings.Contains(scheme, "+")
+	if !knownBase || emptyMode {
 		return options, errors.New("unknown scheme in a redis address: use redis://, rediss://, redis+sentinel:// or redis+cluster://")
 	}
 	if base == "rediss" {
 		options.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
 	if err := errors.Join(setCredentials(&options, credentials), setServers(&options, mode, rest)); err != nil {
-		if strings.Contains(credentials, "?") || strings.ContainsAny(rest, "=; ") || at < 0 && strings.Contains(rest, ":") {
+		colonWithoutAt := at < 0 && strings.Contains(rest, ":")
+		if strings.Contains(credentials, "?") || strings.ContainsAny(rest, "=; ") || colonWithoutAt {
 			// What was taken for the host may be a misplaced password.
 			return options, errors.New("invalid redis address: use redis://USER:PASSWORD@HOST:6379/0, " +
 				"redis+sentinel://HOST:26379,HOST2/MASTER/0 or redis+cluster://HOST:6379,HOST2")
@@ -80,7 +83,8 @@ func setServers(options *rueidis.ClientOption, mode, rest string) error {
 	}
 	if database != "" {
 		var err error
-		if options.SelectDB, err = strconv.Atoi(database); err != nil || options.SelectDB < 0 {
+		options.SelectDB, err = strconv.Atoi(database)
+		if err != nil || options.SelectDB < 0 {
 			return fmt.Errorf("invalid database %q: use a number, such as 0", database)
 		}
 	}
@@ -97,10 +101,10 @@ func setServers(options *rueidis.ClientOption, mode, rest string) error {
 // setCredentials sets the user and password of an address.
 func setCredentials(options *rueidis.ClientOption, credentials string) error {
 	user, password, _ := strings.Cut(credentials, ":")
-	var err1, err2 error
-	options.Username, err1 = url.PathUnescape(user)
-	options.Password, err2 = url.PathUnescape(password)
-	if err1 != nil || err2 != nil {
+	var userErr, passwordErr error
+	options.Username, userErr = url.PathUnescape(user)
+	options.Password, passwordErr = url.PathUnescape(password)
+	if userErr != nil || passwordErr != nil {
 		return errors.New("invalid user or password: write % as %25")
 	}
 	return nil
@@ -112,6 +116,6 @@ func withPort(host, port string) (string, bool) {
 		host += ":" + port
 	}
 	name, number, err := net.SplitHostPort(host)
-	n, err2 := strconv.ParseUint(number, 10, 16)
-	return net.JoinHostPort(name, number), err == nil && err2 == nil && n > 0 && name != ""
+	n, portErr := strconv.ParseUint(number, 10, 16)
+	return net.JoinHostPort(name, number), err == nil && portErr == nil && n > 0 && name != ""
 }

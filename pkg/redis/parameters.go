@@ -56,7 +56,8 @@ func setPassword(options *rueidis.ClientOption, file string) (err error) {
 	if options.Password != "" {
 		return errors.New("it has a password and password_file: remove one of them")
 	}
-	if options.Password, err = keyfile.Secret(file); err != nil {
+	options.Password, err = keyfile.Secret(file)
+	if err != nil {
 		return fmt.Errorf("password_file: %w", err)
 	}
 	user := options.Username
@@ -78,7 +79,8 @@ func setSentinelUser(options *rueidis.ClientOption, user, file string) (err erro
 	if file == "" {
 		return nil
 	}
-	if options.Sentinel.Password, err = keyfile.Secret(file); err != nil {
+	options.Sentinel.Password, err = keyfile.Secret(file)
+	if err != nil {
 		return fmt.Errorf("sentinel_password_file: %w", err)
 	}
 	return nil
@@ -93,7 +95,8 @@ func (s *Server) setCertificates(config *tls.Config, settings tlsfiles.TLS) erro
 	}
 	if s.files == nil { // only in NewServer
 		var err error
-		if s.files, err = tlsfiles.LoadClient(settings, s.log); err != nil {
+		s.files, err = tlsfiles.LoadClient(settings, s.log)
+		if err != nil {
 			return fmt.Errorf("tls_ca, tls_cert or tls_key: %w", err)
 		}
 	}
