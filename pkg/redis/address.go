@@ -35,6 +35,7 @@ func (s *Server) parse() (rueidis.ClientOption, error) {
 	if base == "rediss" {
 		options.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
+
 	if err := errors.Join(setCredentials(&options, credentials), setServers(&options, mode, rest)); err != nil {
 		colonWithoutAt := at < 0 && strings.Contains(rest, ":")
 		if strings.Contains(credentials, "?") || strings.ContainsAny(rest, "=; ") || colonWithoutAt {
@@ -47,6 +48,7 @@ func (s *Server) parse() (rueidis.ClientOption, error) {
 	if misplacedPassword.MatchString(credentials) {
 		return options, errors.New("invalid redis address: write @ in a parameter as %40, and ? in a password as %3F")
 	}
+
 	if err := s.setParameters(&options, query); err != nil {
 		return options, fmt.Errorf("redis address: %w", err)
 	}
@@ -81,6 +83,7 @@ func setServers(options *rueidis.ClientOption, mode, rest string) error {
 	default:
 		return errors.New("unknown scheme: use redis+sentinel:// or redis+cluster://")
 	}
+
 	if database != "" {
 		var err error
 		options.SelectDB, err = strconv.Atoi(database)
@@ -88,6 +91,7 @@ func setServers(options *rueidis.ClientOption, mode, rest string) error {
 			return fmt.Errorf("invalid database %q: use a number, such as 0", database)
 		}
 	}
+
 	for host := range strings.SplitSeq(hosts, ",") {
 		hostPort, ok := withPort(host, port)
 		if !ok {

@@ -33,6 +33,7 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 		}
 		return dial(ctx, rawio.Dialer(tcp.DialContext), address, secure)
 	}
+
 	client, err := rueidis.NewClient(options)
 	if err == nil {
 		err = Verify(ctx, client)
@@ -40,6 +41,7 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 	if err == nil {
 		return client, nil
 	}
+
 	if client != nil {
 		client.Close()
 	}
@@ -60,14 +62,17 @@ func dial(ctx context.Context, open rawio.DialFunc, address string, secure *tls.
 	if err != nil {
 		return nil, err
 	}
+
 	if tcp, ok := belowTLS(conn).(interface{ SetLinger(seconds int) error }); ok {
 		if err := tcp.SetLinger(0); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 	}
+
 	if secure == nil {
 		return conn, nil
 	}
+
 	if secure.ServerName == "" {
 		secure = secure.Clone()
 		secure.ServerName, _, _ = net.SplitHostPort(address) // it was just dialed
@@ -92,10 +97,12 @@ func belowTLS(conn net.Conn) net.Conn {
 func Verify(ctx context.Context, client rueidis.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*CallTimeout)
 	defer cancel()
+
 	version, role, err := describe(ctx, client)
 	if _, refused := rueidis.IsRedisErr(err); err != nil && !refused { // some proxies offer neither command
 		return err
 	}
+
 	major, _, _ := strings.Cut(version, ".")
 	if n, err := strconv.Atoi(major); err == nil && n < minVersion {
 		return fmt.Errorf("version %s is too old: Skein needs Redis %d.0 or later, or Valkey", version, minVersion)
@@ -112,6 +119,7 @@ func describe(ctx context.Context, client rueidis.Client) (version, role string,
 	if _, refused := rueidis.IsRedisErr(err); !refused {
 		return hello["version"], hello["role"], err
 	}
+
 	info, err := client.Do(ctx, client.B().Info().Section("server").Build()).ToString()
 	_, version, _ = strings.Cut(info, "redis_version:")
 	version, _, _ = strings.Cut(version, "\r\n")
@@ -133,6 +141,7 @@ func Explain(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("no response in time")
 	}
+
 	const withoutName = "add tls_ca=FILE&tls_verify=ca to the address, which accepts any certificate of that CA"
 	for _, e := range []struct{ text, advice string }{
 		{"MOVED ", "the server belongs to a cluster: use redis+cluster://, and allow CLUSTER SLOTS and CLUSTER SHARDS"},

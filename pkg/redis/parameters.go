@@ -29,6 +29,7 @@ func (s *Server) setParameters(options *rueidis.ClientOption, query string) erro
 	if err != nil { // its text can contain a secret
 		return errors.New("invalid parameters: use ?NAME=VALUE&NAME=VALUE, and write % as %25")
 	}
+
 	for name, list := range values {
 		switch {
 		case !slices.Contains(names, name):
@@ -41,6 +42,7 @@ func (s *Server) setParameters(options *rueidis.ClientOption, query string) erro
 			return fmt.Errorf("%s needs redis+sentinel://", name)
 		}
 	}
+
 	return errors.Join(
 		setPassword(options, values.Get("password_file")),
 		setSentinelUser(options, values.Get("sentinel_user"), values.Get("sentinel_password_file")),
@@ -56,10 +58,12 @@ func setPassword(options *rueidis.ClientOption, file string) (err error) {
 	if options.Password != "" {
 		return errors.New("it has a password and password_file: remove one of them")
 	}
+
 	options.Password, err = keyfile.Secret(file)
 	if err != nil {
 		return fmt.Errorf("password_file: %w", err)
 	}
+
 	user := options.Username
 	if options.Sentinel.MasterSet == "" { // rueidis would also call it for the sentinels
 		options.AuthCredentialsFn = func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
@@ -74,6 +78,7 @@ func setSentinelUser(options *rueidis.ClientOption, user, file string) (err erro
 	if options.Sentinel.MasterSet == "" {
 		return nil
 	}
+
 	// Sentinels without a password accept any password of the default user.
 	options.Sentinel.Username, options.Sentinel.Password = user, options.Password
 	if file == "" {
@@ -93,6 +98,7 @@ func (s *Server) setCertificates(config *tls.Config, settings tlsfiles.TLS) erro
 	if !settings.Enabled() {
 		return nil
 	}
+
 	if s.files == nil { // only in NewServer
 		var err error
 		s.files, err = tlsfiles.LoadClient(settings, s.log)
@@ -100,6 +106,7 @@ func (s *Server) setCertificates(config *tls.Config, settings tlsfiles.TLS) erro
 			return fmt.Errorf("tls_ca, tls_cert or tls_key: %w", err)
 		}
 	}
+
 	s.files.Reload()
 	current := s.files.BackendConfig()
 	config.RootCAs, config.Certificates = current.RootCAs, current.Certificates

@@ -13,6 +13,7 @@ func setVerification(config *tls.Config, parameters url.Values) error {
 	if name != "" {
 		config.ServerName = name
 	}
+
 	switch parameters.Get("tls_verify") {
 	case "", "full":
 		return nil
@@ -35,6 +36,7 @@ func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
 	if len(chain) == 0 || roots == nil {
 		return errors.New("tls: the server has no certificate, or tls_ca has no CA")
 	}
+
 	intermediates := x509.NewCertPool()
 	for _, certificate := range chain[1:] {
 		intermediates.AddCert(certificate)
