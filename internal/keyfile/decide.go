@@ -63,7 +63,8 @@ func expectedIn(path string) expectation {
 
 // otherText names what a value is instead of a key, or returns "".
 func otherText(value string, expected expectation) string {
-	switch value = plain(value); {
+	value = plain(value)
+	switch {
 	case hasGeneratedLine(value): // The other lines are remarks.
 	case markup.MatchString(value):
 		return "markup"
@@ -171,7 +172,8 @@ func FileDoubt(path string, data []byte) string {
 			return Doubtful + other
 		}
 	}
-	if expected == publicKeys || expected == someKey && readable(value) {
+	wordsForKey := expected == someKey && readable(value)
+	if expected == publicKeys || wordsForKey {
 		return Doubtful + "something that was saved instead of a public key, given the name of its file"
 	}
 	return ""

@@ -48,7 +48,8 @@ func Find(data []byte) (Material, error) {
 		if len(blocks) == 0 {
 			blocks, rest = cutBase64(unescape(text))
 		}
-		if len(blocks) > 0 || len(jwks) > 0 && strings.Trim(text, ", \t\n") == "" {
+		onlyJWKs := len(jwks) > 0 && strings.Trim(text, ", \t\n") == ""
+		if len(blocks) > 0 || onlyJWKs {
 			return Material{Blocks: blocks, JWKs: jwks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
 		}
 		layer = decode(unescape(value))
@@ -78,7 +79,8 @@ func cutJWKs(text string) (jwks [][]byte, rest string) {
 		}
 		var value json.RawMessage
 		decoder := json.NewDecoder(strings.NewReader(text[start[0]:]))
-		if decoder.Decode(&value) != nil || !bytes.Contains(value, []byte(`"kty"`)) {
+		err := decoder.Decode(&value)
+		if err != nil || !bytes.Contains(value, []byte(`"kty"`)) {
 			break
 		}
 		jwks = append(jwks, value)
@@ -119,9 +121,11 @@ func cutBase64(text string) (blocks []*pem.Block, rest string) {
 		}
 		der, _ := Base64(strings.Join(words[:n], ""))
 		if block := fromDER(der); block != nil {
-			blocks, words = append(blocks, block), words[n:]
+			blocks = append(blocks, block)
+			words = words[n:]
 		} else {
-			others, words = append(others, words[0]), words[1:]
+			others = append(others, words[0])
+			words = words[1:]
 		}
 	}
 	return blocks, strings.Join(others, " ")

@@ -54,7 +54,8 @@ func Misplaced(text string) string {
 		return text
 	}
 	for _, word := range longWord.FindAllString(text, -1) {
-		if strings.ContainsAny(word, "0123456789") || word != strings.ToLower(word) && word != strings.ToUpper(word) {
+		mixedCase := word != strings.ToLower(word) && word != strings.ToUpper(word)
+		if strings.ContainsAny(word, "0123456789") || mixedCase {
 			return hidden
 		}
 	}
@@ -130,7 +131,8 @@ func PEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	found, err := Find(data)
-	if err = cmp.Or(err, CheckSecret(Value(data))); err != nil && len(found.Blocks) == 0 {
+	err = cmp.Or(err, CheckSecret(Value(data)))
+	if err != nil && len(found.Blocks) == 0 {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var text []byte

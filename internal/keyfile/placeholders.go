@@ -64,8 +64,13 @@ func isPlaceholder(value string) bool {
 	value = trim(value)
 	bare := Value([]byte(label.ReplaceAllString(plain(value), "")))
 	for _, text := range []string{value, bare} {
-		written := template.MatchString(text) && (readable(text) || codeWord.MatchString(text))
-		if written || expansion.MatchString(text) || reference.MatchString(text) {
+		if template.MatchString(text) {
+			written := readable(text) || codeWord.MatchString(text)
+			if written {
+				return true
+			}
+		}
+		if expansion.MatchString(text) || reference.MatchString(text) {
 			return true
 		}
 	}
@@ -74,5 +79,8 @@ func isPlaceholder(value string) bool {
 
 // resemblesPlaceholder reports whether a value may be a placeholder, but also a password, such as $uper_secret.
 func resemblesPlaceholder(value string) bool {
-	return embedded.MatchString(value) || markedWords.MatchString(value) && readable(value)
+	if embedded.MatchString(value) {
+		return true
+	}
+	return markedWords.MatchString(value) && readable(value)
 }

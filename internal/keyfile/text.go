@@ -17,7 +17,8 @@ func Text(data []byte) string {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		units, ascii := make([]uint16, len(data)/2), 0
 		for i := range units {
-			if units[i] = order.Uint16(data[2*i:]); units[i] > 0 && units[i] < unicode.MaxASCII {
+			units[i] = order.Uint16(data[2*i:])
+			if units[i] > 0 && units[i] < unicode.MaxASCII {
 				ascii++
 			}
 		}

@@ -53,7 +53,10 @@ func checkSecret(data []byte) error {
 	value := Value(data)
 	decoded := decode(value)
 	notation := strings.ContainsAny(value, "-_:") || value == strings.ToUpper(value) // see isModulus
-	if isPoint(data) || isPoint(decoded) || notation && isModulus(decoded) {
+	if isPoint(data) || isPoint(decoded) {
+		return errors.New(numbers)
+	}
+	if notation && isModulus(decoded) {
 		return errors.New(numbers)
 	}
 	traces := slices.Concat(keyTraces, textTraces)

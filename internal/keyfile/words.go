@@ -24,7 +24,8 @@ func readable(text string) bool {
 	for _, run := range letterRun.FindAllString(text, -1) {
 		all += len(run)
 		if spelledWord.MatchString(run) {
-			words, longest = words+len(run), max(longest, len(run))
+			words += len(run)
+			longest = max(longest, len(run))
 		}
 	}
 	return longest >= 3 && 3*words >= 2*all
@@ -82,10 +83,11 @@ var (
 func isFailure(text string) bool {
 	found := failureWord.FindAllString(strings.NewReplacer("_", " ", "-", " ").Replace(text), -1)
 	signs := len(strings.Fields(strings.Join(found, " ")))
+	hasGrammar := punctuation.MatchString(text) || smallWord.MatchString(text)
 	switch {
 	case isSentence(text):
 		return signs > 0
-	case prose.MatchString(text) && (punctuation.MatchString(text) || smallWord.MatchString(text)):
+	case prose.MatchString(text) && hasGrammar:
 		return signs > 1
 	}
 	return signs > 1 && 2*signs > len(letterRun.FindAllString(text, -1))
