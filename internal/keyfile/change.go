@@ -21,11 +21,13 @@ func CheckChange[S ~string | ~[]byte](before, now []S) error {
 	has := func(all []S, one S) bool {
 		return slices.ContainsFunc(all, func(s S) bool { return string(s) == string(one) })
 	}
+
 	for _, old := range before {
 		begins := func(s S) bool { return strings.HasPrefix(string(old), string(s)) && !has(before, s) }
 		hides := func(s S) bool { return strings.Contains(string(s), string(old)) && !has(before, s) }
 		// Several lines also count as one long secret, which changes with each added line.
 		keptPart := func(s S) bool { return strings.Contains(string(old), string(s)) && has(before, s) }
+
 		switch {
 		case has(now, old):
 		case slices.ContainsFunc(now, begins):
@@ -45,6 +47,7 @@ func Mentions(data []byte) func(text []byte) bool {
 	squeezed := func(data []byte) string {
 		return strings.Join(strings.Fields(unescape(anyComment.ReplaceAllString(Text(data), ""))), "")
 	}
+
 	whole := squeezed(data)
 	return func(text []byte) bool {
 		const minLength = 16 // What remains of a text with a comment can be too short to mean anything.

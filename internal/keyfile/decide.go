@@ -91,6 +91,7 @@ func CheckFile(path string, data []byte) error {
 	if problem == nil {
 		return nil
 	}
+
 	found, err := Find(data) // It is slow, so it comes last.
 	if found.Found() {
 		return nil
@@ -122,6 +123,7 @@ func CheckReplacement(ctx context.Context, data []byte) error {
 			return fmt.Errorf("had public keys, and now has %s, as after a failed download; restore the keys", other)
 		}
 	}
+
 	if ctx.Value(unattendedKey{}) != nil {
 		return errReplaced
 	}
@@ -162,6 +164,7 @@ func FileDoubt(path string, data []byte) string {
 	if found, err := Find(data); found.Found() || err != nil { // The reader of a key reports its damage.
 		return ""
 	}
+
 	value, expected := Value(data), expectedIn(path)
 	for _, part := range append([]string{value}, strings.Split(value, "\n")...) {
 		part = Value([]byte(plain(part)))
@@ -172,6 +175,7 @@ func FileDoubt(path string, data []byte) string {
 			return Doubtful + other
 		}
 	}
+
 	wordsForKey := expected == someKey && readable(value)
 	if expected == publicKeys || wordsForKey {
 		return Doubtful + "something that was saved instead of a public key, given the name of its file"

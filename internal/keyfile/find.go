@@ -36,12 +36,14 @@ func Find(data []byte) (Material, error) {
 		if block := fromDER(layer); block != nil {
 			return Material{Blocks: []*pem.Block{block}}, nil
 		}
+
 		value := Value(layer)
 		for _, text := range []string{value, strings.ReplaceAll(value, `\"`, `"`)} {
 			if strings.Contains(text, `"kty"`) && json.Valid([]byte(text)) {
 				return Material{JWKs: [][]byte{[]byte(text)}}, nil
 			}
 		}
+
 		text := comment.ReplaceAllString(Text(layer), "") // a key in a comment was withdrawn
 		jwks, text := cutJWKs(text)
 		blocks, rest := cutPEM(text)
@@ -52,6 +54,7 @@ func Find(data []byte) (Material, error) {
 		if len(blocks) > 0 || onlyJWKs {
 			return Material{Blocks: blocks, JWKs: jwks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
 		}
+
 		layer = decode(unescape(value))
 	}
 	return Material{}, checkSecret(data)
@@ -77,12 +80,14 @@ func cutJWKs(text string) (jwks [][]byte, rest string) {
 		if start == nil {
 			break
 		}
+
 		var value json.RawMessage
 		decoder := json.NewDecoder(strings.NewReader(text[start[0]:]))
 		err := decoder.Decode(&value)
 		if err != nil || !bytes.Contains(value, []byte(`"kty"`)) {
 			break
 		}
+
 		jwks = append(jwks, value)
 		others.WriteString(text[:start[0]] + "\n")
 		text = text[start[0]+int(decoder.InputOffset()):]
@@ -119,6 +124,7 @@ func cutBase64(text string) (blocks []*pem.Block, rest string) {
 		for missing := encodedLength(words[0]); missing > 0 && n < len(words); n++ {
 			missing -= len(words[n])
 		}
+
 		der, _ := Base64(strings.Join(words[:n], ""))
 		if block := fromDER(der); block != nil {
 			blocks = append(blocks, block)
@@ -139,6 +145,7 @@ func encodedLength(word string) int {
 	if len(head) < 4 || head[0] != sequence {
 		return 0
 	}
+
 	size := 2 + int(head[1])
 	switch head[1] {
 	case oneByte:

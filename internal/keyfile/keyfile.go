@@ -53,6 +53,7 @@ func Misplaced(text string) string {
 	if fileName.MatchString(text) {
 		return text
 	}
+
 	for _, word := range longWord.FindAllString(text, -1) {
 		mixedCase := word != strings.ToLower(word) && word != strings.ToUpper(word)
 		if strings.ContainsAny(word, "0123456789") || mixedCase {
@@ -77,6 +78,7 @@ func Read(path string) ([]byte, error) {
 		return nil, printableError(err)
 	}
 	defer f.Close() //nolint:errcheck // only read
+
 	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if len(data) > maxBytes {
 		return nil, fmt.Errorf("%s: has more than %d bytes", path, maxBytes)
@@ -102,6 +104,7 @@ func Secret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	secret := Value(data)
 	switch {
 	case secret == "":
@@ -130,11 +133,13 @@ func PEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := Find(data)
 	err = cmp.Or(err, CheckSecret(Value(data)))
 	if err != nil && len(found.Blocks) == 0 {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	var text []byte
 	for _, block := range found.Blocks {
 		text = append(text, pem.EncodeToMemory(block)...)

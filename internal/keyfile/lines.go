@@ -12,12 +12,14 @@ func Lines(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch one := Value(data); {
 	case one == "":
 		return nil, fmt.Errorf("%s: is empty", path)
 	case !strings.Contains(one, "\n"):
 		return []string{one}, nil
 	}
+
 	var secrets []string
 	for i, line := range strings.Split(comment.ReplaceAllString(Text(data), ""), "\n") {
 		secret := Value([]byte(line))
@@ -28,6 +30,7 @@ func Lines(path string) ([]string, error) {
 			secrets = append(secrets, secret)
 		}
 	}
+
 	if len(secrets) == 0 {
 		return nil, fmt.Errorf("%s: has only comments", path)
 	}

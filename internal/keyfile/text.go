@@ -26,6 +26,7 @@ func Text(data []byte) string {
 			text = string(utf16.Decode(units))
 		}
 	}
+
 	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 

@@ -59,6 +59,7 @@ func checkSecret(data []byte) error {
 	if notation && isModulus(decoded) {
 		return errors.New(numbers)
 	}
+
 	traces := slices.Concat(keyTraces, textTraces)
 	return cmp.Or(checkTraces(data, maxLayers, traces), checkTraces([]byte(strings.ReplaceAll(value, "\x00", "")), 0, traces))
 }
@@ -75,6 +76,7 @@ func checkTraces(data []byte, layers int, traces []trace) error {
 	for i, b := range data {
 		runes[i] = rune(b)
 	}
+
 	text := string(runes)
 	for _, t := range traces {
 		if t.pattern.MatchString(text) {
@@ -84,6 +86,7 @@ func checkTraces(data []byte, layers int, traces []trace) error {
 	if layers == 0 || len(data) < 8 {
 		return nil
 	}
+
 	text = unescape(strings.ReplaceAll(text, "\x00", ""))
 	for _, encoding := range []struct {
 		digits string
@@ -122,6 +125,7 @@ func isModulus(data []byte) bool {
 	if !slices.Contains([]int{2048, 3072, 4096}, n.BitLen()) {
 		return false
 	}
+
 	for factor := int64(2); factor < 1<<16; factor++ {
 		if new(big.Int).Mod(n, big.NewInt(factor)).Sign() == 0 {
 			return false
