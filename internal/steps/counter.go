@@ -41,7 +41,11 @@ type cause struct {
 
 // Worked counts a success with one atomic addition. Only the first one after a report keeps its topic.
 func (c *Counter) Worked(topic string) {
-	if c == nil || c.fresh.Add(1) > 1 {
+	if c == nil {
+		return
+	}
+	sinceReport := c.fresh.Add(1)
+	if sinceReport > 1 {
 		return
 	}
 	c.mu.Lock()
@@ -79,7 +83,8 @@ func (c *Counter) Failed(reason string, example func() string) {
 func (c *Counter) Report() *adminv1.Step {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, total := time.Now(), c.total+c.fresh.Swap(0)
+	now := time.Now()
+	total := c.total + c.fresh.Swap(0)
 	if c.Attempts != nil {
 		total = max(c.total+c.failed, c.Attempts()) - c.failed
 	}

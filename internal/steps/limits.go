@@ -28,7 +28,8 @@ func (r *Recent) Reached(l Limit, example func() string) {
 		return
 	}
 	about := limits[l]
-	if _, due := r.Count(about.name, "limit reached", time.Now()); !due {
+	_, due := r.Count(about.name, "limit reached", time.Now())
+	if !due {
 		return
 	}
 	text := excerpt(example())
@@ -68,7 +69,11 @@ func (r *Recent) update(l Limit, change func(*reached) bool) {
 	}
 	state, about := &r.limits[l], limits[l]
 	state.mu.Lock()
-	logged := change(state) && state.lines.Take(time.Now(), minutes*time.Minute, 1)
+	applies := change(state)
+	logged := false
+	if applies {
+		logged = state.lines.Take(time.Now(), minutes*time.Minute, 1)
+	}
 	example := state.example
 	state.mu.Unlock()
 	if !logged {

@@ -88,7 +88,8 @@ func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown b
 	}
 	t.totals[what]++
 	t.add(now, 1)
-	if !t.lines.Take(now, perLine, 1) {
+	due := t.lines.Take(now, perLine, 1)
+	if !due {
 		t.skipped++
 		return 0, false
 	}
@@ -98,13 +99,15 @@ func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown b
 
 // SetExample keeps a refusal as text.
 func (r *Recent) SetExample(reason, what string, args []any) {
-	var text strings.Builder
-	slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
-		if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == slog.LevelKey || a.Key == slog.MessageKey) {
+	onlyArgs := func(groups []string, a slog.Attr) slog.Attr {
+		builtIn := a.Key == slog.TimeKey || a.Key == slog.LevelKey || a.Key == slog.MessageKey
+		if len(groups) == 0 && builtIn {
 			return slog.Attr{}
 		}
 		return a
-	}})).Info("", args...)
+	}
+	var text strings.Builder
+	slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{ReplaceAttr: onlyArgs})).Info("", args...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t := r.reasons[reason]; t != nil {

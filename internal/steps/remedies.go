@@ -96,7 +96,8 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 func remedyFor(step Step, reason string) remedy {
 	matches := func(beginning string) bool { return strings.HasPrefix(reason, beginning) }
 	for _, r := range remedies {
-		if (r.step == step || r.step == allSteps) && slices.ContainsFunc(strings.Split(r.reasons, "|"), matches) {
+		forStep := r.step == step || r.step == allSteps
+		if forStep && slices.ContainsFunc(strings.Split(r.reasons, "|"), matches) {
 			return r
 		}
 	}

@@ -40,7 +40,8 @@ func (r *Recent) Renewed(token uint32, changed []string) {
 	if r == nil {
 		return
 	}
-	if claims := r.renewals.add(token, changed, time.Now()); claims != "" {
+	claims := r.renewals.add(token, changed, time.Now())
+	if claims != "" {
 		r.log.WarnContext(context.Background(), //nolint:forbidigo // a renewal has none
 			"renewed tokens keep ending channels or sockets; list claims that no handler uses in token_volatile_claims",
 			"claims", claims)
@@ -66,13 +67,19 @@ func (r *renewals) add(token uint32, changed []string, now time.Time) string {
 	maps.DeleteFunc(r.points, func(_ string, points int) bool { return points == 0 })
 	for _, claim := range changed {
 		if r.points[claim] > 0 || len(r.points) < maxClaims {
-			r.points[claim], r.changed = min(r.points[claim]+changePoints, maxPoints), now
+			r.points[claim] = min(r.points[claim]+changePoints, maxPoints)
+			r.changed = now
 		}
 	}
-	if claims := r.claims(now); claims != "" && r.lines.Take(now, minutes*time.Minute, 1) {
-		return claims
+	claims := r.claims(now)
+	if claims == "" {
+		return ""
 	}
-	return ""
+	due := r.lines.Take(now, minutes*time.Minute, 1)
+	if !due {
+		return ""
+	}
+	return claims
 }
 
 // claims lists the claims with enough points. The lock is held.

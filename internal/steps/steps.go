@@ -62,7 +62,8 @@ func (r *Recent) Steps() []*adminv1.Step {
 		all = append(all, r.At(step).Report())
 		all[step].Name = step.String()
 	}
-	if b := r.broadcasts.Report(); b.GetHasWorked() || len(b.GetFailures()) > 0 {
+	b := r.broadcasts.Report()
+	if b.GetHasWorked() || len(b.GetFailures()) > 0 {
 		b.Name = broadcastsName
 		all = append(all, b)
 	}

@@ -131,7 +131,11 @@ func (s *Summary) Fails() (Cause, bool) {
 	if cause, fails := s.failsWithout(func(c Cause) bool { return blamed(c) != server }); fails {
 		return cause, true
 	}
-	return s.failsWithout(func(c Cause) bool { return c.Reason == LoggedOut || s.hasWorked && blamed(c) == usual })
+
+	return s.failsWithout(func(c Cause) bool {
+		routine := s.hasWorked && blamed(c) == usual
+		return c.Reason == LoggedOut || routine
+	})
 }
 
 func (s *Summary) failsWithout(ignored func(Cause) bool) (Cause, bool) {
