@@ -64,6 +64,7 @@ func (cs *Claims) Open(c Claim) bool {
 	if cs == nil {
 		return false
 	}
+
 	all := cs.current()
 	if n := all[c]; n != nil {
 		return !n.met.Load()
@@ -84,8 +85,11 @@ func (cs *Claims) needOf(c Claim) *need {
 	if n := cs.current()[c]; n != nil {
 		return n
 	}
+
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+
+	// If another goroutine has added the claim meanwhile, the copy replaces this entry with that one.
 	all := map[Claim]*need{c: {}}
 	maps.Copy(all, cs.current())
 	if len(all) <= maxNeeded {
@@ -111,6 +115,7 @@ func (cs *Claims) Steps(userClaim string) (all []*adminv1.Step) {
 		if !n.met.Load() {
 			step = n.misses.Report()
 		}
+
 		if c.Kind == UserClaim {
 			c.Name = userClaim
 		}
@@ -131,6 +136,7 @@ func claimFindings(processes []Process) (all []*adminv1.Finding) {
 			byName[step.GetName()].Add(step)
 		}
 	}
+
 	for _, step := range slices.Sorted(maps.Keys(byName)) {
 		kind, name, isClaim := strings.Cut(step, " ")
 		if s := byName[step]; isClaim && !s.hasWorked && s.Failed > 0 {

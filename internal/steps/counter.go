@@ -48,6 +48,7 @@ func (c *Counter) Worked(topic string) {
 	if sinceReport > 1 {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.topic = excerpt(topic)
@@ -59,6 +60,7 @@ func (c *Counter) Failed(reason string, example func() string) {
 	if c == nil {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.causes == nil {
@@ -72,6 +74,7 @@ func (c *Counter) Failed(reason string, example func() string) {
 		k = &cause{}
 		c.causes[strings.Clone(reason)] = k
 	}
+
 	k.add(now, 1)
 	c.failed++
 	if now.Sub(k.described) >= time.Second {
@@ -83,6 +86,7 @@ func (c *Counter) Failed(reason string, example func() string) {
 func (c *Counter) Report() *adminv1.Step {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
 	total := c.total + c.fresh.Swap(0)
 	if c.Attempts != nil {
@@ -90,6 +94,7 @@ func (c *Counter) Report() *adminv1.Step {
 	}
 	c.worked.add(now, total-c.total)
 	c.total = total
+
 	maps.DeleteFunc(c.causes, func(_ string, k *cause) bool { return k.sum(now) == 0 })
 	step := &adminv1.Step{Worked: c.worked.sum(now), HasWorked: total > 0, Topic: c.topic}
 	for reason, k := range c.causes {

@@ -27,11 +27,13 @@ func (r *Recent) Reached(l Limit, example func() string) {
 	if r == nil {
 		return
 	}
+
 	about := limits[l]
 	_, due := r.Count(about.name, "limit reached", time.Now())
 	if !due {
 		return
 	}
+
 	text := excerpt(example())
 	r.SetExample(about.name, "limit reached", []any{"example", text, "effect", about.effect, "fix", about.fix})
 	r.update(l, func(state *reached) bool {
@@ -46,6 +48,7 @@ func (r *Recent) ReachedInTotal(l Limit, total uint64) {
 		if total <= state.total {
 			return false
 		}
+
 		now := time.Now()
 		state.times.add(now, total-state.total)
 		state.total = total
@@ -67,6 +70,7 @@ func (r *Recent) update(l Limit, change func(*reached) bool) {
 	if r == nil {
 		return
 	}
+
 	state, about := &r.limits[l], limits[l]
 	state.mu.Lock()
 	applies := change(state)
@@ -79,6 +83,7 @@ func (r *Recent) update(l Limit, change func(*reached) bool) {
 	if !logged {
 		return
 	}
+
 	level := slog.LevelWarn
 	if about.routine {
 		level = slog.LevelInfo

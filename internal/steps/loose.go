@@ -12,8 +12,8 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// Loose counts how often such a rule has let a step work. Only the operator knows whether the application
-// meant that. The zero value is ready, and all methods may be called concurrently.
+// Loose counts how often a rule that the option strict would tighten has let a step work. Only the operator knows
+// whether the application meant that. The zero value is ready, and all methods may be called concurrently.
 type Loose struct {
 	mu      sync.Mutex // guards the fields below
 	uses    window
@@ -25,11 +25,13 @@ type Loose struct {
 func (l *Loose) Used(ctx context.Context, log *slog.Logger, what string) {
 	now := time.Now()
 	what = excerpt(what)
+
 	l.mu.Lock()
 	l.uses.add(now, 1)
 	l.example = what
 	logged := l.lines.Take(now, minutes*time.Minute, 1)
 	l.mu.Unlock()
+
 	if logged {
 		log.WarnContext(ctx, "a loose rule has counted as consent, which strict: true would prevent", "example", what)
 	}
@@ -43,6 +45,7 @@ func (l *Loose) Findings(subject, meaning, advice string) []*adminv1.Finding {
 	if uses == 0 {
 		return nil
 	}
+
 	return checks.LooseConsent.Findings(checks.Details{
 		Subject: subject, Text: l.example,
 		Meaning: fmt.Sprintf("%s Cases in the last 10 minutes: %d.", meaning, uses),

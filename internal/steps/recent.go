@@ -64,6 +64,7 @@ func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
 	if r == nil {
 		return
 	}
+
 	skipped, shown := r.Count(reason, what, time.Now())
 	if !shown {
 		return
@@ -86,13 +87,16 @@ func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown b
 		t = &tally{totals: map[string]uint64{}}
 		r.reasons[reason] = t
 	}
+
 	t.totals[what]++
 	t.add(now, 1)
+
 	due := t.lines.Take(now, perLine, 1)
 	if !due {
 		t.skipped++
 		return 0, false
 	}
+
 	skipped, t.skipped = t.skipped, 0
 	return skipped, true
 }
@@ -108,6 +112,7 @@ func (r *Recent) SetExample(reason, what string, args []any) {
 	}
 	var text strings.Builder
 	slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{ReplaceAttr: onlyArgs})).Info("", args...)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t := r.reasons[reason]; t != nil {
@@ -120,6 +125,7 @@ func (r *Recent) Totals(what string) map[string]uint64 {
 	if r == nil {
 		return nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	totals := map[string]uint64{}
@@ -135,6 +141,7 @@ func (r *Recent) List() []Count {
 	if r == nil {
 		return nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -144,6 +151,7 @@ func (r *Recent) List() []Count {
 			all = append(all, Count{Reason: reason, Count: n, Latest: t.latest, Example: t.example})
 		}
 	}
+
 	slices.SortFunc(all, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Reason, b.Reason))
 	})

@@ -56,21 +56,25 @@ func (r *renewals) add(token uint32, changed []string, now time.Time) string {
 		return ""
 	}
 	r.token = token
+
 	if r.points == nil || now.Sub(r.changed) > renewalTime {
 		r.points = map[string]int{}
 	}
+
 	for claim := range r.points {
 		if !slices.Contains(changed, claim) {
 			r.points[claim]--
 		}
 	}
 	maps.DeleteFunc(r.points, func(_ string, points int) bool { return points == 0 })
+
 	for _, claim := range changed {
 		if r.points[claim] > 0 || len(r.points) < maxClaims {
 			r.points[claim] = min(r.points[claim]+changePoints, maxPoints)
 			r.changed = now
 		}
 	}
+
 	claims := r.claims(now)
 	if claims == "" {
 		return ""
@@ -109,6 +113,7 @@ func (r *Recent) RenewalFindings() []*adminv1.Finding {
 	if claims == "" {
 		return nil
 	}
+
 	return checks.ClaimChanges.Findings(checks.Details{
 		Subject: claims,
 		Text:    "renewed tokens keep ending channels or sockets, because these claims change: " + claims,

@@ -62,6 +62,7 @@ func (r *Recent) Steps() []*adminv1.Step {
 		all = append(all, r.At(step).Report())
 		all[step].Name = step.String()
 	}
+
 	b := r.broadcasts.Report()
 	if b.GetHasWorked() || len(b.GetFailures()) > 0 {
 		b.Name = broadcastsName

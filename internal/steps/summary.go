@@ -66,6 +66,7 @@ func Sum(processes []Process) []Summary {
 	if !slices.ContainsFunc(processes, func(p Process) bool { return len(p.Node.GetSteps()) > 0 }) {
 		return nil
 	}
+
 	all := make([]Summary, allSteps)
 	for step := range allSteps {
 		s := Summary{Name: step.String(), step: step}
@@ -79,6 +80,7 @@ func Sum(processes []Process) []Summary {
 		}
 		all[step] = s
 	}
+
 	all[Publish].addBroadcasts(processes)
 	return all
 }
@@ -104,6 +106,7 @@ func (s *Summary) Add(r *adminv1.Step) {
 	if r.GetWorked() > 0 {
 		s.Topic = r.GetTopic()
 	}
+
 	for _, f := range r.GetFailures() {
 		s.Failed += f.GetCount()
 		if i := slices.IndexFunc(s.Causes, func(c Cause) bool { return c.Reason == f.GetReason() }); i >= 0 {
@@ -112,6 +115,7 @@ func (s *Summary) Add(r *adminv1.Step) {
 			s.Causes = append(s.Causes, Cause{f.GetReason(), f.GetCount(), f.GetExample()})
 		}
 	}
+
 	slices.SortFunc(s.Causes, func(a, b Cause) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Reason, b.Reason)) })
 }
 
@@ -144,6 +148,7 @@ func (s *Summary) failsWithout(ignored func(Cause) bool) (Cause, bool) {
 	for _, c := range causes {
 		failed += c.Count
 	}
+
 	if failed < repeated || s.Worked > 0 || len(s.Uncounted) > 0 {
 		return Cause{}, false
 	}
@@ -156,6 +161,7 @@ func (s *Summary) Finding() *adminv1.Finding {
 	if !fails {
 		return s.backend.hidden()
 	}
+
 	fix := remedyFor(s.step, cause.Reason)
 	meaning := fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed)
 	check := checks.StepFails
@@ -164,6 +170,7 @@ func (s *Summary) Finding() *adminv1.Finding {
 		meaning += " These refusals may be right, as for a crawler or a user who has logged out. " +
 			"Try it with your own app: one success ends this note."
 	}
+
 	return check.Finding(checks.Details{
 		Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
 		Meaning: meaning, Advice: fix.text,
@@ -197,6 +204,7 @@ func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
 		}
 		processes = append(processes, p)
 	}
+
 	all := Sum(processes)
 	var findings []*adminv1.Finding
 	for _, step := range all {
@@ -204,6 +212,7 @@ func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
 			findings = append(findings, f)
 		}
 	}
+
 	for _, f := range append(findings, claimFindings(processes)...) {
 		fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.FindingOf(f)})
 	}

@@ -11,10 +11,12 @@ type window struct {
 }
 
 func (w *window) add(now time.Time, n uint64) {
+	// The slots of the minutes since the latest event still have counts from an earlier round.
 	last, current := w.latest.Unix()/60, now.Unix()/60
 	for m := max(last+1, current-minutes+1, 0); m <= current; m++ {
 		w.byMinute[m%minutes] = 0
 	}
+
 	w.byMinute[current%minutes] += n
 	w.latest = now
 }
