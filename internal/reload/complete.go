@@ -40,8 +40,9 @@ const ifComplete = `; if the file is complete, end it with a line "..."`
 // and rejecting each removal would keep a withdrawn API key valid. So the other checks only protect access.
 func complete(running, next version) error {
 	before, now := running.Keys(), next.Keys()
+	hasEnd := endMarker.MatchString(next.Text) || braced.MatchString(next.Text)
 	switch {
-	case (endMarker.MatchString(next.Text) || braced.MatchString(next.Text)) && len(now) > 0:
+	case hasEnd && len(now) > 0:
 		return nil
 	case len(now) == 0 && len(before) > 0:
 		return errors.New("has no options")
@@ -66,7 +67,9 @@ func complete(running, next version) error {
 		if missing && key == "namespaces" && len(effective(next.options)) == 0 {
 			return errors.New("has no namespaces any more, so clients could join no topic" + ifComplete)
 		}
-		if missing && (protects.MatchString(key) || i >= end && protectsMount.MatchString(key)) {
+		cutFromMount := i >= end && protectsMount.MatchString(key)
+		protective := protects.MatchString(key) || cutFromMount
+		if missing && protective {
 			return fmt.Errorf("has no %s any more, and its default accepts more"+ifComplete, key)
 		}
 	}
@@ -98,7 +101,9 @@ func cutInLine(running, next string, lostKeys bool) bool {
 	}
 	lines := strings.Split(strings.ReplaceAll(running, "\r", ""), "\n")
 	last = strings.TrimSuffix(last, "\r")
-	return lostKeys || !slices.Contains(lines, last) && slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, last) })
+	beginsWithLast := func(line string) bool { return strings.HasPrefix(line, last) }
+	shortened := !slices.Contains(lines, last) && slices.ContainsFunc(lines, beginsWithLast)
+	return lostKeys || shortened
 }
 
 // opened returns the pattern of a namespace whose last options are missing in next, if their defaults give
@@ -111,7 +116,8 @@ func opened(running, next conf.Config, lost []string) string {
 	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
-		if is != nil && topicrules.EffectsOf(is, &was).Looser && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
+		inRow := func(key string) bool { return strings.HasPrefix(key, row) }
+		if is != nil && topicrules.EffectsOf(is, &was).Looser && slices.ContainsFunc(lost, inRow) {
 			return was.Topics
 		}
 	}

@@ -23,7 +23,9 @@ func connectIn(file conf.File) string {
 	var o connectOption
 	unset := func(string) string { return "" }
 	src := conf.Source{Args: []string{"--config", file.Path}, Getenv: unset, Stderr: io.Discard}
-	if _, err := conf.Read(&o, src); err != nil || o.Connect != "token" && o.Connect != "handler" {
+	_, err := conf.Read(&o, src)
+	admitsGuests := o.Connect != "token" && o.Connect != "handler"
+	if err != nil || admitsGuests {
 		return "" // A process that uses the option reports its errors.
 	}
 	return o.Connect

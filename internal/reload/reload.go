@@ -112,7 +112,8 @@ func Load[C any, P Config[C]](defaults func() C, src conf.Source, own func(C) Ow
 func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) error {
 	r.tel, r.targets = tel, targets
 	s := &state{file: r.file.Path, watched: r.own(r.running).WatchConfig, loaded: time.Now()}
-	s.connect, s.sources = connectIn(r.file), sourcesOf(r.own(r.running))
+	s.connect = connectIn(r.file)
+	s.sources = sourcesOf(r.own(r.running))
 	s.rules, r.secrets = r.rules(r.running)
 	r.state.Store(s)
 	for i, t := range targets {
@@ -145,7 +146,8 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	defer r.watcher.Forget()
 	result := r.reload(ctx, by)
 	if result.GetProblem() == "" {
-		result.Changed, r.unreported = union(result.GetChanged(), r.unreported), nil
+		result.Changed = union(result.GetChanged(), r.unreported)
+		r.unreported = nil
 	}
 	return result
 }
@@ -170,8 +172,11 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 	s.problem, s.outdated = text(err), false
 	if err == nil {
 		r.earlier = append(r.earlier[max(0, len(r.earlier)-maxEarlier):], sha256.Sum256([]byte(r.file.Text)))
-		r.file, s.restart, s.secrets = file, restart, ""
-		s.connect, s.sources = connectIn(file), sourcesOf(r.own(next))
+		r.file = file
+		s.restart = restart
+		s.secrets = ""
+		s.connect = connectIn(file)
+		s.sources = sourcesOf(r.own(next))
 	}
 	r.finish(ctx, &s, by, changed, err)
 	if err != nil {
@@ -187,7 +192,8 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 func (r *Reloader[C]) reloadSecrets(ctx context.Context) {
 	s := *r.state.Load()
 	changed, err := r.apply(ctx, r.running, &s)
-	s.secrets, r.unreported = text(err), union(r.unreported, changed)
+	s.secrets = text(err)
+	r.unreported = union(r.unreported, changed)
 	r.finish(ctx, &s, "a changed file of secrets", changed, err)
 }
 
@@ -197,10 +203,12 @@ func (r *Reloader[C]) next() (cfg C, file conf.File, restart []string, err error
 	if info, isFile := regular(r.file.Path); info != nil && !isFile {
 		return cfg, file, nil, fmt.Errorf("%s is not a regular file, so it cannot be read again", r.file.Path)
 	}
-	if cfg, file, err = r.read(); err != nil {
+	cfg, file, err = r.read()
+	if err != nil {
 		return cfg, file, nil, err
 	}
-	if !slices.Contains(r.earlier, sha256.Sum256([]byte(file.Text))) || len(file.Keys()) == 0 {
+	ranBefore := slices.Contains(r.earlier, sha256.Sum256([]byte(file.Text)))
+	if !ranBefore || len(file.Keys()) == 0 {
 		if err := complete(version{r.file, r.pointer(&r.running)}, version{file, r.pointer(&cfg)}); err != nil {
 			return cfg, file, nil, fmt.Errorf("%s %w", file.Path, err)
 		}
@@ -258,7 +266,8 @@ func differences(before, after map[string]string) []string {
 	var keys []string
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
 		row := key[:strings.LastIndex(key, `"]`)+2]
-		if before[key] != after[key] && (row == key || before[row] == after[row]) {
+		mostSpecific := row == key || before[row] == after[row]
+		if before[key] != after[key] && mostSpecific {
 			keys = append(keys, key)
 		}
 	}

@@ -41,7 +41,7 @@ func Request(ctx context.Context, getenv func(string) string, admin string) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	before, unknown := readOutcome(ctx, admin)
+	before, readErr := readOutcome(ctx, admin)
 	process, err := os.FindProcess(pid)
 	if err == nil {
 		err = process.Signal(syscall.SIGHUP)
@@ -53,13 +53,13 @@ func Request(ctx context.Context, getenv func(string) string, admin string) erro
 		return nil
 	}
 	now := before
-	for unknown == nil && now.reloads == before.reloads {
+	for readErr == nil && now.reloads == before.reloads {
 		wait.Sleep(ctx, pollInterval) // if ctx ends, the next call fails
-		now, unknown = readOutcome(ctx, admin)
+		now, readErr = readOutcome(ctx, admin)
 	}
 	switch {
-	case unknown != nil:
-		return fmt.Errorf("reload: the process has the signal, but its result is unknown; read its log: %w", unknown)
+	case readErr != nil:
+		return fmt.Errorf("reload: the process has the signal, but its result is unknown; read its log: %w", readErr)
 	case !now.valid:
 		return errors.New("reload: the process has rejected the configuration, and keeps the previous one; its log has the reason")
 	}

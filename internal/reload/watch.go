@@ -49,19 +49,25 @@ func (r *Reloader[C]) react(ctx context.Context) {
 	defer r.mu.Unlock()
 	s := *r.state.Load()
 	info, isFile := regular(r.file.Path)
-	file := (info == nil || isFile) && content(r.file.Path) != r.tried
-	secrets := false
+	readable := info == nil || isFile // a missing file reads as empty
+	fileChanged := readable && content(r.file.Path) != r.tried
+	secretsChanged := false
 	for path, known := range r.secrets {
-		secrets = secrets || content(path) != known
+		secretsChanged = secretsChanged || content(path) != known
 	}
 	if !s.watched {
-		s.outdated = file && isFile && r.differs(&s)
+		s.outdated = fileChanged && isFile && r.differs(&s)
 		r.state.Store(&s)
 	}
-	if s.watched && (file || secrets && s.problem != "") && r.reload(ctx, "a changed file").GetProblem() == "" {
-		return
+	mayBeRepaired := secretsChanged && s.problem != ""
+	reloadDue := fileChanged || mayBeRepaired
+	if s.watched && reloadDue {
+		result := r.reload(ctx, "a changed file")
+		if result.GetProblem() == "" {
+			return
+		}
 	}
-	if secrets {
+	if secretsChanged {
 		r.reloadSecrets(ctx)
 	}
 }
