@@ -27,6 +27,7 @@ func (r *Reloader[C]) Check(ctx context.Context, secrets func(context.Context, C
 	if r.file.Path != "" && len(r.file.Keys()) == 0 {
 		return fmt.Errorf("%s has no options; check that the file is complete", r.file.Path)
 	}
+
 	err := secrets(ctx, r.running)
 	for _, w := range conf.Warnings(r.pointer(&r.running)) {
 		// Some problems are warnings at a start, and errors here. The caller prints those.

@@ -49,6 +49,7 @@ func complete(running, next version) error {
 	case endMarker.MatchString(running.Text):
 		return errors.New(`does not end with the line "...", as it did before`)
 	}
+
 	present := map[string]bool{}
 	for _, key := range now {
 		present[key] = true
@@ -57,9 +58,11 @@ func complete(running, next version) error {
 	for end > 0 && !present[before[end-1]] {
 		end--
 	}
+
 	if cutInLine(running.Text, next.Text, end < len(before)) {
 		return errors.New("ends in the middle of a line" + ifComplete)
 	}
+
 	unread := func(string) string { return "" }
 	was, is := conf.Rules(running.options, unread), conf.Rules(next.options, unread)
 	for i, key := range before {
@@ -67,12 +70,14 @@ func complete(running, next version) error {
 		if missing && key == "namespaces" && len(effective(next.options)) == 0 {
 			return errors.New("has no namespaces any more, so clients could join no topic" + ifComplete)
 		}
+
 		cutFromMount := i >= end && protectsMount.MatchString(key)
 		protective := protects.MatchString(key) || cutFromMount
 		if missing && protective {
 			return fmt.Errorf("has no %s any more, and its default accepts more"+ifComplete, key)
 		}
 	}
+
 	if topics := opened(running.options, next.options, before[end:]); topics != "" {
 		return fmt.Errorf("ends before the rules of the namespace %q, so that clients could do more in its topics"+ifComplete, topics)
 	}
@@ -99,6 +104,7 @@ func cutInLine(running, next string, lostKeys bool) bool {
 	if !strings.HasSuffix(running, "\n") {
 		return lostKeys && strings.HasPrefix(running, next) && !strings.ContainsAny(running[len(next):][:1], "\r\n")
 	}
+
 	lines := strings.Split(strings.ReplaceAll(running, "\r", ""), "\n")
 	last = strings.TrimSuffix(last, "\r")
 	beginsWithLast := func(line string) bool { return strings.HasPrefix(line, last) }
@@ -113,6 +119,7 @@ func opened(running, next conf.Config, lost []string) string {
 	if err != nil {
 		return "" // the service reports it
 	}
+
 	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))

@@ -20,6 +20,7 @@ func connectIn(file conf.File) string {
 	if content(file.Path) == "" { // also for a pipe, which cannot be read again
 		return ""
 	}
+
 	var o connectOption
 	unset := func(string) string { return "" }
 	src := conf.Source{Args: []string{"--config", file.Path}, Getenv: unset, Stderr: io.Discard}

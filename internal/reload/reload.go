@@ -59,6 +59,10 @@ func Part[C, S any, P Config[S]](s Service[S], of func(C) S) Target[C] {
 }
 
 // Reloader has the configuration of one process.
+//
+// Reloads run one at a time. running changes only after all targets have accepted a configuration, and the options in
+// it that need a restart always have the values of the start. Operators read state, which is replaced as a whole, so
+// they never wait for a reload.
 type Reloader[C any] struct {
 	// Static after Attach.
 	source   conf.Source
@@ -101,6 +105,7 @@ func Load[C any, P Config[C]](defaults func() C, src conf.Source, own func(C) Ow
 			return cfg, file, err
 		},
 	}
+
 	var err error
 	r.running, r.file, err = r.read()
 	r.tried = r.file.Text
@@ -111,11 +116,13 @@ func Load[C any, P Config[C]](defaults func() C, src conf.Source, own func(C) Ow
 // Run.
 func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) error {
 	r.tel, r.targets = tel, targets
+
 	s := &state{file: r.file.Path, watched: r.own(r.running).WatchConfig, loaded: time.Now()}
 	s.connect = connectIn(r.file)
 	s.sources = sourcesOf(r.own(r.running))
 	s.rules, r.secrets = r.rules(r.running)
 	r.state.Store(s)
+
 	for i, t := range targets {
 		t.node.SetReloader(view[C]{r, i})
 	}
@@ -144,6 +151,7 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.watcher.Forget()
+
 	result := r.reload(ctx, by)
 	if result.GetProblem() == "" {
 		result.Changed = union(result.GetChanged(), r.unreported)
@@ -156,9 +164,11 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	done := r.notifier.Reloading()
 	defer done()
+
 	for _, t := range r.targets {
 		t.node.ReadFiles(ctx) // also if the configuration is invalid
 	}
+
 	s := *r.state.Load()
 	next, file, restart, err := r.next()
 	var changed []string
@@ -169,6 +179,7 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 	if err != nil && len(restart) > 0 {
 		err = fmt.Errorf("%w (these changed options need a restart, so they still have their old values: %s)", err, strings.Join(restart, ", "))
 	}
+
 	s.problem, s.outdated = text(err), false
 	if err == nil {
 		r.earlier = append(r.earlier[max(0, len(r.earlier)-maxEarlier):], sha256.Sum256([]byte(r.file.Text)))
@@ -179,6 +190,7 @@ func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResu
 		s.sources = sourcesOf(r.own(next))
 	}
 	r.finish(ctx, &s, by, changed, err)
+
 	if err != nil {
 		return &adminv1.ReloadResult{Problem: s.problem}
 	}
@@ -203,16 +215,19 @@ func (r *Reloader[C]) next() (cfg C, file conf.File, restart []string, err error
 	if info, isFile := regular(r.file.Path); info != nil && !isFile {
 		return cfg, file, nil, fmt.Errorf("%s is not a regular file, so it cannot be read again", r.file.Path)
 	}
+
 	cfg, file, err = r.read()
 	if err != nil {
 		return cfg, file, nil, err
 	}
+
 	ranBefore := slices.Contains(r.earlier, sha256.Sum256([]byte(file.Text)))
 	if !ranBefore || len(file.Keys()) == 0 {
 		if err := complete(version{r.file, r.pointer(&r.running)}, version{file, r.pointer(&cfg)}); err != nil {
 			return cfg, file, nil, fmt.Errorf("%s %w", file.Path, err)
 		}
 	}
+
 	restart = conf.Pin(r.pointer(&cfg), r.pointer(&r.running))
 	return cfg, file, restart, r.pointer(&cfg).Validate()
 }
@@ -222,6 +237,7 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	ctx = context.WithoutCancel(ctx) // an operator who gives up must not stop it halfway
 	rules, secrets := r.rules(next)
 	maps.Copy(r.secrets, secrets) // also after an error, so that only another change causes a new attempt
+
 	for i, t := range r.targets {
 		if err := t.apply(ctx, next); err != nil {
 			for _, done := range r.targets[:i] {
@@ -230,11 +246,13 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 			return nil, err
 		}
 	}
+
 	var changed []string
 	for i, t := range r.targets {
 		t.node.SetWarnings(conf.Warnings(t.options(next)))
 		changed = union(changed, differences(s.rules[i], rules[i]))
 	}
+
 	r.running, r.secrets = next, secrets
 	r.tel.Level.Configure(r.own(next).LogLevel)
 	s.rules, s.watched = rules, r.own(next).WatchConfig
@@ -267,10 +285,11 @@ func differences(before, after map[string]string) []string {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
 		row := key[:strings.LastIndex(key, `"]`)+2]
 		mostSpecific := row == key || before[row] == after[row]
-		if before[key] != after[key] && mostSpecific {
+		if before[key] != after[key] && mostSpecific { // a new or removed element explains its keys
 			keys = append(keys, key)
 		}
 	}
+
 	return slices.DeleteFunc(slices.Clone(keys), func(table string) bool {
 		return slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, table+"[") })
 	})

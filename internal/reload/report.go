@@ -57,6 +57,7 @@ func (r *Reloader[C]) observe() error {
 	reloads := set.Counter("skein.config.reloads", "", "Reloads of the configuration, by result: applied, unchanged or rejected.")
 	valid := set.Gauge("skein.config.valid", "", "0 while the process rejects its changed configuration and runs an earlier one, otherwise 1.")
 	restart := set.Gauge("skein.config.restart_needed", "", "Changed options that apply only after a restart.")
+
 	return set.Observe(func(o metric.Observer) {
 		for i, name := range [results]string{"applied", "unchanged", "rejected"} {
 			metrics.Int(o, reloads, r.counts[i].Load(), "result", name)
@@ -82,6 +83,7 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 		Problem: cmp.Or(s.problem, s.secrets), NeedsRestart: s.restart, Rules: s.rules[v.target],
 		ConnectInFile: s.connect, Sources: s.sources,
 	}
+
 	var findings []*adminv1.Finding
 	if c.GetProblem() != "" {
 		line := OneLine(c.GetProblem())

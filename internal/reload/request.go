@@ -39,9 +39,11 @@ func Request(ctx context.Context, getenv func(string) string, admin string) erro
 	if err != nil || pid <= 0 {
 		return errors.New("reload: MAINPID is not the id of a process; systemctl reload sets it, and skein config reload needs none")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	before, readErr := readOutcome(ctx, admin)
+
 	process, err := os.FindProcess(pid)
 	if err == nil {
 		err = process.Signal(syscall.SIGHUP)
@@ -52,11 +54,13 @@ func Request(ctx context.Context, getenv func(string) string, admin string) erro
 	if admin == "" {
 		return nil
 	}
+
 	now := before
 	for readErr == nil && now.reloads == before.reloads {
 		wait.Sleep(ctx, pollInterval) // if ctx ends, the next call fails
 		now, readErr = readOutcome(ctx, admin)
 	}
+
 	switch {
 	case readErr != nil:
 		return fmt.Errorf("reload: the process has the signal, but its result is unknown; read its log: %w", readErr)
@@ -80,6 +84,7 @@ func readOutcome(ctx context.Context, admin string) (outcome, error) {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host = "localhost"
 	}
+
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(host, port)+"/metrics", http.NoBody)
 	if err != nil {
 		return outcome{}, err
@@ -92,6 +97,7 @@ func readOutcome(ctx context.Context, admin string) (outcome, error) {
 	if response.StatusCode != http.StatusOK {
 		return outcome{}, fmt.Errorf("%s responds with %s", request.URL, response.Status)
 	}
+
 	var o outcome
 	lines := bufio.NewScanner(response.Body)
 	for lines.Scan() {

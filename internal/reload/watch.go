@@ -26,6 +26,7 @@ func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(keyfile.Unattended(ctx)) }) })
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -47,6 +48,7 @@ func (r *Reloader[C]) paths() []string {
 func (r *Reloader[C]) react(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	s := *r.state.Load()
 	info, isFile := regular(r.file.Path)
 	readable := info == nil || isFile // a missing file reads as empty
@@ -55,10 +57,12 @@ func (r *Reloader[C]) react(ctx context.Context) {
 	for path, known := range r.secrets {
 		secretsChanged = secretsChanged || content(path) != known
 	}
+
 	if !s.watched {
 		s.outdated = fileChanged && isFile && r.differs(&s)
 		r.state.Store(&s)
 	}
+
 	mayBeRepaired := secretsChanged && s.problem != ""
 	reloadDue := fileChanged || mayBeRepaired
 	if s.watched && reloadDue {
@@ -67,6 +71,7 @@ func (r *Reloader[C]) react(ctx context.Context) {
 			return
 		}
 	}
+
 	if secretsChanged {
 		r.reloadSecrets(ctx)
 	}
@@ -78,6 +83,7 @@ func (r *Reloader[C]) differs(s *state) bool {
 	if err != nil || !slices.Equal(restart, s.restart) {
 		return true
 	}
+
 	after, _ := r.rules(next)
 	before, _ := r.rules(r.running)
 	return !slices.EqualFunc(before, after, maps.Equal)
