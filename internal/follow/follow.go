@@ -77,15 +77,23 @@ func (f *Follower[M]) Add(e Entry[M]) {
 	if f.last == (channel.Position{}) {
 		f.last = e.start()
 	}
-	switch {
-	case f.passed(e.At):
-	case !f.reading && f.deliverNext(e):
-	case f.bytes >= maxWaiting:
-		f.Interrupt()
-	default:
-		f.waiting = append(f.waiting, e)
-		f.bytes += overhead + e.Bytes
+	if f.passed(e.At) {
+		return
 	}
+
+	if !f.reading {
+		delivered := f.deliverNext(e)
+		if delivered {
+			return
+		}
+	}
+
+	if f.bytes >= maxWaiting {
+		f.Interrupt()
+		return
+	}
+	f.waiting = append(f.waiting, e)
+	f.bytes += overhead + e.Bytes
 }
 
 // Skip gives up the messages up to a later position of the same log. The sink does not learn of it.
@@ -97,10 +105,13 @@ func (f *Follower[M]) Interrupt() { f.interrupted = true }
 // BeginRead reports whether the caller must now read the messages after a position and call
 // [Follower.EndRead]. If the read fails, the follower cannot continue.
 func (f *Follower[M]) BeginRead() (after channel.Position, ok bool) {
-	if f.reading || len(f.waiting) == 0 && !f.interrupted {
+	inStep := len(f.waiting) == 0 && !f.interrupted
+	if f.reading || inStep {
 		return channel.Position{}, false
 	}
-	f.reading, f.repairing, f.interrupted = true, f.interrupted, false
+	f.reading = true
+	f.repairing = f.interrupted
+	f.interrupted = false
 	for i := range f.waiting {
 		f.waiting[i].beforeRead = true
 	}
@@ -119,7 +130,8 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 
 	proven := f.last // entries that waited can replace messages that the log has removed
 	for _, e := range entries {
-		if f.deliverNext(e) && e.At.Offset <= head.Offset {
+		delivered := f.deliverNext(e)
+		if delivered && e.At.Offset <= head.Offset {
 			proven = e.At
 		}
 	}
@@ -167,8 +179,9 @@ func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) (missed
 func (f *Follower[M]) resolve(e Entry[M], head channel.Position) {
 	foreign := e.At.Epoch != head.Epoch
 	unreachable := f.last.Offset >= head.Offset && e.start().Offset > f.last.Offset
+	fitsLog := !foreign && !unreachable
 	switch {
-	case !e.beforeRead || !foreign && !unreachable:
+	case !e.beforeRead || fitsLog:
 		f.Add(e)
 	case e.Announcement:
 	case foreign:
