@@ -49,6 +49,16 @@ const (
 )
 
 // Follower follows one log. It must not be used concurrently.
+//
+// It is in one of three states:
+//
+//   - It is in step while nothing waits and nothing was interrupted. The next message is delivered at once.
+//   - It needs a read if an entry does not follow last, or after an interruption.
+//   - It is reading between BeginRead and EndRead. Add then delivers nothing, because the read is judged against
+//     last.
+//
+// Each delivered message directly follows last. Apart from the first entry and [Follower.Skip], last jumps only
+// together with a call of Lost.
 type Follower[M any] struct {
 	sink    Sink[M]
 	last    channel.Position
@@ -77,6 +87,7 @@ func (f *Follower[M]) Add(e Entry[M]) {
 	if f.last == (channel.Position{}) {
 		f.last = e.start()
 	}
+
 	if f.passed(e.At) {
 		return
 	}
@@ -109,6 +120,7 @@ func (f *Follower[M]) BeginRead() (after channel.Position, ok bool) {
 	if f.reading || inStep {
 		return channel.Position{}, false
 	}
+
 	f.reading = true
 	f.repairing = f.interrupted
 	f.interrupted = false
@@ -124,6 +136,7 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 	for i := range f.waiting {
 		f.waiting[i].live = true
 	}
+
 	entries := slices.Concat(f.waiting, page, []Entry[M]{{At: head, Announcement: true}})
 	slices.SortStableFunc(entries, func(a, b Entry[M]) int { return cmp.Compare(a.At.Offset, b.At.Offset) })
 	f.reading, f.waiting, f.bytes = false, nil, 0
@@ -136,6 +149,7 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 		}
 	}
 	entries = slices.DeleteFunc(entries, func(e Entry[M]) bool { return f.passed(e.At) })
+
 	var first channel.Position
 	if len(page) > 0 {
 		first = page[0].At
@@ -148,6 +162,7 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 			entries = slices.DeleteFunc(entries, func(e Entry[M]) bool { return !e.live })
 		}
 	}
+
 	for _, e := range entries {
 		f.resolve(e, head)
 	}
@@ -164,12 +179,14 @@ func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) (missed
 			start.Offset = min(start.Offset, e.start().Offset)
 		}
 	}
+
 	var seen uint64 // the offset up to which the sink has the messages of the new log
 	if Renewed(f.last.Epoch, head.Epoch) {
 		seen = f.last.Offset
 	}
 	f.last = channel.Position{Epoch: head.Epoch, Offset: max(start.Offset, seen)}
 	missed = missed || start.Offset > seen
+
 	f.sink.Lost(missed)
 	return missed
 }
@@ -202,6 +219,7 @@ func (f *Follower[M]) deliverNext(e Entry[M]) bool {
 	if e.Announcement || e.start() != f.last {
 		return false
 	}
+
 	f.last = e.At
 	f.sink.Deliver(e.Message)
 	return true
