@@ -92,8 +92,9 @@ func (l *Listener) Moving() bool { return l.moving }
 func (l *Listener) Failed(err error) (interruptions []error) {
 	wasActive := l.active
 	l.active = false
+	mayContinue := wasActive && l.confirmed && l.token != "" && !Lost(err)
 	switch {
-	case wasActive && l.confirmed && l.token != "" && !Lost(err):
+	case mayContinue:
 		l.withheld, l.ended = err, time.Now()
 		return nil
 	case l.withheld == nil:
@@ -101,7 +102,8 @@ func (l *Listener) Failed(err error) (interruptions []error) {
 	case l.moving && time.Since(l.ended) < l.patience:
 		return nil
 	}
-	interruptions, l.withheld = []error{l.withheld, err}, nil
+	interruptions = []error{l.withheld, err}
+	l.withheld = nil
 	return interruptions
 }
 
@@ -131,7 +133,8 @@ func (l *Listener) Listen(ctx context.Context, open Opener) (active bool, err er
 		}
 	}
 	if status.Code(err) == codes.Canceled && errors.Is(context.Cause(ctx), ErrSilent) {
-		err, l.silence = ErrSilent, min(2*l.silence, maxSilence)
+		err = ErrSilent
+		l.silence = min(2*l.silence, maxSilence)
 	}
 	return l.active, err
 }
@@ -177,7 +180,8 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 // They read the other positions only after that, so these count as gaps.
 func (l *Listener) resumed(r *routerv1.Resumed) error {
 	wasEmpty := l.advance(r.GetTopic(), r.GetCursor())
-	gap := !r.GetRecovered() || wasEmpty && l.confirmed
+	positionIsLate := wasEmpty && l.confirmed
+	gap := !r.GetRecovered() || positionIsLate
 	if !gap && l.empty > 0 {
 		return nil
 	}
@@ -203,7 +207,8 @@ func (l *Listener) advance(topic, cursor string) (wasEmpty bool) {
 	if t == nil {
 		return false
 	}
-	wasEmpty, t.Since = t.GetSince() == "", new(cursor)
+	wasEmpty = t.GetSince() == ""
+	t.Since = new(cursor)
 	if wasEmpty {
 		l.empty--
 	}

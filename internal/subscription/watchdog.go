@@ -25,7 +25,12 @@ func newWatchdog(ctx context.Context, silence time.Duration, end func()) *watchd
 	w := &watchdog{began: time.Now()}
 	w.due.Store(int64(silence))
 	w.timer = time.AfterFunc(silence-lastChance, func() {
-		if wait.Sleep(ctx, lastChance) && int64(time.Since(w.began)) >= w.due.Load() {
+		if !wait.Sleep(ctx, lastChance) {
+			return
+		}
+
+		late := int64(time.Since(w.began)) >= w.due.Load()
+		if late {
 			end()
 		}
 	})
