@@ -44,6 +44,15 @@ type Stream = routerv1.RouterService_SubscribeClient
 type Opener func(context.Context, *routerv1.SubscribeRequest) (Stream, error)
 
 // Listener is the state of a subscription across its streams.
+//
+// It is in one of three states:
+//
+//   - It is active from a router's confirmation until [Listener.Failed].
+//   - It withholds an error while another router may still continue the subscription without a loss.
+//   - Otherwise it is only looking for a router, and reports each failure at once.
+//
+// The handler receives a confirmation before the first message or gap of an active stream. A Listener must not be
+// used concurrently.
 type Listener struct {
 	handler  Handler
 	patience time.Duration
@@ -75,6 +84,7 @@ func New(topics []*routerv1.TopicSubscription, patience time.Duration, timeout *
 			l.cursors[t.GetPattern()] = t
 		}
 	}
+
 	for _, t := range l.cursors {
 		if t.GetSince() == "" {
 			l.empty++
@@ -118,11 +128,13 @@ func (l *Listener) Listen(ctx context.Context, open Opener) (active bool, err er
 	defer cancel(nil)
 	watchdog := newWatchdog(ctx, l.silence, func() { cancel(ErrSilent) })
 	defer watchdog.stop()
+
 	stream, err := open(ctx, &routerv1.SubscribeRequest{Topics: l.topics, ResumeToken: new(l.token)})
 	for err == nil {
 		if l.active && l.token != "" { // earlier releases send neither tokens nor heartbeats
 			watchdog.await(l.silence)
 		}
+
 		var response *routerv1.SubscribeResponse
 		response, err = stream.Recv()
 		watchdog.stop()
@@ -132,6 +144,7 @@ func (l *Listener) Listen(ctx context.Context, open Opener) (active bool, err er
 			err = ErrEnded
 		}
 	}
+
 	if status.Code(err) == codes.Canceled && errors.Is(context.Cause(ctx), ErrSilent) {
 		err = ErrSilent
 		l.silence = min(2*l.silence, maxSilence)
@@ -146,12 +159,14 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 		if kind.Subscribed.GetContinued() {
 			l.withheld = nil
 		}
+
 		var err error
 		l.router = kind.Subscribed.GetRouter()
 		if l.confirmed || l.empty == 0 {
 			l.confirmed = true
 			err = l.handler.Subscribed(l.router, l.withheld)
 		}
+
 		l.active, l.moving, l.withheld = true, false, nil
 		return err
 	case *routerv1.SubscribeResponse_Moving:
@@ -168,6 +183,7 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 		if cursor := kind.Message.GetCursor(); cursor != "" { // a message can skip the history
 			l.advance(kind.Message.GetTopic(), cursor)
 		}
+
 		if err := l.confirm(); err != nil {
 			return err
 		}
@@ -185,6 +201,7 @@ func (l *Listener) resumed(r *routerv1.Resumed) error {
 	if !gap && l.empty > 0 {
 		return nil
 	}
+
 	err := l.confirm()
 	if gap && err == nil {
 		l.handler.Gap(r.GetTopic())
@@ -207,6 +224,7 @@ func (l *Listener) advance(topic, cursor string) (wasEmpty bool) {
 	if t == nil {
 		return false
 	}
+
 	wasEmpty = t.GetSince() == ""
 	t.Since = new(cursor)
 	if wasEmpty {
