@@ -51,7 +51,8 @@ func ReclaimMemory(ctx context.Context) error {
 			room = next
 			debug.SetGCPercent(room)
 		}
-		if b.ended(total, live) {
+		ended := b.ended(total, live)
+		if ended {
 			runtime.GC() // a sync.Pool keeps its buffers for one collection
 			debug.FreeOSMemory()
 		}
@@ -79,13 +80,16 @@ type burst struct {
 // least the size of the live data. It does so at most once in quietIntervals, so that
 // periodic work keeps its memory, unless the live data has grown by half.
 func (b *burst) ended(total, live uint64) bool {
-	recent, enough := total-b.total, max(live, minBurst)
-	b.total, b.pause = total, max(b.pause-1, 0)
+	recent := total - b.total
+	enough := max(live, minBurst)
+	b.total = total
+	b.pause = max(b.pause-1, 0)
 	if recent > max(enough/quietIntervals, idleBytes) {
 		b.bytes += recent
 		return false
 	}
-	if b.bytes < enough || b.pause > 0 && live < b.live*3/2 {
+	tooSoon := b.pause > 0 && live < b.live*3/2
+	if b.bytes < enough || tooSoon {
 		return false
 	}
 	b.bytes, b.live, b.pause = 0, live, quietIntervals

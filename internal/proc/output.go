@@ -89,7 +89,8 @@ func (p *Output) Status() OutputStatus {
 func (p *Output) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lines, p.bytes = append(p.lines, bytes.Clone(line)), p.bytes+len(line)
+	p.lines = append(p.lines, bytes.Clone(line))
+	p.bytes += len(line)
 	p.trim(maxBytes)
 	if p.drained == nil {
 		p.drained = make(chan struct{})
@@ -128,7 +129,8 @@ func (p *Output) trim(limit int) {
 func (p *Output) pop() []byte {
 	line := p.lines[0]
 	p.lines[0] = nil
-	p.lines, p.bytes = p.lines[1:], p.bytes-len(line)
+	p.lines = p.lines[1:]
+	p.bytes -= len(line)
 	return line
 }
 
@@ -157,7 +159,8 @@ func (p *Output) drain() {
 
 // report calls recovered if lines were dropped. The caller holds mu, which is free during the call.
 func (p *Output) report() {
-	dropped, recovered := p.status.Full+p.status.Failed-p.reported, p.recovered
+	dropped := p.status.Full + p.status.Failed - p.reported
+	recovered := p.recovered
 	if dropped == 0 || recovered == nil {
 		return
 	}
@@ -174,7 +177,8 @@ func (p *Output) write(line []byte) error {
 	for {
 		n, err := p.to.Write(line)
 		if n > 0 {
-			p.torn, line = err != nil && line[n-1] != '\n', line[n:]
+			p.torn = err != nil && line[n-1] != '\n'
+			line = line[n:]
 		}
 		if !errors.Is(err, syscall.EAGAIN) { // another process can make a shared descriptor non-blocking
 			return err

@@ -74,7 +74,8 @@ func (p *Pauses) Run(ctx context.Context) error {
 
 // look logs a pause that has just ended.
 func (p *Pauses) look() {
-	if length := p.measure(); length > 0 {
+	length := p.measure()
+	if length > 0 {
 		p.Log.Warn("process was paused", "duration", length.String(),
 			"hint", "check its CPU limit, swapping and its virtual machine, or raise failure_timeout")
 	}

@@ -38,7 +38,8 @@ func NewNotifier(getenv func(string) string, log *slog.Logger, alive, ready func
 	n := &Notifier{socket: getenv("NOTIFY_SOCKET"), alive: alive, ready: ready, log: log}
 	microseconds, err := strconv.ParseUint(getenv("WATCHDOG_USEC"), 10, 52)
 	watched := getenv("WATCHDOG_PID")
-	if err == nil && (watched == "" || watched == strconv.Itoa(os.Getpid())) {
+	watchesThis := watched == "" || watched == strconv.Itoa(os.Getpid())
+	if err == nil && watchesThis {
 		n.watchdog = time.Duration(microseconds) * time.Microsecond
 	}
 	return n
@@ -103,7 +104,12 @@ func (n *Notifier) report(last string) string {
 
 // Reloading reports the beginning of a reload, and done reports its end. A nil Notifier reports nothing.
 func (n *Notifier) Reloading() (done func()) {
-	if n == nil || !n.whileServing(reloadingMessage()) {
+	if n == nil {
+		return func() {}
+	}
+
+	sent := n.whileServing(reloadingMessage())
+	if !sent {
 		return func() {}
 	}
 	return func() { n.whileServing("READY=1") }
