@@ -34,16 +34,19 @@ const (
 func ReclaimMemory(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
+
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	debug.FreeOSMemory() // the garbage of the start
 	metrics.Read(samples)
 	b := burst{total: samples[0].Value.Uint64()}
+
 	for room := usualRoom; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
+
 		liveBefore := samples[1].Value.Uint64()
 		metrics.Read(samples)
 		total, live := samples[0].Value.Uint64(), samples[1].Value.Uint64()
@@ -51,6 +54,7 @@ func ReclaimMemory(ctx context.Context) error {
 			room = next
 			debug.SetGCPercent(room)
 		}
+
 		ended := b.ended(total, live)
 		if ended {
 			runtime.GC() // a sync.Pool keeps its buffers for one collection
@@ -88,10 +92,12 @@ func (b *burst) ended(total, live uint64) bool {
 		b.bytes += recent
 		return false
 	}
+
 	tooSoon := b.pause > 0 && live < b.live*3/2
 	if b.bytes < enough || tooSoon {
 		return false
 	}
+
 	b.bytes, b.live, b.pause = 0, live, quietIntervals
 	return true
 }

@@ -89,9 +89,11 @@ func (p *Output) Status() OutputStatus {
 func (p *Output) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.lines = append(p.lines, bytes.Clone(line))
 	p.bytes += len(line)
 	p.trim(maxBytes)
+
 	if p.drained == nil {
 		p.drained = make(chan struct{})
 		go p.drain()
@@ -106,6 +108,7 @@ func (p *Output) Flush() {
 		p.trim(keep)
 		drained := p.drained
 		p.mu.Unlock()
+
 		if drained == nil {
 			return
 		}
@@ -142,9 +145,11 @@ func (p *Output) drain() {
 	for len(p.lines) > 0 {
 		line := p.pop()
 		p.status.Writing = time.Now()
+
 		p.mu.Unlock()
 		err := p.write(line)
 		p.mu.Lock()
+
 		p.status.Writing = time.Time{}
 		if err != nil {
 			p.status.Failed++
@@ -153,6 +158,7 @@ func (p *Output) drain() {
 			p.report()
 		}
 	}
+
 	close(p.drained)
 	p.lines, p.drained = nil, nil
 }
@@ -164,6 +170,7 @@ func (p *Output) report() {
 	if dropped == 0 || recovered == nil {
 		return
 	}
+
 	p.reported += dropped
 	p.mu.Unlock()
 	defer p.mu.Lock()
@@ -174,6 +181,7 @@ func (p *Output) write(line []byte) error {
 	if p.torn {
 		line = append([]byte{'\n'}, line...)
 	}
+
 	for {
 		n, err := p.to.Write(line)
 		if n > 0 {

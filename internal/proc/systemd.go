@@ -52,10 +52,12 @@ func (n *Notifier) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+
 	interval := statusCheck
 	if n.watchdog > 0 {
 		interval = min(interval, n.watchdog/4) // a busy process can be late
 	}
+
 	for last := ""; ; {
 		pause := interval
 		last = n.report(last)
@@ -66,6 +68,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 			break
 		}
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.serving = false
@@ -80,10 +83,12 @@ func (n *Notifier) report(last string) string {
 	if stuck == nil {
 		problem = n.ready() // it may need a lock that a stuck loop holds
 	}
+
 	status := "ready"
 	if problem != nil {
 		status = "not ready: " + strings.Join(strings.Fields(problem.Error()), " ") // a line break would begin a command
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var lines []string
@@ -98,6 +103,7 @@ func (n *Notifier) report(last string) string {
 	if status != last {
 		lines = append(lines, "STATUS="+status)
 	}
+
 	n.send(lines...)
 	return status
 }
@@ -130,6 +136,7 @@ func (n *Notifier) send(lines ...string) {
 	if len(lines) == 0 {
 		return
 	}
+
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: n.socket})
 	if err == nil {
 		defer conn.Close()                                    //nolint:errcheck // a datagram is complete when Write returns

@@ -39,6 +39,7 @@ func (s *Loops) Add(name string) *Loop {
 	if s == nil {
 		return nil
 	}
+
 	l := &Loop{name: name, created: time.Now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,6 +62,7 @@ func (s *Loops) Check() error {
 	if s == nil {
 		return nil
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.all {
