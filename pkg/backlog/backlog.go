@@ -43,7 +43,12 @@ func (r *Reader) fits(waiting, room int, l Limits) bool {
 		r.since = 0
 		return true
 	}
-	return !r.Stuck(waiting, l) && waiting <= Burst*l.Bytes+room && (l.Scarce == nil || !l.Scarce())
+
+	stuck := r.Stuck(waiting, l)
+	if stuck || waiting > Burst*l.Bytes+room {
+		return false
+	}
+	return l.Scarce == nil || !l.Scarce()
 }
 
 // Stuck reports whether the queue is above the limit and the client did not read enough

@@ -40,12 +40,16 @@ func largeCost(f wsframe.Frame) int {
 // client has not read an earlier frame.
 func (q *Queue) Push(f wsframe.Frame, l Limits) (fits, slow bool) {
 	if len(q.frames) > 0 {
-		before, cost := q.cost, q.cost+frameCost(f)
-		if !q.reader.fits(cost, min(q.large+largeCost(f), limits.Request), l) {
+		before := q.cost
+		cost := q.cost + frameCost(f)
+		room := min(q.large+largeCost(f), limits.Request)
+		allowed := q.reader.fits(cost, room, l)
+		if !allowed {
 			q.Discard()
 			return false, false
 		}
-		slow = cost > l.Bytes/slowShare && (before <= l.Bytes/slowShare || len(q.frames) == 1)
+		wasShort := before <= l.Bytes/slowShare || len(q.frames) == 1
+		slow = cost > l.Bytes/slowShare && wasShort
 	}
 	q.PushLast(f)
 	return true, slow
@@ -71,7 +75,8 @@ func (q *Queue) HasRoom(l Limits) bool { return q.cost < l.Bytes/2 }
 // Check does the check of [Queue.Push] without adding a frame. It detects clients that
 // have stopped reading while no new frames are queued.
 func (q *Queue) Check(l Limits) bool {
-	if q.reader.Stuck(q.cost, l) {
+	stuck := q.reader.Stuck(q.cost, l)
+	if stuck {
 		q.Discard()
 		return false
 	}

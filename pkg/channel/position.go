@@ -25,12 +25,14 @@ func (p Position) String() string {
 
 // ParsePosition returns the position of a cursor. It returns false for any other text.
 func ParsePosition(cursor string) (Position, bool) {
-	numbers, ok := strings.CutPrefix(cursor, "s:")
-	epoch, offset, ok2 := strings.Cut(numbers, ":")
-	e, err1 := strconv.ParseUint(epoch, base, 64)
-	o, err2 := strconv.ParseUint(offset, base, 64)
-	p := Position{Epoch: e, Offset: o}
-	if !ok || !ok2 || err1 != nil || err2 != nil || e == 0 || p.String() != cursor {
+	numbers, hasPrefix := strings.CutPrefix(cursor, "s:")
+	epochText, offsetText, hasColon := strings.Cut(numbers, ":")
+	epoch, epochErr := strconv.ParseUint(epochText, base, 64)
+	offset, offsetErr := strconv.ParseUint(offsetText, base, 64)
+	parsed := hasPrefix && hasColon && epochErr == nil && offsetErr == nil
+
+	p := Position{Epoch: epoch, Offset: offset}
+	if !parsed || epoch == 0 || p.String() != cursor {
 		return Position{}, false
 	}
 	return p, true

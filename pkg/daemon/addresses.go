@@ -41,7 +41,8 @@ func chooseAddresses(ctx context.Context, c *Config, listen net.Addr, log *slog.
 			log.WarnContext(ctx, "choosing the address of this process without some seeds; set grpc-advertise and "+
 				"gossip-advertise if it is wrong", "error", err)
 		}
-		return peers, err == nil && (len(peers) > 0 || len(given.Join) == 0)
+		noneMissing := len(peers) > 0 || len(given.Join) == 0
+		return peers, err == nil && noneMissing
 	}
 	peers, complete := seeds(ctx)
 	if gossip {
@@ -87,7 +88,8 @@ func (c Config) peers(ctx context.Context) (peers []netip.AddrPort, err error) {
 	names := []string{c.Advertise, c.Gossip}
 	for _, s := range sources {
 		found, failure := s.Addresses(ctx)
-		names, err = append(names, found...), errors.Join(err, failure)
+		names = append(names, found...)
+		err = errors.Join(err, failure)
 	}
 	for _, name := range names {
 		host, service, invalid := cluster.SplitHostPort(name)

@@ -21,7 +21,8 @@ func check(name string, value json.RawMessage) (known bool, err error) {
 	switch name {
 	case "exp", "nbf":
 		// Laravel Passport writes these numbers as strings.
-		if seconds := json.Number(""); json.Unmarshal(value, &seconds) != nil || seconds == "" {
+		var seconds json.Number
+		if err := json.Unmarshal(value, &seconds); err != nil || seconds == "" {
 			want = "a time in seconds since 1970"
 		}
 	case "topics", "push":
@@ -40,7 +41,7 @@ func check(name string, value json.RawMessage) (known bool, err error) {
 
 func invalid(name, want string, value json.RawMessage) error {
 	var compact bytes.Buffer
-	if json.Compact(&compact, value) != nil {
+	if err := json.Compact(&compact, value); err != nil {
 		return fmt.Errorf("%w: claim %s is given twice", ErrInvalid, name)
 	}
 	return fmt.Errorf("%w: claim %s: must be %s, got %.100s", ErrInvalid, name, want, &compact)
@@ -113,9 +114,11 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 		return nil, errors.New("must be UTF-8")
 	}
 	d := json.NewDecoder(bytes.NewReader(object))
-	if first, err := d.Token(); err != nil {
+	first, err := d.Token()
+	if err != nil {
 		return nil, fmt.Errorf("must be a JSON object: %w", err)
-	} else if first != json.Delim('{') {
+	}
+	if first != json.Delim('{') {
 		return nil, errors.New("must be a JSON object")
 	}
 	all := map[string]json.RawMessage{}

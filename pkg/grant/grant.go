@@ -63,7 +63,8 @@ func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 		user, given = find(claims, userClaim)
 	}
 	var ok bool
-	if g.User, ok = textOf(user); given && !ok {
+	g.User, ok = textOf(user)
+	if given && !ok {
 		return nil, invalid(userClaim, "a string or a whole number", user)
 	}
 	var expires json.Number
@@ -119,7 +120,9 @@ func allows(patterns []string, topic string) bool {
 		return true
 	}
 	for _, p := range patterns {
-		if prefix, ok := strings.CutSuffix(p, "*"); p == topic || ok && strings.HasPrefix(topic, prefix) {
+		prefix, ok := strings.CutSuffix(p, "*")
+		underPrefix := ok && strings.HasPrefix(topic, prefix)
+		if p == topic || underPrefix {
 			return true
 		}
 	}

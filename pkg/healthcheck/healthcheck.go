@@ -74,7 +74,9 @@ func target(admin string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("healthcheck: admin: %w", err)
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	ip := net.ParseIP(host)
+	unspecified := ip != nil && ip.IsUnspecified()
+	if host == "" || unspecified {
 		host = "localhost"
 	}
 	return net.JoinHostPort(host, port), nil

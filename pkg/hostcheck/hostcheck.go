@@ -53,7 +53,8 @@ func (n Names) Check(header string) error {
 	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil || !strings.Contains(host, ".") {
 		return nil
 	}
-	if private(host) || slices.ContainsFunc(n, func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }) {
+	namesHost := func(name string) bool { return strings.EqualFold(strings.TrimSuffix(name, "."), host) }
+	if private(host) || slices.ContainsFunc(n, namesHost) {
 		return nil
 	}
 	return fmt.Errorf("host %.200q is not allowed here: add the name to --%s, or use the IP address", header, Setting)

@@ -45,9 +45,11 @@ type Interval struct {
 // Quantile returns the duration that the given share of all durations does not exceed, in
 // milliseconds. It returns 0 if there are none.
 func (i *Interval) Quantile(share float64) (ms float64) {
-	rank, counted := uint64(math.Ceil(share*float64(i.total))), uint64(0)
+	rank := uint64(math.Ceil(share * float64(i.total)))
+	counted := uint64(0)
 	for b, n := range i.counts {
-		if counted += uint64(n); n > 0 && counted >= rank {
+		counted += uint64(n)
+		if n > 0 && counted >= rank {
 			return middle(b) / 1e3
 		}
 	}

@@ -39,7 +39,7 @@ type Node struct {
 	startTime            time.Time
 	telemetry            *telemetry.Telemetry
 	gossip               func() cluster.Gossip // nil for a process that does not gossip
-	entered              bool
+	startsTraces         bool
 	findings             []func() []*adminv1.Finding
 	files                []func(context.Context)
 	refusals             func() []refusal.Count // nil for none
@@ -75,7 +75,7 @@ type Options struct {
 func New(o Options) *Node {
 	n := &Node{
 		id: o.ID, service: o.Service, version: o.Version, incarnation: o.Incarnation, startTime: time.Now(),
-		telemetry: o.Telemetry, entered: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
+		telemetry: o.Telemetry, startsTraces: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
 	}
 	n.AddFindings(func() []*adminv1.Finding { return unhealthy(o.ID, o.Telemetry) })
 	n.AddFindings(func() []*adminv1.Finding { return paused(o.Telemetry.Pauses, o.FailureTimeout) })
@@ -123,7 +123,7 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 		Clock: timestamppb.New(now), Uptime: durationpb.New(now.Sub(n.startTime)), LogLevel: n.LogLevel(),
 	}
 	n.describeConfiguration(info)
-	if n.entered {
+	if n.startsTraces {
 		info.Sampling = n.Sampling()
 	}
 	for _, find := range n.findings {

@@ -57,7 +57,8 @@ func (q *Queue[T]) Add(v T) {
 
 // add appends v; the caller holds mu.
 func (q *Queue[T]) add(v T, cost int) {
-	q.items, q.total = append(q.items, v), q.total+cost
+	q.items = append(q.items, v)
+	q.total += cost
 	select {
 	case q.ready <- struct{}{}:
 	default:

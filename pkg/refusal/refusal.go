@@ -86,7 +86,8 @@ func (l *Log) Add(ctx context.Context, reason Reason, peer, what string, args ..
 		peer = host // the port differs each time
 	}
 	l.recent.Count(string(reason), what, time.Now())
-	if l.lines.Allow(string(reason)+" "+peer, loglimit.Rule{Interval: logAgain, Keys: maxPeers}) {
+	due := l.lines.Allow(string(reason)+" "+peer, loglimit.Rule{Interval: logAgain, Keys: maxPeers})
+	if due {
 		l.recent.SetExample(string(reason), what, append([]any{"peer", peer}, args...))
 		l.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", string(reason), "peer", peer}, args...)...)
 	}

@@ -34,7 +34,10 @@ const firstNumbered = 3
 type release struct{ major, minor int }
 
 func (r release) before(other release) bool {
-	return r.major < other.major || r.major == other.major && r.minor < other.minor
+	if r.major != other.major {
+		return r.major < other.major
+	}
+	return r.minor < other.minor
 }
 
 // parse returns the zero value for a version that is not a release. Go uses v0.0.0 for

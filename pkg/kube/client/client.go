@@ -36,7 +36,8 @@ func connect(namespace string) (kube.Pods, error) {
 		return nil, err
 	}
 	if namespace == "" {
-		if namespace, err = Namespace(); err != nil {
+		namespace, err = Namespace()
+		if err != nil {
 			return nil, err
 		}
 	}
