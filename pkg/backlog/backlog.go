@@ -57,6 +57,7 @@ func (r *Reader) Stuck(waiting int, l Limits) bool {
 	if waiting <= l.Bytes {
 		return false
 	}
+
 	now := l.Now()
 	switch {
 	case r.since == 0:

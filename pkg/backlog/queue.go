@@ -48,9 +48,11 @@ func (q *Queue) Push(f wsframe.Frame, l Limits) (fits, slow bool) {
 			q.Discard()
 			return false, false
 		}
+
 		wasShort := before <= l.Bytes/slowShare || len(q.frames) == 1
 		slow = cost > l.Bytes/slowShare && wasShort
 	}
+
 	q.PushLast(f)
 	return true, slow
 }
@@ -115,6 +117,7 @@ func (q *Queue) Written(n int) {
 		done++
 	}
 	q.offset = int32(n) //nolint:gosec // within one frame
+
 	if done > 0 {
 		left := copy(q.frames, q.frames[done:])
 		clear(q.frames[left:])
@@ -128,6 +131,7 @@ func (q *Queue) Discard() {
 	if q.offset > 0 {
 		keep = max(keep, 1)
 	}
+
 	for _, f := range q.frames[keep:] {
 		q.subtract(f)
 	}

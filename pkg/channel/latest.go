@@ -13,6 +13,7 @@ func LatestKey(topic, event, sender string) uint64 {
 	for _, part := range [...]string{topic, event, sender} {
 		text = append(binary.AppendUvarint(text, uint64(len(part))), part...)
 	}
+
 	// With a weaker hash, a client could choose an event that replaces the values of another one.
 	sum := sha256.Sum256(text)
 	return max(binary.BigEndian.Uint64(sum[:]), 1)

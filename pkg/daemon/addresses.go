@@ -27,10 +27,12 @@ func chooseAddresses(ctx context.Context, c *Config, listen net.Addr, log *slog.
 	if !grpc && !gossip {
 		return nil, nil //nolint:nilnil // nothing is left to choose
 	}
+
 	machine, err := advertise.Read()
 	if err != nil {
 		return nil, fmt.Errorf("grpc-advertise, gossip-advertise: %w", err)
 	}
+
 	given := *c
 	seeds := func(ctx context.Context) (peers []netip.AddrPort, complete bool) {
 		if !machine.NeedsSeeds() {
@@ -45,6 +47,7 @@ func chooseAddresses(ctx context.Context, c *Config, listen net.Addr, log *slog.
 		return peers, err == nil && noneMissing
 	}
 	peers, complete := seeds(ctx)
+
 	if gossip {
 		host := machine.Gossip(ctx, peers, complete)
 		if !host.IsValid() {
@@ -53,6 +56,7 @@ func chooseAddresses(ctx context.Context, c *Config, listen net.Addr, log *slog.
 		}
 		c.Advertise = net.JoinHostPort(host.String(), gossipPort)
 	}
+
 	if !grpc {
 		return nil, nil //nolint:nilnil // the address is fixed
 	}
@@ -70,6 +74,7 @@ func wildcardPort(listen string, advertised *string) (port string, choose bool) 
 	if err != nil || *advertised == "" {
 		return port, err == nil && unspecified(listenHost)
 	}
+
 	host, port, err := net.SplitHostPort(*advertised)
 	if err != nil || !unspecified(host) {
 		return "", false
@@ -84,6 +89,7 @@ func wildcardPort(listen string, advertised *string) (port string, choose bool) 
 func (c Config) peers(ctx context.Context) (peers []netip.AddrPort, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
+
 	sources, err := c.Join.Sources("join", serf.DefaultPort)
 	names := []string{c.Advertise, c.Gossip}
 	for _, s := range sources {
@@ -91,12 +97,14 @@ func (c Config) peers(ctx context.Context) (peers []netip.AddrPort, err error) {
 		names = append(names, found...)
 		err = errors.Join(err, failure)
 	}
+
 	for _, name := range names {
 		host, service, invalid := cluster.SplitHostPort(name)
 		port, _ := strconv.ParseUint(service, 10, 16)
 		if invalid != nil || host == "" {
 			continue
 		}
+
 		ips, failure := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if failure != nil {
 			err = errors.Join(err, fmt.Errorf("seed %s: %w", name, failure))

@@ -36,6 +36,7 @@ func (c Config) Validate() error {
 	if c.ID != "" {
 		p.Add(cluster.CheckID(c.ID))
 	}
+
 	address := func(name, value string) {
 		_, _, err := cluster.SplitHostPort(value)
 		p.Check(err == nil, "%s: %w", name, err)
@@ -46,6 +47,7 @@ func (c Config) Validate() error {
 		err := cluster.CheckAddress(c.GRPCAdvertise)
 		p.Check(err == nil, "grpc-advertise: %w", err)
 	}
+
 	p.Check(c.Insecure || c.Enabled() || cluster.Loopback(c.GRPC),
 		"grpc: %s: not a loopback address, and TLS is not configured; "+
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.GRPC)

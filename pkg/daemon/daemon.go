@@ -46,6 +46,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 		return nil, err
 	}
 	tel, security := p.Telemetry, p.Security
+
 	var services, admin net.Listener
 	err = p.Listen(ctx,
 		assembly.Port{For: assembly.Callers, Option: "grpc", Address: cfg.GRPC, Listener: &services},
@@ -54,6 +55,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 	if err != nil {
 		return nil, err
 	}
+
 	tracker, err := chooseAddresses(ctx, &cfg, services.Addr(), tel.Log)
 	if err != nil {
 		return nil, err
@@ -65,6 +67,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 	if err != nil {
 		return nil, fmt.Errorf("grpc-advertise: %w", err)
 	}
+
 	members, err := serf.New(serf.Config{
 		Settings: cfg.Settings,
 		Self: cluster.Member{
@@ -76,6 +79,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 	if err != nil {
 		return nil, err
 	}
+
 	return &Daemon{
 		Services: services, Limiter: p.Limiter, Members: members, Telemetry: tel, Security: security,
 		process: p, admin: admin, gossip: cfg.Gossip,

@@ -46,11 +46,13 @@ func (k *keyService) ListGossipKeys(ctx context.Context, _ *adminv1.ListGossipKe
 func (k *keyService) RotateGossipKeys(ctx context.Context, _ *adminv1.RotateGossipKeysRequest) (*adminv1.RotateGossipKeysResponse, error) {
 	caller := apikey.Caller(ctx)
 	k.log.InfoContext(ctx, "audit: gossip keys are rotated", "caller", caller)
+
 	rotation, err := k.gossip.RotateKeys(context.WithoutCancel(ctx))
 	if err != nil {
 		k.log.WarnContext(ctx, "audit: gossip keys were not rotated", "caller", caller, "error", err)
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
+
 	k.log.InfoContext(ctx, "audit: gossip keys were rotated", "caller", caller, "key", rotation.Key, "stopped", string(rotation.Stopped))
 	return &adminv1.RotateGossipKeysResponse{
 		Key: rotation.Key, Stopped: string(rotation.Stopped), Members: memberKeys(rotation.Members),

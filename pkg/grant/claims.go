@@ -33,6 +33,7 @@ func check(name string, value json.RawMessage) (known bool, err error) {
 	default:
 		return false, nil
 	}
+
 	if want != "" || value == nil {
 		return true, invalid(name, want, value)
 	}
@@ -56,6 +57,7 @@ func Claims(set []byte) (map[string]json.RawMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: claims: %w", ErrInvalid, err)
 	}
+
 	for name, value := range claims {
 		known, err := check(name, value)
 		if err != nil {
@@ -86,6 +88,7 @@ func find(object []byte, name string) (value json.RawMessage, given bool) {
 	if err != nil {
 		return nil, false
 	}
+
 	value, given = all[name]
 	for i := len(name) - 1; i > 0 && !given; i-- {
 		if name[i] == '.' {
@@ -101,6 +104,7 @@ func textOf(value json.RawMessage) (text string, ok bool) {
 		err := json.Unmarshal(value, &text)
 		return text, err == nil
 	}
+
 	text = strings.TrimSuffix(string(value), ".0")
 	if text == "" || strings.Trim(text, "-0123456789") != "" {
 		return "", false
@@ -113,6 +117,7 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 	if !utf8.Valid(object) {
 		return nil, errors.New("must be UTF-8")
 	}
+
 	d := json.NewDecoder(bytes.NewReader(object))
 	first, err := d.Token()
 	if err != nil {
@@ -121,6 +126,7 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 	if first != json.Delim('{') {
 		return nil, errors.New("must be a JSON object")
 	}
+
 	all := map[string]json.RawMessage{}
 	for d.More() {
 		token, err := d.Token()
@@ -137,6 +143,7 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 		}
 		all[name] = value
 	}
+
 	if _, err := d.Token(); err != nil { // the closing brace
 		return nil, err
 	}

@@ -57,6 +57,7 @@ func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	g := &Grant{Claims: claims}
 	user, given := values[userClaim]
 	if !given {
@@ -67,6 +68,7 @@ func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 	if given && !ok {
 		return nil, invalid(userClaim, "a string or a whole number", user)
 	}
+
 	var expires json.Number
 	for _, claim := range []struct {
 		name string
@@ -83,6 +85,7 @@ func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 	if _, given := values["push"]; !given {
 		g.push = g.join
 	}
+
 	if expires != "" {
 		seconds, err := expires.Float64()
 		if err != nil || seconds < minSeconds || seconds > maxSeconds {

@@ -45,12 +45,14 @@ func Check(ctx context.Context, admin string) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+target+"/readyz", http.NoBody)
 	if err != nil {
 		return fmt.Errorf("healthcheck: %w", err)
 	}
+
 	// A proxy from the environment cannot reach a process on this host.
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Do(request)
@@ -58,6 +60,7 @@ func Check(ctx context.Context, admin string) error {
 		return fmt.Errorf("healthcheck: %w", err)
 	}
 	defer func() { _ = response.Body.Close() }() // the rest is not needed
+
 	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason))
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("not ready: %s", strings.TrimSpace(string(reason)))
@@ -70,6 +73,7 @@ func target(admin string) (string, error) {
 	if admin == "" {
 		return "", errors.New("healthcheck: admin is empty; set it to the address of the admin port")
 	}
+
 	host, port, err := net.SplitHostPort(admin)
 	if err != nil {
 		return "", fmt.Errorf("healthcheck: admin: %w", err)

@@ -50,6 +50,7 @@ func (n Names) Check(header string) error {
 		host = name
 	}
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
+
 	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil || !strings.Contains(host, ".") {
 		return nil
 	}

@@ -29,10 +29,12 @@ func Run(ctx context.Context, components ...Component) error {
 	for i, c := range components {
 		tasks[i] = start(context.WithoutCancel(ctx), c, exited)
 	}
+
 	select {
 	case <-ctx.Done():
 	case <-exited:
 	}
+
 	var errs []error
 	for _, t := range slices.Backward(tasks) {
 		errs = append(errs, t.stop())

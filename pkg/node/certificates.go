@@ -64,6 +64,7 @@ func expiring(certificates []tlsfiles.Expiry, now time.Time) []*adminv1.Finding 
 		if !c.Soon(now) {
 			continue
 		}
+
 		state := "expires"
 		if now.After(c.At) {
 			state = "expired"

@@ -32,6 +32,7 @@ func (n *Node) Reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	n.mu.Lock()
 	r := n.reloader
 	n.mu.Unlock()
+
 	result := &adminv1.ReloadResult{Problem: "this program does not reload its configuration"}
 	if r != nil {
 		result = r.Reload(ctx, by)
@@ -54,6 +55,7 @@ func (n *Node) SetWarnings(warnings []conf.Warning) {
 	known := n.warnings
 	n.warnings = warnings
 	n.mu.Unlock()
+
 	for _, w := range warnings {
 		if !slices.Contains(known, w) {
 			n.telemetry.Log.Warn("check the configuration", "option", w.Option, "problem", w.Text, "fix", w.Fix)
@@ -66,9 +68,11 @@ func (n *Node) describeConfiguration(info *adminv1.NodeInfo) {
 	warnings, reloader := n.warnings, n.reloader
 	info.SharedOptions = maps.Clone(n.shared)
 	n.mu.Unlock()
+
 	if reloader != nil {
 		info.Configuration, info.Findings = reloader.Describe()
 	}
+
 	for _, w := range warnings {
 		if w.Minor {
 			continue
@@ -88,6 +92,7 @@ func findingOf(w conf.Warning) *adminv1.Finding {
 	case strings.HasPrefix(w.Text, keyfile.Doubtful):
 		return checks.DoubtfulSecret.Finding(weakKey)
 	}
+
 	text := w.Option + ": " + w.Text // also the subject, because one option can have several warnings
 	if w.Omitted {
 		return checks.ForgottenRule.Finding(checks.Details{

@@ -77,11 +77,13 @@ func New(o Options) *Node {
 		id: o.ID, service: o.Service, version: o.Version, incarnation: o.Incarnation, startTime: time.Now(),
 		telemetry: o.Telemetry, startsTraces: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
 	}
+
 	n.AddFindings(func() []*adminv1.Finding { return unhealthy(o.ID, o.Telemetry) })
 	n.AddFindings(func() []*adminv1.Finding { return paused(o.Telemetry.Pauses, o.FailureTimeout) })
 	if own := o.FailureTimeout.Own(); own != failure.Default {
 		n.Share(failure.OptionName, own.String())
 	}
+
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
 		n.AddFindings(func() []*adminv1.Finding { return withoutUDP(g.Gossip().OnlyTCP) })
@@ -126,6 +128,7 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 	if n.startsTraces {
 		info.Sampling = n.Sampling()
 	}
+
 	for _, find := range n.findings {
 		for _, f := range find() {
 			if checks.Named(f.GetCheck()).Apart {
@@ -135,6 +138,7 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 			}
 		}
 	}
+
 	if n.refusals != nil {
 		for _, r := range n.refusals() {
 			info.Refusals = append(info.Refusals, &adminv1.Refusals{
@@ -166,10 +170,12 @@ func (n *Node) SetLogLevel(ctx context.Context, req *adminv1.SetLogLevelRequest,
 	if err != nil {
 		return nil, err
 	}
+
 	attrs := []any{"level", req.GetLevel(), "for", d.String(), "by", by}
 	if req.GetLevel() == "" {
 		attrs = []any{"level", n.LogLevel().GetConfigured(), "by", by}
 	}
+
 	shown := n.telemetry.Log.Enabled(ctx, slog.LevelWarn)
 	if shown {
 		n.telemetry.Log.WarnContext(ctx, "log level changes", attrs...)
@@ -194,6 +200,7 @@ func CheckLogLevel(req *adminv1.SetLogLevelRequest) (slog.Level, time.Duration, 
 	if !ok {
 		return 0, 0, fmt.Errorf("level must be debug, info, warn or error, or empty for the configured one, got %q", req.GetLevel())
 	}
+
 	d, err := lasting("a temporary log level", req.GetDuration())
 	return l, d, err
 }

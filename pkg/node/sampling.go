@@ -31,12 +31,14 @@ func (n *Node) SetSampling(ctx context.Context, req *adminv1.SetSamplingRequest,
 	if err != nil {
 		return nil, err
 	}
+
 	log := n.telemetry.Log.With("topics", req.GetTopics(), "by", by)
 	if req.Ratio == nil {
 		n.telemetry.Sampling.Reset(req.GetTopics())
 		log.WarnContext(ctx, "sampling of topics reset to the configuration")
 		return n.Sampling(), nil
 	}
+
 	if err := n.telemetry.Sampling.Set(req.GetTopics(), req.GetRatio(), d); err != nil {
 		return nil, err
 	}

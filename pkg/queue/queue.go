@@ -35,6 +35,7 @@ func New[T any](limit int, cost func(T) int) *Queue[T] {
 // Push appends v, or returns [ErrFull] and leaves the queue unchanged.
 func (q *Queue[T]) Push(v T) error {
 	c := q.cost(v)
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if c > q.limit && q.large == 0 {
@@ -42,6 +43,7 @@ func (q *Queue[T]) Push(v T) error {
 	} else if q.total-q.large+c > q.limit {
 		return ErrFull
 	}
+
 	q.add(v, c)
 	return nil
 }
@@ -80,6 +82,7 @@ func (q *Queue[T]) Take(buf []T) []T {
 		buf = nil
 	}
 	clear(buf)
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.items

@@ -81,10 +81,12 @@ func (l *Log) Add(ctx context.Context, reason Reason, peer, what string, args ..
 	if l == nil {
 		return
 	}
+
 	l.count.Add(ctx, 1, metric.WithAttributes(attribute.String("reason", string(reason))))
 	if host, _, err := net.SplitHostPort(peer); err == nil {
 		peer = host // the port differs each time
 	}
+
 	l.recent.Count(string(reason), what, time.Now())
 	due := l.lines.Allow(string(reason)+" "+peer, loglimit.Rule{Interval: logAgain, Keys: maxPeers})
 	if due {

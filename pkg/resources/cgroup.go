@@ -18,6 +18,7 @@ func files(root fs.FS, unified, legacy string) iter.Seq[string] {
 		if err != nil {
 			return
 		}
+
 		controller, _, _ := strings.Cut(legacy, ".")
 		for line := range strings.Lines(string(groups)) {
 			// 0::/some/group, or 4:cpu,cpuacct:/some/group in version 1
@@ -25,6 +26,7 @@ func files(root fs.FS, unified, legacy string) iter.Seq[string] {
 			if len(fields) != 3 {
 				continue
 			}
+
 			mount, file := "sys/fs/cgroup", unified
 			switch {
 			case unified != "" && fields[0] == "0" && fields[1] == "":
@@ -33,6 +35,7 @@ func files(root fs.FS, unified, legacy string) iter.Seq[string] {
 			default:
 				continue
 			}
+
 			for group := path.Clean("/" + fields[2]); ; group = path.Dir(group) {
 				text, err := fs.ReadFile(root, path.Join(mount, group, file))
 				if err == nil && !yield(strings.TrimSpace(string(text))) {

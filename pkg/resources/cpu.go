@@ -26,10 +26,12 @@ func cgroupCPUs(root fs.FS) float64 {
 			lowest = min(lowest, float64(used)/float64(of))
 		}
 	}
+
 	for text := range files(root, "cpu.max", "") {
 		quota, period, _ := strings.Cut(text, " ") // such as "150000 100000"
 		limit(quota, period)
 	}
+
 	quotas := slices.Collect(files(root, "", "cpu.cfs_quota_us"))
 	periods := slices.Collect(files(root, "", "cpu.cfs_period_us"))
 	for i := range min(len(quotas), len(periods)) {

@@ -29,6 +29,7 @@ func MemoryLimit() uint64 {
 	if machine, err := mem.VirtualMemory(); err == nil {
 		lowest = min(lowest, machine.Total)
 	}
+
 	if lowest == unlimited {
 		return 0
 	}
@@ -54,6 +55,7 @@ func kernelMemory(root fs.FS) uint64 {
 	if cgroupMemory(root) == unlimited {
 		return 0
 	}
+
 	for stat := range files(root, "memory.stat", "") {
 		sum := uint64(0)
 		for line := range strings.Lines(stat) {

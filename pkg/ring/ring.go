@@ -49,6 +49,7 @@ func New(members ...Member) Ring {
 		return 1
 	})
 	sorted = slices.CompactFunc(sorted, func(a, b Member) bool { return a.ID == b.ID })
+
 	r := Ring{members: sorted}
 	digest := xxhash.New()
 	for _, m := range sorted {

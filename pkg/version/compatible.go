@@ -17,6 +17,7 @@ func Compatible(a, b string) error {
 	if older == (release{}) { // not a release
 		return nil
 	}
+
 	limit := release{major: older.major + 1}
 	if newer.major == 0 && older.minor < firstNumbered {
 		limit = release{minor: older.minor + 1}

@@ -66,6 +66,7 @@ func recorded(info *debug.BuildInfo) string {
 			modified = "-dirty"
 		}
 	}
+
 	if commit != "" {
 		return commit[:min(commitLen, len(commit))] + modified
 	}

@@ -63,6 +63,7 @@ func InCluster() (dynamic.Interface, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; the pod needs automountServiceAccountToken", err)
 	}
+
 	redirectLog.Do(func() { klog.SetSlogLogger(slog.Default()) })
 	return New(config)
 }
@@ -109,11 +110,13 @@ func (p *Pods) Addresses(ctx context.Context, selector string) ([]string, error)
 		if err != nil {
 			return nil, fmt.Errorf("list pods: %w", err)
 		}
+
 		for _, pod := range page.Items {
 			if address := status(pod, "podIP"); address != "" && !leaving(pod) {
 				addresses = append(addresses, address)
 			}
 		}
+
 		next := page.GetContinue()
 		if next == "" {
 			return addresses, nil
