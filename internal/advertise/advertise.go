@@ -123,7 +123,10 @@ func (m Machine) route(ctx context.Context, seeds []netip.AddrPort) netip.Addr {
 	if slices.ContainsFunc(routes, preferred) {
 		routes = slices.DeleteFunc(routes, func(a netip.Addr) bool { return !preferred(a) })
 	}
-	if len(routes) != 1 || private.IsValid() && !internal(routes[0]) {
+	if len(routes) != 1 {
+		return netip.Addr{}
+	}
+	if private.IsValid() && !internal(routes[0]) {
 		return netip.Addr{}
 	}
 	return routes[0]

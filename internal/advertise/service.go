@@ -48,8 +48,9 @@ func (m Machine) Service(ctx context.Context, f Fleet) (host netip.Addr, certain
 	case !private.IsValid(), route == private:
 		return route, true
 	}
-	if host := m.ask(ctx, f, private, route); host.IsValid() {
-		return host, true
+	proven := m.ask(ctx, f, private, route)
+	if proven.IsValid() {
+		return proven, true
 	}
 	if slices.Contains(f.Reached, route) || m.endsAtHost(private) {
 		return route, false
@@ -79,14 +80,17 @@ func (m Machine) ask(ctx context.Context, f Fleet, private, route netip.Addr) ne
 	onRoute := remote(slices.Concat(f.Seeds, f.Members), func(from netip.Addr) bool { return from == route })
 	onPrivate := remote(f.Members, func(from netip.Addr) bool { return from == private })
 	// A gateway can refuse in the name of a member, so only an accepted connection shows that the network is shared.
-	if m.responds(ctx, private, onPrivate, accepted) {
+	sharesPrivate := m.responds(ctx, private, onPrivate, accepted)
+	if sharesPrivate {
 		return private
 	}
-	if !m.responds(ctx, route, onRoute, refused) { // silence at the private address would then mean nothing
+	othersRun := m.responds(ctx, route, onRoute, refused)
+	if !othersRun { // silence at the private address would then mean nothing
 		return netip.Addr{}
 	}
 	if route.Is4() == private.Is4() {
-		if m.responds(ctx, private, onRoute, refused) {
+		reachesPrivate := m.responds(ctx, private, onRoute, refused)
+		if reachesPrivate {
 			return private
 		}
 		return route
@@ -118,7 +122,12 @@ func (m Machine) responds(ctx context.Context, from netip.Addr, peers []netip.Ad
 		for attempt := range probeAttempts {
 			delay := time.Duration(attempt) * probeTime / probeAttempts
 			probes.Go(func() {
-				if wait.Sleep(ctx, delay) && m.probe(ctx, from, peer) >= least {
+				if !wait.Sleep(ctx, delay) {
+					return
+				}
+
+				result := m.probe(ctx, from, peer)
+				if result >= least {
 					found.Store(true)
 					cancel()
 				}

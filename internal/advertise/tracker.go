@@ -54,10 +54,16 @@ func (t *Tracker) address() string { return netip.AddrPortFrom(t.host, t.Port).S
 func (t *Tracker) Run(ctx context.Context, members func() []string, change func(address string)) {
 	var known Fleet
 	var retry time.Time
-	for pause := firstPause; !t.certain && wait.Sleep(ctx, trackInterval); {
+	pause := firstPause
+	for !t.certain {
+		if !wait.Sleep(ctx, trackInterval) {
+			return
+		}
+
 		f := Fleet{Members: parse(members()), Reached: t.reachedAt(), Port: t.Port}
 		news := !slices.Equal(f.Members, known.Members) || !slices.Equal(f.Reached, known.Reached)
-		if !news && (len(f.Members) == 0 || time.Now().Before(retry)) {
+		retryDue := len(f.Members) > 0 && !time.Now().Before(retry)
+		if !news && !retryDue {
 			continue
 		}
 		var complete bool
@@ -66,11 +72,13 @@ func (t *Tracker) Run(ctx context.Context, members func() []string, change func(
 		if ctx.Err() != nil {
 			return
 		}
-		known, retry = f, time.Now().Add(pause)
+		known = f
+		retry = time.Now().Add(pause)
 		pause = min(2*pause, lastPause)
 		// Once the fleet works, a seed that stays unknown must not move the address later.
 		remote := slices.ContainsFunc(f.Members, func(m netip.AddrPort) bool { return !t.Machine.has(m.Addr()) })
-		t.certain = certain && (complete || remote)
+		knowsEnough := complete || remote
+		t.certain = certain && knowsEnough
 		if host.IsValid() && host != t.host {
 			before := t.address()
 			t.host = host

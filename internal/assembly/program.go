@@ -71,8 +71,10 @@ func (p Program[C, P]) Run(ctx context.Context, src conf.Source) error {
 // probe returns nil if the server is ready. A server outlives a faulty edit of its file, so
 // such a file must not make it unhealthy: proxies would stop sending clients to the container.
 func (p Program[C, P]) probe(ctx context.Context, cfg C, args []string, invalid error) error {
-	if invalid != nil && conf.Flags(P(&cfg)).Parse(args) != nil {
-		return invalid
+	if invalid != nil {
+		if err := conf.Flags(P(&cfg)).Parse(args); err != nil {
+			return invalid
+		}
 	}
 	if err := healthcheck.Check(ctx, p.Admin(cfg)); err != nil {
 		return errors.Join(err, invalid)

@@ -49,10 +49,12 @@ func (c *Control) Done(bytes int) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	backlog, now := int(c.backlog.Add(-int64(bytes))), time.Now()
+	backlog := int(c.backlog.Add(-int64(bytes)))
+	now := time.Now()
 	c.done += bytes
 	if elapsed := now.Sub(c.measured); elapsed >= period {
-		c.window = (c.window + int(float64(c.done)*delay.Seconds()/elapsed.Seconds())) / 2
+		handled := int(float64(c.done) * delay.Seconds() / elapsed.Seconds())
+		c.window = (c.window + handled) / 2
 		c.measured, c.done = now, 0
 		if backlog > max(c.window, minWindow) {
 			c.late++
@@ -80,8 +82,11 @@ func (c *Control) Admits(topic string, bytes int) bool {
 	quiet := c.quiet(topic)
 	c.offer(topic, bytes)
 	window := max(c.window, minWindow)
-	congested := c.late > 1 && backlog > window || backlog > max(c.Limit/4*3, minWindow)
-	if !congested || now.Sub(c.measured) > stallTime {
+	staysLate := c.late > 1 && backlog > window
+	nearlyFull := backlog > max(c.Limit/4*3, minWindow)
+	congested := staysLate || nearlyFull
+	stalled := now.Sub(c.measured) > stallTime
+	if !congested || stalled {
 		return true
 	}
 	if !quiet || c.spared > window { // many topics with one message each are load, too
@@ -100,7 +105,8 @@ func (c *Control) Quiet(topic string) bool {
 }
 
 func (c *Control) quiet(topic string) bool {
-	return c.offered[topic] <= min(2*max(c.window, minWindow), c.Limit)/max(len(c.offered), minShares)
+	capacity := min(2*max(c.window, minWindow), c.Limit)
+	return c.offered[topic] <= capacity/max(len(c.offered), minShares)
 }
 
 func (c *Control) offer(topic string, bytes int) {
@@ -121,7 +127,8 @@ func (c *Control) age(now time.Time) {
 	earlier := c.offered
 	c.offered, c.spared, c.aged = nil, 0, now
 	for topic, bytes := range earlier {
-		if bytes >>= seconds; bytes > 0 {
+		bytes >>= seconds
+		if bytes > 0 {
 			c.offer(topic, bytes)
 		}
 	}

@@ -16,7 +16,8 @@ import (
 // hidden reports whether a character acts on the output, or is invisible. Joiners and tags
 // are not included, because scripts and emoji need them.
 func hidden(r rune) bool {
-	needed := unicode.Is(unicode.Join_Control, r) || r >= 0xe0020 && r <= 0xe007f
+	isTag := r >= 0xe0020 && r <= 0xe007f
+	needed := unicode.Is(unicode.Join_Control, r) || isTag
 	return !needed && unicode.In(r, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp)
 }
 

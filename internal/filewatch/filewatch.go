@@ -39,7 +39,8 @@ type Watcher struct {
 // Run calls changed after each change of the files that paths returns, until ctx ends.
 func (w *Watcher) Run(ctx context.Context, paths func() []string, changed func()) {
 	for wait.Sleep(ctx, Interval) {
-		if w.Changed(paths()...) {
+		differs := w.Changed(paths()...)
+		if differs {
 			changed()
 		}
 	}
@@ -56,8 +57,12 @@ func (w *Watcher) Changed(paths ...string) bool {
 	}
 	written := w.look(paths)
 	// A caller that asks rarely has no recent reading to compare with, so the time of the file must do.
-	settled := maps.Equal(w.latest, before) || pause > Interval*3/2 && before != nil && !written
-	return settled && w.report()
+	oldEnough := pause > Interval*3/2 && before != nil && !written
+	settled := maps.Equal(w.latest, before) || oldEnough
+	if !settled {
+		return false
+	}
+	return w.report()
 }
 
 // ChangedNow is Changed for a caller that knows that the files are complete. It does not wait.
@@ -84,7 +89,8 @@ func (w *Watcher) report() (changed bool) {
 
 // look reads the files, and reports whether one of them was written within the last interval.
 func (w *Watcher) look(paths []string) (written bool) {
-	w.read, w.latest = time.Now(), make(map[string]version, len(paths))
+	w.read = time.Now()
+	w.latest = make(map[string]version, len(paths))
 	for _, path := range paths {
 		w.latest[path] = version{}
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {

@@ -101,13 +101,17 @@ func problemOf(address string) string {
 		return endpointProblem(endpoint)
 	}
 	endpoint := strings.TrimPrefix(u.Path+u.Opaque, "/")
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	isGRPC := u.Scheme == "grpc" || u.Scheme == "grpcs"
+	secondColon := strings.Contains(u.Opaque, ":") && !strings.Contains(u.Opaque, ",")
+	noPortFollows := u.Opaque == "" || secondColon
 	switch {
-	case (u.Scheme == "http" || u.Scheme == "https") && u.Host != "":
+	case isHTTP && u.Host != "":
 		if u.Port() == "" {
 			return ""
 		}
 		return portProblem(u.Port())
-	case (u.Scheme == "grpc" || u.Scheme == "grpcs") && u.Opaque == "":
+	case isGRPC && u.Opaque == "":
 		return schemeProblem(u)
 	case u.Scheme == "dns" || u.Scheme == "passthrough":
 		return resolverProblem(u, endpoint)
@@ -121,7 +125,7 @@ func problemOf(address string) string {
 			return "names no service; the name follows three slashes, as in xds:///chat"
 		}
 		return ""
-	case u.Scheme != "" && (u.Opaque == "" || strings.Contains(u.Opaque, ":") && !strings.Contains(u.Opaque, ",")):
+	case u.Scheme != "" && noPortFollows:
 		return schemeOrPortProblem(address, u)
 	default:
 		return endpointProblem(address)

@@ -27,7 +27,10 @@ type Last struct {
 
 // Replaces reports whether l is a later event than other, or a later state of the same event.
 func (l Last) Replaces(other Last) bool {
-	return l.Time > other.Time || l.Time == other.Time && l.Delivered && !other.Delivered
+	if l.Time != other.Time {
+		return l.Time > other.Time
+	}
+	return l.Delivered && !other.Delivered
 }
 
 // Encode returns the message for a key and its last event.

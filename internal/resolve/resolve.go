@@ -50,10 +50,16 @@ func (b builder) Build(
 		for query := first; ; {
 			wait.For(ctx, p.resolved)
 			query.Close()
-			if !wait.Sleep(ctx, b.interval) || !b.always && !wait.For(ctx, p.needed) {
+
+			again := wait.Sleep(ctx, b.interval)
+			if again && !b.always {
+				again = wait.For(ctx, p.needed)
+			}
+			if !again {
 				return
 			}
-			if query, err = build(); err != nil {
+			query, err = build()
+			if err != nil {
 				conn.ReportError(err)
 				return
 			}

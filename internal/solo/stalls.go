@@ -42,7 +42,8 @@ type RunningCalls interface {
 // this publish, and false if all calls have ended without it or ctx has ended.
 func (s *Stalls) WaitsFor(ctx context.Context, calls RunningCalls) bool {
 	began := time.Now()
-	for ended, progress := calls.Ended(), began; calls.Busy(); {
+	ended, progress := calls.Ended(), began
+	for calls.Busy() {
 		if now := calls.Ended(); now != ended {
 			ended, progress = now, time.Now()
 		}

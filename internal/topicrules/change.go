@@ -35,8 +35,9 @@ var options = []struct { //nolint:gochecknoglobals // a constant table
 }{
 	{"topics", func(is, was *namespace.Namespace) Effects {
 		moved := is.Topics != was.Topics
+		eitherBound := is.Bound() || was.Bound()
 		return Effects{
-			Recheck: moved && (is.Bound() || was.Bound()),
+			Recheck: moved && eitherBound,
 			Rejoin:  moved && is.Join == namespace.JoinHandler && is.Handler != was.Handler,
 			Looser:  was.Bound() && !is.Bound(),
 		}

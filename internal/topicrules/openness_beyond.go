@@ -39,7 +39,8 @@ func (a Allowances) AddEdge(edge, other Rules) {
 	a.addTopics(edge, other, true)
 	for path, connect := range edge.connect {
 		theirs, shared := other.connect[path]
-		if connect == theirs || theirs == "open" || len(other.connect) == 0 || !shared && other.admitsGuests() {
+		openElsewhere := !shared && other.admitsGuests()
+		if connect == theirs || theirs == "open" || len(other.connect) == 0 || openElsewhere {
 			continue
 		}
 		a.add(connect == "open", "anybody can connect to %s without a token or a login (connect: open)", path)
@@ -119,7 +120,8 @@ func (a Allowances) addTopics(edge, other Rules, complete bool) {
 		who = "anybody"
 	}
 	for _, n := range slices.Concat(edge.namespaces.All(), other.namespaces.All()) {
-		topic, name := wildcard.ReplaceAllString(n.Topics, "\x00"), fmt.Sprintf("%q", n.Topics)
+		topic := wildcard.ReplaceAllString(n.Topics, "\x00")
+		name := fmt.Sprintf("%q", n.Topics)
 		if n.Topics == "*" {
 			name = "every topic without a namespace of its own"
 		}

@@ -48,7 +48,10 @@ func (r Rules) BuiltIn() bool {
 
 // Restricts reports whether the namespaces are known to have a [Restriction], or the file keeps guests out.
 func (r Rules) Restricts() bool {
-	return r.wantsLogin() || r.namespaces != nil && Restriction(r.namespaces.All()) != ""
+	if r.wantsLogin() {
+		return true
+	}
+	return r.namespaces != nil && Restriction(r.namespaces.All()) != ""
 }
 
 func (r Rules) wantsLogin() bool { return r.digests[ConnectInFile] != "" }

@@ -29,11 +29,15 @@ type Retention struct {
 // Retain applies the rules of the namespace to the topic, the event and the payload of b.
 func Retain(b channel.Broadcast, r RetentionRequest) Retention {
 	event, latest, skip := b.Event, r.LatestKey != "", r.Skip
-	if ns := r.Namespace; ns != nil && (latest || len(ns.SkipHistory)+len(ns.LatestEvents) > 0) {
+	ns := r.Namespace
+	listsEvents := ns != nil && len(ns.SkipHistory)+len(ns.LatestEvents) > 0
+	eventMatters := latest || listsEvents
+	if ns != nil && eventMatters {
 		if ns.Dialect == namespace.DialectSupabase {
 			event = phx.SupabaseEvent(b)
 		}
-		latest, skip = latest || ns.OnlyLatest(event), skip || ns.SkipsHistory(event)
+		latest = latest || ns.OnlyLatest(event)
+		skip = skip || ns.SkipsHistory(event)
 	}
 	if !latest {
 		return Retention{Stored: r.HasHistory && !skip, Skipped: r.HasHistory && skip}

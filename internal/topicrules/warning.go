@@ -12,7 +12,8 @@ import (
 func Warning(topics *namespace.Set, topic string) string {
 	var n *namespace.Namespace
 	if topics != nil {
-		if n = topics.Of(topic); n == nil {
+		n = topics.Of(topic)
+		if n == nil {
 			return fmt.Sprintf("topic %q has no namespace, so no client can join it", topic)
 		}
 	}
@@ -33,5 +34,6 @@ func lacksPart(n *namespace.Namespace, topic string) (lacks bool) {
 			return !lacks
 		})
 	}
-	return lacks || strings.HasSuffix(topic, ":") && topic != n.Topics
+	endsAtSeparator := strings.HasSuffix(topic, ":") && topic != n.Topics
+	return lacks || endsAtSeparator
 }

@@ -23,7 +23,8 @@ func Version(vsn string, given bool) (phx.Version, bool) {
 		version = phx.V1
 		patch, ok = strings.CutPrefix(vsn, "1.0.")
 	}
-	if !ok || patch == "" || len(patch) > 1 && patch[0] == '0' || strings.Trim(patch, "0123456789") != "" {
+	leadingZero := len(patch) > 1 && patch[0] == '0'
+	if !ok || patch == "" || leadingZero || strings.Trim(patch, "0123456789") != "" {
 		return 0, false
 	}
 	return version, true
