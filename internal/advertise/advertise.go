@@ -44,6 +44,7 @@ func Read() (Machine, error) {
 	if err != nil {
 		return m, fmt.Errorf("list the network interfaces: %w", err)
 	}
+
 	for _, i := range interfaces {
 		addresses, err := i.Addrs()
 		if err != nil {
@@ -63,6 +64,7 @@ func (m Machine) with(device string, network netip.Prefix) Machine {
 	if !network.Addr().IsGlobalUnicast() {
 		return m
 	}
+
 	m.own = append(m.own, network)
 	if network.Addr().IsPrivate() && bridge.MatchString(device) {
 		m.bridges = append(m.bridges, network.Addr())
@@ -100,6 +102,7 @@ func IsOwn(address string) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("list the addresses of this machine: %w", err)
 	}
+
 	return slices.ContainsFunc(all, func(a net.Addr) bool {
 		network, ok := a.(*net.IPNet)
 		return ok && network.IP.Equal(ip)
@@ -119,10 +122,12 @@ func (m Machine) route(ctx context.Context, seeds []netip.AddrPort) netip.Addr {
 			routes = append(routes, from)
 		}
 	}
+
 	preferred := func(a netip.Addr) bool { return a.Is6() == private.Is6() }
 	if slices.ContainsFunc(routes, preferred) {
 		routes = slices.DeleteFunc(routes, func(a netip.Addr) bool { return !preferred(a) })
 	}
+
 	if len(routes) != 1 {
 		return netip.Addr{}
 	}
@@ -145,20 +150,24 @@ func (m Machine) defaultRoute(ctx context.Context) netip.Addr {
 // Gossip returns the address for gossip. It is invalid only if the machine has no address except loopback, and
 // no seed is there. complete is false if some seeds are unknown. Gossip cannot change its address later.
 func (m Machine) Gossip(ctx context.Context, seeds []netip.AddrPort, complete bool) netip.Addr {
+	// The candidates are in the order of preference, and the first valid one wins.
 	usual := m.defaultRoute(ctx)
 	candidates := []netip.Addr{m.route(ctx, seeds)}
+
 	if !complete && len(seeds) == 0 && m.endsAtHost(usual) {
 		candidates = append(candidates, m.first(func(a netip.Addr) bool { return internal(a) && !m.endsAtHost(a) }))
 	}
 	if internal(usual) {
 		candidates = append(candidates, usual)
 	}
+
 	candidates = append(candidates, m.private())
 	if len(m.bridges) == 0 { // beside a bridge, a service has the default route too
 		candidates = append(candidates, m.first(internal))
 	}
 	candidates = append(candidates, usual, m.first(netip.Addr.IsValid))
 	candidates = append(candidates, m.bridges...)
+
 	for _, seed := range seeds {
 		if seed.Addr().IsLoopback() {
 			candidates = append(candidates, seed.Addr())

@@ -40,6 +40,7 @@ func (m Machine) Service(ctx context.Context, f Fleet) (host netip.Addr, certain
 	if v4 := m.first(func(a netip.Addr) bool { return a.IsPrivate() && a.Is4() }); route.Is4() && v4.IsValid() {
 		private = v4
 	}
+
 	switch {
 	case !route.IsValid() && !private.IsValid() && len(m.bridges) > 0:
 		return cmp.Or(m.defaultRoute(ctx), m.bridges[0]), true
@@ -48,6 +49,7 @@ func (m Machine) Service(ctx context.Context, f Fleet) (host netip.Addr, certain
 	case !private.IsValid(), route == private:
 		return route, true
 	}
+
 	proven := m.ask(ctx, f, private, route)
 	if proven.IsValid() {
 		return proven, true
@@ -72,6 +74,7 @@ func (m Machine) ask(ctx context.Context, f Fleet, private, route netip.Addr) ne
 	if slices.Contains(f.Reached, private) {
 		return private
 	}
+
 	remote := func(peers []netip.AddrPort, keep func(from netip.Addr) bool) []netip.AddrPort {
 		return slices.DeleteFunc(slices.Clone(peers), func(p netip.AddrPort) bool {
 			return m.has(p.Addr()) || !keep(m.source(ctx, p))
@@ -79,6 +82,7 @@ func (m Machine) ask(ctx context.Context, f Fleet, private, route netip.Addr) ne
 	}
 	onRoute := remote(slices.Concat(f.Seeds, f.Members), func(from netip.Addr) bool { return from == route })
 	onPrivate := remote(f.Members, func(from netip.Addr) bool { return from == private })
+
 	// A gateway can refuse in the name of a member, so only an accepted connection shows that the network is shared.
 	sharesPrivate := m.responds(ctx, private, onPrivate, accepted)
 	if sharesPrivate {
@@ -88,6 +92,7 @@ func (m Machine) ask(ctx context.Context, f Fleet, private, route netip.Addr) ne
 	if !othersRun { // silence at the private address would then mean nothing
 		return netip.Addr{}
 	}
+
 	if route.Is4() == private.Is4() {
 		reachesPrivate := m.responds(ctx, private, onRoute, refused)
 		if reachesPrivate {
@@ -95,6 +100,7 @@ func (m Machine) ask(ctx context.Context, f Fleet, private, route netip.Addr) ne
 		}
 		return route
 	}
+
 	// No packet goes from one IP version to the other, so only the address of a member on another machine can tell.
 	twin := slices.Contains(f.Members, netip.AddrPortFrom(private, f.Port))
 	if twin || slices.ContainsFunc(f.Members, func(p netip.AddrPort) bool { return !m.has(p.Addr()) }) {
@@ -117,6 +123,7 @@ func (m Machine) responds(ctx context.Context, from netip.Addr, peers []netip.Ad
 	var probes sync.WaitGroup
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
+
 	var found atomic.Bool
 	for _, peer := range peers {
 		for attempt := range probeAttempts {
@@ -134,6 +141,7 @@ func (m Machine) responds(ctx context.Context, from netip.Addr, peers []netip.Ad
 			})
 		}
 	}
+
 	probes.Wait()
 	return found.Load()
 }

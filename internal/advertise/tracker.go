@@ -66,19 +66,23 @@ func (t *Tracker) Run(ctx context.Context, members func() []string, change func(
 		if !news && !retryDue {
 			continue
 		}
+
 		var complete bool
 		f.Seeds, complete = t.Seeds(ctx)
 		host, certain := t.Machine.Service(ctx, f)
 		if ctx.Err() != nil {
 			return
 		}
+
 		known = f
 		retry = time.Now().Add(pause)
 		pause = min(2*pause, lastPause)
+
 		// Once the fleet works, a seed that stays unknown must not move the address later.
 		remote := slices.ContainsFunc(f.Members, func(m netip.AddrPort) bool { return !t.Machine.has(m.Addr()) })
 		knowsEnough := complete || remote
 		t.certain = certain && knowsEnough
+
 		if host.IsValid() && host != t.host {
 			before := t.address()
 			t.host = host
@@ -126,6 +130,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ends := parse([]string{conn.LocalAddr().String(), conn.RemoteAddr().String()})
 	if len(ends) == 2 {
 		l.tracker.connected(ends[0].Addr(), ends[1].Addr())

@@ -32,12 +32,14 @@ func defaultID(ctx context.Context, program string) string {
 	if err != nil || !containerID.MatchString(host) {
 		return id
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, dockerTimeout)
 	defer cancel()
 	own, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", host)
 	if err != nil {
 		return id
 	}
+
 	container, err := containerName(ctx, dockerDNS, own[0])
 	if err != nil {
 		return id // other container engines have no such server
@@ -65,16 +67,19 @@ func containerName(ctx context.Context, server string, address netip.Addr) (stri
 	if err != nil {
 		return "", err
 	}
+
 	conn, err := new(net.Dialer).DialContext(ctx, "udp", server)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close() //nolint:errcheck // nothing is buffered
+
 	deadline, _ := ctx.Deadline()
 	_, err = conn.Write(request)
 	if err := errors.Join(err, conn.SetReadDeadline(deadline)); err != nil {
 		return "", err
 	}
+
 	response := make([]byte, 512)
 	size, err := conn.Read(response)
 	if err != nil {
@@ -83,6 +88,7 @@ func containerName(ctx context.Context, server string, address netip.Addr) (stri
 	if err := message.Unpack(response[:size]); err != nil {
 		return "", err
 	}
+
 	for _, answer := range message.Answers {
 		if record, ok := answer.Body.(*dnsmessage.PTRResource); ok {
 			return record.PTR.String(), nil

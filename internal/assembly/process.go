@@ -44,19 +44,23 @@ func New(ctx context.Context, o Options, stderr io.Writer) (*Process, error) {
 	if o.ID == "" {
 		o.ID = defaultID(ctx, o.Name)
 	}
+
 	identity := telemetry.Identity{Service: o.Name, ID: o.ID, Version: version.Version}
 	tel, err := telemetry.New(ctx, o.Telemetry, identity, stderr)
 	if err != nil {
 		return nil, err
 	}
+
 	tel.Pauses = &proc.Pauses{Process: o.ID, Log: tel.Log, Expected: o.Guest, Suspended: proc.Suspended}
 	if err := observePauses(tel.Meter, tel.Pauses); err != nil {
 		return nil, err
 	}
+
 	security, err := rpc.Secure(o.Security, tel)
 	if err != nil {
 		return nil, err
 	}
+
 	if !o.Guest {
 		resources.LimitHeap(resources.MemoryLimit())
 	}
@@ -93,11 +97,13 @@ func (p *Process) Listen(ctx context.Context, ports ...Port) error {
 		} else if port.Address == "" {
 			continue
 		}
+
 		listener, err := listen(ctx, port.Option, port.Address)
 		if err != nil {
 			return err
 		}
 		p.listeners = append(p.listeners, listener)
+
 		if port.For == Callers {
 			listener = p.Limiter.Listen(listener)
 		}

@@ -30,6 +30,7 @@ func Main(ctx context.Context, name string, run MainFunc) int {
 	ctx = lifecycle.UntilSignal(ctx)
 	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
 	defer stderr.Flush()
+
 	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
 		fmt.Fprintf(stderr, "%s: %v\n", name, err)
@@ -54,6 +55,7 @@ func (p Program[C, P]) Run(ctx context.Context, src conf.Source) error {
 	args, check := reload.CutCheck(args)
 	args, request := reload.CutRequest(args)
 	src.Args = args
+
 	reloader, cfg, err := reload.Load[C, P](p.Defaults, src, p.Own)
 	switch {
 	case probe && !errors.Is(err, conf.ErrHelp):
@@ -76,6 +78,7 @@ func (p Program[C, P]) probe(ctx context.Context, cfg C, args []string, invalid 
 			return invalid
 		}
 	}
+
 	if err := healthcheck.Check(ctx, p.Admin(cfg)); err != nil {
 		return errors.Join(err, invalid)
 	}
@@ -97,6 +100,7 @@ func (s Start[C]) Reloads(
 	if err := s.Config.Attach(tel, services...); err != nil {
 		return nil, err
 	}
+
 	reloads := lifecycle.Func(func(ctx context.Context) error { return s.Config.Run(ctx, s.Hangups) })
 	notifier := s.Config.Notifier(ready)
 	return func(ctx context.Context) error { return lifecycle.Run(ctx, reloads, notifier) }, nil

@@ -22,6 +22,10 @@ const (
 )
 
 // Control watches one queue. All methods may be called concurrently.
+//
+// The queue is congested if it has been longer than its window in at least two measurements and still is, or if it is
+// three quarters full. It then admits only quiet topics, and of those about one window of bytes per second. A
+// consumer that has stopped altogether causes no rejections here.
 type Control struct {
 	Limit int // of the queue, in bytes
 
@@ -47,14 +51,16 @@ func (c *Control) Done(bytes int) {
 	if bytes == 0 {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	backlog := int(c.backlog.Add(-int64(bytes)))
 	now := time.Now()
 	c.done += bytes
+
 	if elapsed := now.Sub(c.measured); elapsed >= period {
 		handled := int(float64(c.done) * delay.Seconds() / elapsed.Seconds())
-		c.window = (c.window + handled) / 2
+		c.window = (c.window + handled) / 2 // the average damps a single measurement
 		c.measured, c.done = now, 0
 		if backlog > max(c.window, minWindow) {
 			c.late++
@@ -63,6 +69,7 @@ func (c *Control) Done(bytes int) {
 		}
 		c.age(now)
 	}
+
 	if backlog < Step && now.Sub(c.rejected) > time.Second {
 		c.late = 0
 	}
@@ -75,12 +82,14 @@ func (c *Control) Admits(topic string, bytes int) bool {
 	if backlog < min(minWindow, c.Limit/2) {
 		return true
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.age(now)
 	quiet := c.quiet(topic)
 	c.offer(topic, bytes)
+
 	window := max(c.window, minWindow)
 	staysLate := c.late > 1 && backlog > window
 	nearlyFull := backlog > max(c.Limit/4*3, minWindow)
@@ -89,6 +98,7 @@ func (c *Control) Admits(topic string, bytes int) bool {
 	if !congested || stalled {
 		return true
 	}
+
 	if !quiet || c.spared > window { // many topics with one message each are load, too
 		c.rejected = now
 		return false
@@ -124,6 +134,7 @@ func (c *Control) age(now time.Time) {
 	if seconds <= 0 {
 		return
 	}
+
 	earlier := c.offered
 	c.offered, c.spared, c.aged = nil, 0, now
 	for topic, bytes := range earlier {

@@ -51,6 +51,7 @@ func JSON(text string) string {
 		if r < ' ' { // only between values
 			return string(r)
 		}
+
 		high, low := utf16.EncodeRune(r)
 		if r > 0xffff {
 			return fmt.Sprintf(`\u%04x\u%04x`, high, low)

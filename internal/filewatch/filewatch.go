@@ -55,6 +55,7 @@ func (w *Watcher) Changed(paths ...string) bool {
 	if pause < Interval {
 		return false
 	}
+
 	written := w.look(paths)
 	// A caller that asks rarely has no recent reading to compare with, so the time of the file must do.
 	oldEnough := pause > Interval*3/2 && before != nil && !written
@@ -108,6 +109,7 @@ func versionOf(path string) version {
 		return version{}
 	}
 	defer f.Close() //nolint:errcheck // only read
+
 	hash := sha256.New()
 	if _, err := io.CopyBuffer(hash, io.LimitReader(f, maxBytes), make([]byte, 4096)); err != nil {
 		return version{}

@@ -52,6 +52,7 @@ func Uses(s namespace.Settings) (all []Use) {
 			all = append(all, Use{option, address})
 		}
 	}
+
 	for _, n := range s.Namespaces {
 		add(fmt.Sprintf("namespace %q: handler", n.Topics), n.Handler)
 	}
@@ -100,6 +101,7 @@ func problemOf(address string) string {
 		}
 		return endpointProblem(endpoint)
 	}
+
 	endpoint := strings.TrimPrefix(u.Path+u.Opaque, "/")
 	isHTTP := u.Scheme == "http" || u.Scheme == "https"
 	isGRPC := u.Scheme == "grpc" || u.Scheme == "grpcs"
@@ -183,6 +185,7 @@ func endpointProblem(endpoint string) string {
 	if err != nil {
 		host, port, err = net.SplitHostPort(endpoint + ":443")
 	}
+
 	switch {
 	case strings.ContainsAny(endpoint, ",;"):
 		return "lists several hosts instead of one name with the addresses of all instances"

@@ -39,6 +39,7 @@ type Rule struct {
 func (l *Limiter) Allow(key string, rule Rule) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	now := time.Now()
 	if l.keys[key] == nil {
 		maps.DeleteFunc(l.keys, func(_ string, a *Allowance) bool { return !now.Before(a.restored) })
@@ -50,5 +51,6 @@ func (l *Limiter) Allow(key string, rule Rule) bool {
 		}
 		l.keys[key] = &Allowance{}
 	}
+
 	return l.keys[key].Take(now, rule.Interval, 1)
 }

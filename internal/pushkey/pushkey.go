@@ -43,10 +43,12 @@ func Take(payload []byte) (rest []byte, key string, next, ok bool) {
 	if !bytes.Contains(payload, []byte(`"`+member+`"`)) { // most pushes need no parsing
 		return payload, "", false, false
 	}
+
 	values := phx.Members(phx.Members(payload, member)[0], "key", "next")
 	if values[0] == nil {
 		return payload, "", false, false
 	}
+
 	key, _ = phx.Term(values[0]).Text()
 	return phx.WithMember(payload, member, nil), key, string(values[1]) == "true", true
 }

@@ -19,6 +19,7 @@ func NewAlarm(ctx context.Context) (*Alarm, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
+
 	timer := os.NewFile(uintptr(fd), "timer")
 	context.AfterFunc(ctx, func() { _ = timer.Close() }) // a timer has no data to lose
 	return &Alarm{timer}, nil
@@ -29,6 +30,7 @@ func (a *Alarm) Sleep(d time.Duration) error {
 	if d <= 0 {
 		return nil // zero would disarm the timer
 	}
+
 	raw, err := a.timer.SyscallConn()
 	if err != nil {
 		return err
@@ -39,6 +41,7 @@ func (a *Alarm) Sleep(d time.Duration) error {
 	if err := cmp.Or(closed, os.NewSyscallError("timerfd_settime", err)); err != nil {
 		return err
 	}
+
 	var expirations [8]byte
 	_, err = a.timer.Read(expirations[:])
 	return err

@@ -44,6 +44,7 @@ func (b builder) Build(
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // Close ends it
 	p.stop = stop
 	p.running.Go(func() {
@@ -58,6 +59,7 @@ func (b builder) Build(
 			if !again {
 				return
 			}
+
 			query, err = build()
 			if err != nil {
 				conn.ReportError(err)
@@ -87,6 +89,7 @@ func (p *poller) UpdateState(s resolver.State) error {
 	if empty && p.found {
 		return nil
 	}
+
 	p.found = !empty
 	err := p.ClientConn.UpdateState(s)
 	if empty || err != nil {

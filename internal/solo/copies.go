@@ -53,14 +53,17 @@ func (c *Copies) Check(ctx context.Context, stamp string) {
 	if err != nil || process == c.process {
 		return
 	}
+
 	now := time.Now()
 	if millis <= c.started.UnixMilli() || millis > now.Add(clockSkew).UnixMilli() {
 		return
 	}
+
 	c.mu.Lock()
 	c.seen = now
 	logged := c.lines.Take(now, time.Minute, 1)
 	c.mu.Unlock()
+
 	if logged {
 		c.log.WarnContext(ctx, copyProblem, "effect", copyEffect, "fix", copyFix)
 	}
@@ -73,6 +76,7 @@ func (c *Copies) Findings() []*adminv1.Finding {
 	if c.seen.IsZero() || time.Since(c.seen) > remembered {
 		return nil
 	}
+
 	return checks.SecondServer.Findings(checks.Details{
 		Subject: "serve", Text: copyProblem + " in the last 10 minutes",
 		Meaning: copyEffect, Advice: copyFix,

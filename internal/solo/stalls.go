@@ -47,12 +47,14 @@ func (s *Stalls) WaitsFor(ctx context.Context, calls RunningCalls) bool {
 		if now := calls.Ended(); now != ended {
 			ended, progress = now, time.Now()
 		}
+
 		if time.Since(progress) >= s.Patience {
 			s.stalled.Store(true)
 		}
 		if s.stalled.Load() || time.Since(began) >= maxHold*s.Patience {
 			return true
 		}
+
 		if !wait.Sleep(ctx, stallInterval) {
 			break
 		}

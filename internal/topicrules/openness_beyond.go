@@ -43,6 +43,7 @@ func (a Allowances) AddEdge(edge, other Rules) {
 		if connect == theirs || theirs == "open" || len(other.connect) == 0 || openElsewhere {
 			continue
 		}
+
 		a.add(connect == "open", "anybody can connect to %s without a token or a login (connect: open)", path)
 		a.add(connect == "token" && shared, "any valid token can connect to %s, without the connect handler", path)
 		a.add(connect == "handler" && shared, "clients can connect to %s without a token if the handler agrees", path)
@@ -115,16 +116,19 @@ func (a Allowances) addTopics(edge, other Rules, complete bool) {
 	if edge.namespaces == nil || other.namespaces == nil || edge.digests["namespaces"] == other.digests["namespaces"] {
 		return
 	}
+
 	who := "anybody who has connected"
 	if edge.admitsGuests() {
 		who = "anybody"
 	}
+
 	for _, n := range slices.Concat(edge.namespaces.All(), other.namespaces.All()) {
 		topic := wildcard.ReplaceAllString(n.Topics, "\x00")
 		name := fmt.Sprintf("%q", n.Topics)
 		if n.Topics == "*" {
 			name = "every topic without a namespace of its own"
 		}
+
 		own, theirs := edge.namespaces.Of(topic), other.namespaces.Of(topic)
 		switch {
 		case own == nil:
@@ -146,6 +150,7 @@ func (a Allowances) addJoins(own, theirs *namespace.Namespace, who, name string)
 		a.add(!isOpen(theirs), who+" can join and read %s", name)
 		return
 	}
+
 	a.add(theirs.Bound() && !own.Bound(), "clients can join %s whatever their claims are", name)
 	if own.Join != theirs.Join {
 		a.add(theirs.Join == namespace.JoinHandler, "clients can join %s without asking the handler", name)

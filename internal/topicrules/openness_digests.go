@@ -33,6 +33,7 @@ func Read(digests map[string]string) Rules {
 		}
 		r.namespaces, _ = namespace.NewSet(all) // The process runs with this list, so it is valid.
 	}
+
 	if common := decode(digests["connect"], "", "open", "token", "handler"); common != "" {
 		for _, path := range append(r.elements("mounts"), "/socket") {
 			r.connect[path] = decode(digests[key("mounts", path)+".connect"], common, "open", "token", "handler")

@@ -39,9 +39,11 @@ func Retain(b channel.Broadcast, r RetentionRequest) Retention {
 		latest = latest || ns.OnlyLatest(event)
 		skip = skip || ns.SkipsHistory(event)
 	}
+
 	if !latest {
 		return Retention{Stored: r.HasHistory && !skip, Skipped: r.HasHistory && skip}
 	}
+
 	key := r.LatestKey
 	if key == "" && r.Sender != nil {
 		key = r.Sender()

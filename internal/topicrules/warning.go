@@ -17,6 +17,7 @@ func Warning(topics *namespace.Set, topic string) string {
 			return fmt.Sprintf("topic %q has no namespace, so no client can join it", topic)
 		}
 	}
+
 	switch {
 	case strings.HasSuffix(topic, "*") || strings.Contains(topic, "{"):
 		return fmt.Sprintf("topic %q is one name and not a pattern; publish to each topic", topic)

@@ -17,12 +17,14 @@ func Version(vsn string, given bool) (phx.Version, bool) {
 	if !given {
 		return phx.V1, true
 	}
+
 	version := phx.V2
 	patch, ok := strings.CutPrefix(vsn, "2.0.")
 	if !ok {
 		version = phx.V1
 		patch, ok = strings.CutPrefix(vsn, "1.0.")
 	}
+
 	leadingZero := len(patch) > 1 && patch[0] == '0'
 	if !ok || patch == "" || leadingZero || strings.Trim(patch, "0123456789") != "" {
 		return 0, false
@@ -41,6 +43,7 @@ func BearerToken(subprotocol string) (token string, ok bool, err error) {
 	if !ok {
 		return "", false, nil
 	}
+
 	encoded = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(encoded, "="))
 	decoded, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || !utf8.Valid(decoded) {
@@ -56,6 +59,7 @@ func KeepsContext(userAgent string) bool {
 	if !strings.Contains(userAgent, "AppleWebKit/605.") {
 		return false
 	}
+
 	for _, prefix := range []string{" Version/15.", " OS 15_"} {
 		if _, minor, _ := strings.Cut(userAgent, prefix); minor != "" && minor[0] >= '0' && minor[0] <= '3' {
 			return true
