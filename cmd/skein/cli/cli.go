@@ -142,7 +142,9 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 	cobra.AddTemplateFunc("flagUsages", conf.FlagUsages)
 	root.SetUsageTemplate(regexp.MustCompile(`\.(\w+)\.FlagUsages`).ReplaceAllString(root.UsageTemplate(), "flagUsages .$1"))
 	flags := defaults()
-	load := env.AddFlags(root.PersistentFlags(), flags)
+	commonEnv, warning := env.WithoutBadFailureTimeout()
+	api.Warning = warning
+	load := commonEnv.AddFlags(root.PersistentFlags(), flags)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		err := load(root.Name())

@@ -79,6 +79,9 @@ func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cf
 	if err != nil {
 		return err
 	}
+	if api.Warning != "" {
+		tel.Log.WarnContext(ctx, "a setting has no effect", "reason", api.Warning)
+	}
 
 	secure, err := api.Protection(tel, cfg.APIKeyFile)
 	if err != nil {

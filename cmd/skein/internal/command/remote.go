@@ -51,6 +51,8 @@ type Client struct {
 	Getenv func(string) string // finds the cache folder
 	Note   func(line string)   // tells the user
 
+	Warning string // about the options; only a command that connects shows it
+
 	secure   secure
 	fallback sync.Once // reports that another member than the configured ones is called
 }
@@ -153,7 +155,12 @@ type secure struct {
 // DialOptions returns the options of each connection. It reads their files only once.
 func (c *Client) DialOptions() ([]grpc.DialOption, error) {
 	s := &c.secure
-	s.once.Do(func() { s.dial, s.problem = c.Protection(telemetry.Nop(), "") })
+	s.once.Do(func() {
+		if c.Warning != "" {
+			c.Note("skein: " + c.Warning)
+		}
+		s.dial, s.problem = c.Protection(telemetry.Nop(), "")
+	})
 
 	// A handshake gets less time than a call, so that the next address is tried soon. --timeout extends both.
 	patience := failure.Default + max(c.Timeout-DefaultTimeout, 0)
