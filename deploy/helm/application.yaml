@@ -7,7 +7,9 @@ edge:
       events-handler: http://app.default:8000/skein
       strict: true
       namespaces:
-        - {topics: "room:*", join: handler, push: deny, handler: "http://app.default:8000/skein", history: {size: 1000}}
+        # With push: relay, members can broadcast any event. Write push: handler to check their
+        # events, or push: deny if they only receive.
+        - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", history: {size: 1000}}
     connect: token
     token-keys: /etc/skein/secrets/skein-tokens/token.key
 
