@@ -77,7 +77,8 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 
 		// A shared store has the publishes already, so they cannot enter the history again.
 		unreachable := other.unresponsive || problem != ""
-		harmless := unreachable && s.c.Store != nil && s.senders.allUse(from.site, store)
+		noFenceComes := unreachable || other.ignoresFences()
+		harmless := noFenceComes && s.c.Store != nil && s.senders.allUse(from.site, store)
 		if !harmless && !other.hasPassed(f) {
 			late = append(late, from.site)
 			worthWaiting = worthWaiting && !unreachable
@@ -98,13 +99,15 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 }
 
 // hasPassed reports whether the router has sent its publishes from before f. An earlier release can show only that it
-// still reaches this router.
+// still reaches this router. After an outage, it sends a status before its queue, so that status does not count.
 func (s *sender) hasPassed(f fence) bool {
-	if s.status != nil && !s.status.GetReturnsFences() {
-		return s.received.After(f.began) && s.silence < statusTimeout
+	if s.ignoresFences() {
+		return s.punctual.After(f.began)
 	}
 	return s.fences[f.group].own >= f.number
 }
+
+func (s *sender) ignoresFences() bool { return s.status != nil && !s.status.GetReturnsFences() }
 
 // receiveFence returns the fence of a message's sender, or records one that this sender has returned.
 func (s *Sites) receiveFence(f *meshv1.SiteFence, in *meshv1.SiteMessage) {

@@ -76,6 +76,9 @@ func TestErasureBesideASiteThatReturnsNoFence(t *testing.T) {
 		"cut off, the same store":  {status: &meshv1.SiteStatus{Store: "ours"}, silence: time.Minute, success: true},
 		"earlier release":          {status: &meshv1.SiteStatus{}, lives: true, success: true},
 		"earlier release, cut off": {status: &meshv1.SiteStatus{}},
+
+		"earlier release, the same store":     {status: &meshv1.SiteStatus{Store: "ours"}, success: true},
+		"earlier release, ahead of its queue": {status: &meshv1.SiteStatus{}, silence: 3 * time.Second, lives: true},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			r := start(t, true)

@@ -10,6 +10,9 @@ import (
 // statusTimeout is the time without a status after which a router may have lost messages.
 const statusTimeout = 5 * time.Second
 
+// statusDelay is the silence from which a status is late. A router sends one each second.
+const statusDelay = 1500 * time.Millisecond
+
 // name identifies one process.
 type name struct{ site, process string }
 
@@ -29,6 +32,8 @@ type sender struct {
 
 	silence time.Duration          // since the latest status, without the time in which the bridge was down here
 	fences  map[int]returnedFences // by group
+
+	punctual time.Time // of the latest status that has followed the previous one in time
 }
 
 // receive handles a status. It reports whether messages of the sender's site may be lost.
@@ -44,6 +49,9 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 		}
 		s = &sender{first: now}
 		all[from] = s
+	}
+	if s.status != nil && s.silence < statusDelay {
+		s.punctual = now
 	}
 	s.status, s.received, s.unresponsive = status, now, false
 	s.silence = 0
