@@ -87,19 +87,25 @@ func TestErasureBesideARelease(t *testing.T) {
 	})
 }
 
-// Routers of 0.12.0 clear histories too. Erased keys and positions move between them and this release.
-func TestErasureBesideTheFirstReleaseThatHasIt(t *testing.T) {
-	t.Parallel()
+func firstReleaseWithErasure(t *testing.T) string {
+	t.Helper()
 	all := releases(t)
 	i := slices.IndexFunc(all, func(folder string) bool { return minorOf(t, folder) == 12 })
 	if i < 0 {
 		t.Skip("0.12.0 is not among the releases")
 	}
+	return all[i]
+}
+
+// Routers of 0.12.0 clear histories too. Erased keys and positions move between them and this release.
+func TestErasureBesideTheFirstReleaseThatHasIt(t *testing.T) {
+	t.Parallel()
+	released := firstReleaseWithErasure(t)
 
 	inEachStore(t, func(t *testing.T, config string) {
-		d := startDesk(t, all[i], config)
+		d := startDesk(t, released, config)
 		router := d.processes[0]
-		for _, programs := range []string{current(t), all[i]} {
+		for _, programs := range []string{current(t), released} {
 			secrets := d.paste()
 			d.eraseAll(secrets)
 			router.Replace(programs)

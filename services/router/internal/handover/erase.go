@@ -205,3 +205,15 @@ func (b *backlog) announceLosses(reader int) (found bool) {
 func (b *backlog) unannouncedLoss() bool {
 	return b.items[b.sent].loss && b.forgotten+uint64(b.sent) >= b.announced //nolint:gosec // an index
 }
+
+// afterLosses forgets the responses up to the last Erased, for a router that would pass it on unannounced. That router
+// then cannot continue from an earlier token, and tells the backend so.
+func (c contents) afterLosses() contents {
+	for i, it := range slices.Backward(c.items) {
+		if it.loss {
+			forgotten := c.forgotten + uint64(i) + 1 //nolint:gosec // an index
+			return contents{c.items[i+1:], forgotten, max(c.sent, forgotten)}
+		}
+	}
+	return c
+}

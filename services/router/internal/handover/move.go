@@ -171,6 +171,7 @@ func (s *Sessions) search(ctx context.Context, se *session, holder string) error
 // takeFromAny calls each router once.
 func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) error {
 	req := &meshv1.TakeRequest{Id: se.id, Request: se.request, Cut: rand.Uint64()} //nolint:gosec // no secret
+	req.AnnouncesErased = true
 	req.Routers = se.source.Gate().Expect(req.GetCut())
 	routers := req.GetRouters()
 	if holder != "" {
@@ -245,7 +246,7 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
 
-	if err := s.give(se, closed, stream); err != nil {
+	if err := s.give(se, req, closed, stream); err != nil {
 		se.end(errLost) // the gate does not open again
 		return err
 	}
@@ -273,7 +274,9 @@ func (s *Sessions) reserve(req *meshv1.TakeRequest) (*session, error) {
 }
 
 // give sends the state of a session after its gate has closed.
-func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.HandoverService_TakeServer) error {
+func (s *Sessions) give(
+	se *session, req *meshv1.TakeRequest, closed <-chan struct{}, stream meshv1.HandoverService_TakeServer,
+) error {
 	if err := stream.Send(&meshv1.TakeResponse{}); err != nil {
 		return err
 	}
@@ -288,6 +291,10 @@ func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.Hando
 	}
 
 	copied := se.backlog.contents()
+	if !req.GetAnnouncesErased() {
+		copied = copied.afterLosses()
+	}
+
 	at := position{se.id, copied.forgotten}
 	for _, part := range inParts(copied.items, item.bytes) {
 		if err := sendItems(stream, part, &at); err != nil {

@@ -133,9 +133,12 @@ type TakeRequest struct {
 	// Cut is a random number, see PeerRequest.cuts.
 	Cut uint64 `protobuf:"fixed64,3,opt,name=cut,proto3" json:"cut,omitempty"`
 	// Routers are the sorted ids of the routers from which the caller expects the cut.
-	Routers       []string `protobuf:"bytes,4,rep,name=routers,proto3" json:"routers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Routers []string `protobuf:"bytes,4,rep,name=routers,proto3" json:"routers,omitempty"`
+	// AnnouncesErased is set by routers since 0.13.0, which confirm a stream with continued false
+	// before the response Erased. Other callers get only the responses after the last such one.
+	AnnouncesErased bool `protobuf:"varint,5,opt,name=announces_erased,json=announcesErased,proto3" json:"announces_erased,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TakeRequest) Reset() {
@@ -194,6 +197,13 @@ func (x *TakeRequest) GetRouters() []string {
 		return x.Routers
 	}
 	return nil
+}
+
+func (x *TakeRequest) GetAnnouncesErased() bool {
+	if x != nil {
+		return x.AnnouncesErased
+	}
+	return false
 }
 
 // TakeResponse is a part of the state of a subscription.
@@ -472,12 +482,13 @@ const file_skein_mesh_v1_handover_proto_rawDesc = "" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x03 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\"\x0f\n" +
-	"\rAdoptResponse\"\x86\x01\n" +
+	"\rAdoptResponse\"\xb1\x01\n" +
 	"\vTakeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\x12\x10\n" +
 	"\x03cut\x18\x03 \x01(\x06R\x03cut\x12\x18\n" +
-	"\arouters\x18\x04 \x03(\tR\arouters\"\xd2\x01\n" +
+	"\arouters\x18\x04 \x03(\tR\arouters\x12)\n" +
+	"\x10announces_erased\x18\x05 \x01(\bR\x0fannouncesErased\"\xd2\x01\n" +
 	"\fTakeResponse\x12@\n" +
 	"\tresponses\x18\x01 \x03(\v2\".skein.router.v1.SubscribeResponseR\tresponses\x12:\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1c.skein.mesh.v1.TopicPositionR\tpositions\x12\x12\n" +
