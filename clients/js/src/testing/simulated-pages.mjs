@@ -7,13 +7,16 @@ let time = Date.now(); // the client's clock must never go back, so all simulati
 
 /** Timers has the functions that replace the global ones. */
 class Timers {
-  #elapsed = 0;
   #due = new Map(); // the timers of each millisecond
+  #times = []; // the keys of #due, latest first
 
   setTimeout = (action, delay) => {
     const timer = { action };
-    const at = this.#elapsed + Math.max(Math.ceil(delay), 1);
-    if (!this.#due.has(at)) this.#due.set(at, []);
+    const at = time + Math.max(Math.ceil(delay), 1);
+    if (!this.#due.has(at)) {
+      this.#due.set(at, []);
+      this.#times.splice(this.#times.findLastIndex((other) => other > at) + 1, 0, at);
+    }
     this.#due.get(at).push(timer);
     return timer;
   };
@@ -23,24 +26,15 @@ class Timers {
   };
 
   async pass(milliseconds) {
-    const [start, end] = [time - this.#elapsed, this.#elapsed + milliseconds];
-    while (this.#advanceUpTo(end)) {
-      time = start + this.#elapsed;
-      for (const { action } of this.#due.get(this.#elapsed)) {
+    const end = time + milliseconds;
+    while (this.#times.at(-1) <= end) {
+      time = this.#times.pop();
+      for (const { action } of this.#due.get(time)) {
         if (action) await action(); // the continuation of a load runs meanwhile
       }
-      this.#due.delete(this.#elapsed);
+      this.#due.delete(time);
     }
-    time = start + end;
-  }
-
-  /** advanceUpTo reports whether it has stopped at a timer. */
-  #advanceUpTo(end) {
-    while (this.#elapsed < end) {
-      this.#elapsed++;
-      if (this.#due.has(this.#elapsed)) return true;
-    }
-    return false;
+    time = end;
   }
 }
 
