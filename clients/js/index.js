@@ -1357,9 +1357,9 @@ var normalVariation = 250;
 var fewestSamples = 3;
 var mostSamples = 10;
 var tolerance = 0.1;
-var headroom = 1.5;
+var headroom = 4 / 3;
 var longestSpread = 3e4;
-var narrowing = 0.93;
+var loadsPerCheck = 25;
 var partLeftBySpread = 0.8;
 var harmlessPart = 0.25;
 var Places = class {
@@ -1383,30 +1383,47 @@ var Crowd = class {
     this.spread = 0;
     this.queue = 0;
     this.samples = [];
+    this.loadsBeforeCheck = 0;
+    this.shortestWait = 0;
+  }
+  delayAt(place, usualSpread) {
+    if (this.spread <= usualSpread) return place * usualSpread;
+    const timeForChecks = Math.min(this.queue, this.spread - usualSpread) / loadsPerCheck;
+    if (this.loadsBeforeCheck === 0) return usualSpread + place * timeForChecks;
+    const earliest = usualSpread + timeForChecks;
+    return earliest + place * (this.spread - earliest);
   }
   loaded(sample, fastest, usualSpread) {
-    if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
+    if (this.spread > 0) return this.reconsider(sample.duration - fastest, sample.place, usualSpread);
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
-    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
+    if (this.samples.length < fewestSamples || slow.length < 2) return;
+    const [longest, second] = slow.map(({ duration }) => duration - fastest).sort((a, b) => b - a);
+    const isSingleStall = second < longest / fewestSamples;
+    if (longest < shortestQueue || isSingleStall) return;
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
     const evidence = this.samples.slice(first);
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
-    this.samples = [];
-    this.spread = this.widest(usualSpread);
-  }
-  adjust(wait, place, usualSpread) {
-    const drained = place * (this.spread - usualSpread);
-    const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
-    if (wait > normalVariation) this.spread = Math.min(this.spread / narrowing, this.widest(usualSpread));
-    else this.spread *= narrowing;
-    if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
-  }
-  widest(usualSpread) {
     const timeToServeAll = usualSpread + this.queue;
-    return Math.min(headroom * timeToServeAll, longestSpread);
+    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+    this.loadsBeforeCheck = Math.floor(Math.random() * loadsPerCheck);
+    this.shortestWait = 0;
+    this.samples = [];
+  }
+  reconsider(wait, place, usualSpread) {
+    const drained = this.delayAt(place, usualSpread) - usualSpread;
+    const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
+    const isCheck = this.loadsBeforeCheck === 0;
+    const hasFoundRoom = isCheck && wait - this.shortestWait <= normalVariation;
+    if (!hasHelped || hasFoundRoom || this.spread <= usualSpread) this.spread = 0;
+    if (isCheck) {
+      this.loadsBeforeCheck = loadsPerCheck - 1;
+      this.shortestWait = Infinity;
+    } else {
+      this.loadsBeforeCheck--;
+      this.shortestWait = Math.min(this.shortestWait, wait);
+    }
   }
 };
 function queueIn(samples, withoutQueue) {
@@ -1439,6 +1456,7 @@ var simultaneousWeight = 0.2;
 var shortestRest = 2e3;
 var longestRest = 4e4;
 var restPerLoad = 3;
+var fastLoadsToRecover = 3;
 var crowdMemory = 6e5;
 var longestRetry = 1e4;
 var longestRetryAfterRefusal = 6e4;
@@ -1454,6 +1472,7 @@ var LoadSchedule = class {
     this.slowdown = 0;
     this.fastest = Infinity;
     this.latestDuration = 0;
+    this.fastLoads = 0;
     this.penalty = 0;
     this.failures = 0;
     this.wasRefused = false;
@@ -1518,6 +1537,8 @@ var LoadSchedule = class {
   }
   succeeded(time, duration) {
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    const isFast = duration !== null && duration - this.fastest <= normalVariation;
+    this.fastLoads = isFast ? this.fastLoads + 1 : 0;
     this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
@@ -1526,6 +1547,7 @@ var LoadSchedule = class {
   }
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
+    this.fastLoads = 0;
     this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
@@ -1543,9 +1565,10 @@ var LoadSchedule = class {
     if (duration === null) return;
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = restPerLoad * duration + queued ** 2 / 25;
+    const kept = this.fastLoads < fastLoadsToRecover ? 0.8 * this.slowdown : 0;
     const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
     const step2 = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
+    this.slowdown = Math.min(Math.max(wanted, kept), this.slowdown + step2, longestRest);
     this.latestDuration = duration;
   }
   count(time) {
@@ -1560,9 +1583,7 @@ var LoadSchedule = class {
     return Math.min(this.turnAt, this.plannedAt);
   }
   get turnAt() {
-    const knowsOfQueue = this.crowd.spread > this.usualSpread;
-    const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
-    return this.changedAt + earliest + this.random * (latest - earliest);
+    return this.changedAt + this.crowd.delayAt(this.random, this.usualSpread);
   }
   get usualSpread() {
     return changeSpread * (1 + this.busyness);

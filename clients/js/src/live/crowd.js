@@ -15,13 +15,14 @@ const mostSamples = 10;
 // The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
 // from most pages. With more, an uneven network passes for a queue more often.
 const tolerance = 0.1;
-// The app keeps a third of the spread for its other requests.
-const headroom = 1.5;
+// The app keeps a quarter of the spread for its other requests.
+const headroom = 4 / 3;
 const longestSpread = 30_000;
-const narrowing = 0.93;
+// One in this many loads checks whether the crowd is still there. With fewer, the checks would stall the app.
+const loadsPerCheck = 25;
 // A spread that works leaves at most this part of the wait that a load would have if no other page had a spread.
 const partLeftBySpread = 0.8;
-// Narrowing and the network cause short waits at any place, so this part of the queue never ends a spread.
+// Prompt pages and the network cause short waits at any place, so this part of the queue never ends a spread.
 const harmlessPart = 0.25;
 
 /**
@@ -66,10 +67,16 @@ export class Places {
  * Crowd finds the time over which the pages of a topic must spread their loads. A slow load alone proves nothing,
  * because the route or the network may be slow. But each page begins at a random place after a change, and only in a
  * queue does a later place mean a longer wait. The page spreads its loads once its latest ones show that pattern.
+ *
+ * A spread hides the queue, so fast loads do not prove that the crowd has gone. A check is a load that begins directly
+ * after those of the pages without a spread. Unless it waits, the app has room for one more such page.
  */
 export class Crowd {
   constructor() {
-    /** The time over which this page spreads its loads, or 0 while it knows of no queue. */
+    /**
+     * The time over which this page spreads its loads, or 0 while it knows of no queue.
+     * @private
+     */
     this.spread = 0;
     /**
      * The wait at the end of the queue that has caused the spread.
@@ -82,6 +89,28 @@ export class Crowd {
      * @type {Sample[]}
      */
     this.samples = [];
+    /** @private */
+    this.loadsBeforeCheck = 0;
+    /**
+     * The shortest wait since the previous check. It is above 0 if the route or the network has become slower.
+     * @private
+     */
+    this.shortestWait = 0;
+  }
+
+  /**
+   * delayAt returns the time from a change to the next load.
+   * @type {(place: number, usualSpread: number) => number}
+   */
+  delayAt(place, usualSpread) {
+    if (this.spread <= usualSpread) return place * usualSpread;
+
+    // The pages without a spread come first, then the checks, and then all others.
+    const timeForChecks = Math.min(this.queue, this.spread - usualSpread) / loadsPerCheck;
+    if (this.loadsBeforeCheck === 0) return usualSpread + place * timeForChecks;
+
+    const earliest = usualSpread + timeForChecks;
+    return earliest + place * (this.spread - earliest);
   }
 
   /**
@@ -89,12 +118,16 @@ export class Crowd {
    * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
    */
   loaded(sample, fastest, usualSpread) {
-    if (this.spread > 0) return this.adjust(sample.duration - fastest, sample.place, usualSpread);
+    if (this.spread > 0) return this.reconsider(sample.duration - fastest, sample.place, usualSpread);
 
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
-    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
+    if (this.samples.length < fewestSamples || slow.length < 2) return;
+
+    // A line fits almost any samples if one of them dwarfs the others. In a queue, the middle place waits long too.
+    const [longest, second] = slow.map(({ duration }) => duration - fastest).sort((a, b) => b - a);
+    const isSingleStall = second < longest / fewestSamples;
+    if (longest < shortestQueue || isSingleStall) return;
 
     // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
@@ -103,34 +136,33 @@ export class Crowd {
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
 
+    const timeToServeAll = usualSpread + this.queue;
+    this.spread = Math.min(headroom * timeToServeAll, longestSpread);
+    this.loadsBeforeCheck = Math.floor(Math.random() * loadsPerCheck); // the pages must not check together
+    this.shortestWait = 0;
     this.samples = [];
-    this.spread = this.widest(usualSpread);
   }
 
   /**
-   * adjust narrows the spread until loads wait again, so that it ends when the other pages have gone.
+   * reconsider ends a spread that does not help, or that the app no longer needs.
    * @private
    * @type {(wait: number, place: number, usualSpread: number) => void}
    */
-  adjust(wait, place, usualSpread) {
+  reconsider(wait, place, usualSpread) {
     // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
-    const drained = place * (this.spread - usualSpread);
+    const drained = this.delayAt(place, usualSpread) - usualSpread;
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
+    const isCheck = this.loadsBeforeCheck === 0;
+    const hasFoundRoom = isCheck && wait - this.shortestWait <= normalVariation;
+    if (!hasHelped || hasFoundRoom || this.spread <= usualSpread) this.spread = 0;
 
-    // A slow load undoes only one fast one. If it undid more, an uneven network would keep the spread for ever.
-    if (wait > normalVariation) this.spread = Math.min(this.spread / narrowing, this.widest(usualSpread));
-    else this.spread *= narrowing;
-
-    if (!hasHelped || this.spread <= usualSpread) this.spread = 0;
-  }
-
-  /**
-   * @private
-   * @type {(usualSpread: number) => number}
-   */
-  widest(usualSpread) {
-    const timeToServeAll = usualSpread + this.queue;
-    return Math.min(headroom * timeToServeAll, longestSpread);
+    if (isCheck) {
+      this.loadsBeforeCheck = loadsPerCheck - 1;
+      this.shortestWait = Infinity;
+    } else {
+      this.loadsBeforeCheck--;
+      this.shortestWait = Math.min(this.shortestWait, wait);
+    }
   }
 }
 

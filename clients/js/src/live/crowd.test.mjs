@@ -58,12 +58,26 @@ test("a crowd that the app can serve is not delayed", () => {
   assert.deepEqual(crowdOf({ pages: 200, service: 20 }).changes(20).filter(isDelayed), []);
 });
 
-for (const [name, changes, period] of [["30 fast loads", 30, 60_000], ["a long calm", 0, 700_000]]) {
+for (const [name, changes, period] of [["25 fast loads", 25, 60_000], ["a long calm", 0, 700_000]]) {
   test(`pages that remain of a crowd are prompt again after ${name}`, () => {
     const crowd = crowdOf({ pages: 1000, service: 20 });
     assert.ok(isDelayed(crowd.changes(4).at(-1)));
     Object.assign(crowd, { pages: crowd.pages.slice(0, 20), period });
     assert.ok(!isDelayed(crowd.changes(changes + 1).at(-1)));
+  });
+}
+
+test("pages that remain of a crowd are prompt again although their network has become slower", () => {
+  const crowd = crowdOf({ pages: 200, service: 100 });
+  assert.ok(isDelayed(crowd.changes(4).at(-1)));
+  Object.assign(crowd, { pages: crowd.pages.slice(0, 20), network: () => 450 });
+  assert.ok(!isDelayed(crowd.changes(51).at(-1)));
+});
+
+for (const [pages, service, allowed] of [[200, 100, 900], [500, 160, 1800]]) {
+  test(`${pages} pages that stay for hours do not stall a route of ${service} ms again`, () => {
+    const later = crowdOf({ pages, service }).changes(200).slice(5);
+    assert.deepEqual(later.filter(({ wait }) => wait > allowed), []);
   });
 }
 
@@ -73,6 +87,7 @@ const networks = {
   "is slow, and varies by half a second": [0, () => 2000 + 500 * Math.random()],
   "is slow from the second load on": [0, (load) => (load > 0 ? 2000 : 50)],
   "stalls once": [0, (load) => (load === 3 ? 5000 : 50)],
+  "stalls once, and is a little late next": [0, (load) => ({ 3: 8000, 4: 450 })[load] ?? 50],
   "becomes slow": [0.005, (load) => (load > 3 ? 2000 : 50)],
   "varies from 0.1 to 3 s": [0.02, () => 100 + 2900 * Math.random()],
   "stalls at every fifth load": [0.02, () => (Math.random() < 0.2 ? 3000 : 100)],

@@ -9,19 +9,20 @@ import { Refetcher } from "./refetcher.js";
 
 const firstSeed = Number(process.env.SKEIN_SEED ?? 1);
 const seeds = Array.from({ length: Number(process.env.SKEIN_RUNS ?? 1) }, (_, i) => firstSeed + i);
-const watchedPages = 20;
 const watchedLoads = 10;
 const shortRun = ["busy steady", "calm uneven by 0.4 s"];
 
 const periods = { "busy": 500, "half busy": 4000, "calm": 30_000 };
 
-// An uneven network can look like a queue by chance, so each has the share of loads that may be late.
-const everyFifth = (further) => () => 50 + (Math.random() < 0.2 ? further : 0);
+// An uneven network can look like a queue by chance, so each has the share of loads that may be late. The late loads
+// of a page come in a row, so only many pages give a reliable share.
+const uneven = (share, further) => () => 50 + (Math.random() < share ? further : 0);
 const networks = {
-  "steady": { network: () => 50, column: 0, mayBeLate: 0 },
-  "slow": { network: () => 500, column: 0, mayBeLate: 0 },
-  "uneven by 0.4 s": { network: everyFifth(400), column: 1, mayBeLate: 0.05 },
-  "uneven by 1 s": { network: everyFifth(1000), column: 2, mayBeLate: 0.05 },
+  "steady": { network: () => 50, column: 0, mayBeLate: 0, pages: 20 },
+  "slow": { network: () => 500, column: 0, mayBeLate: 0, pages: 20 },
+  "uneven by 0.4 s": { network: uneven(0.2, 400), column: 1, mayBeLate: 0.05, pages: 100 },
+  "uneven by 1 s": { network: uneven(0.2, 1000), column: 2, mayBeLate: 0.05, pages: 100 },
+  "late for half of the loads": { network: uneven(0.5, 400), column: 3, mayBeLate: 0.05, pages: 100 },
 };
 
 const slowLoad = (duration) => (topic) => {
@@ -34,10 +35,11 @@ const errors = (rate, duration) => async (topic) => {
   topic.app.errorRate = 0;
 };
 
-const crowd = (app) => async (topic) => {
-  const { service, patience } = topic.app;
-  await topic.open(100 - watchedPages);
-  Object.assign(topic.app, app);
+const crowd = (timeToServeAll, app) => async (topic) => {
+  const { service, patience, freeAt: pool } = topic.app;
+  const watchedPages = topic.pages.length;
+  await topic.open(80);
+  Object.assign(topic.app, app, { service: (timeToServeAll * pool.length) / topic.pages.length });
   await topic.run(180_000);
   topic.keep(watchedPages);
   Object.assign(topic.app, { service, patience });
@@ -45,21 +47,21 @@ const crowd = (app) => async (topic) => {
 
 // Each has the number of loads that may still be late, including a slow one, in the column of each network.
 const troubles = {
-  "a load of 2 s": [slowLoad(2000), 3, 3, 3],
-  "a load of 8 s": [slowLoad(8000), 3, 3, 3],
-  "a load that times out": [slowLoad(60_000), 3, 3, 20], // the last network can delay the retry too
-  "a stall that delays a load and its retry": [(topic) => topic.app.stall(25_000), 20, 20, 20],
-  "an outage of a minute": [errors(1, 60_000), 3, 3, 3],
-  "five minutes in which every other load fails": [errors(0.5, 300_000), 60, 60, 60],
-  "a crowd that needs 8 s": [crowd({ service: 320 }), 60, 100, 100],
-  "a crowd that needs 20 s": [crowd({ service: 800 }), 60, 100, 100],
-  "a crowd that the app rejects": [crowd({ service: 320, patience: 200 }), 60, 100, 100],
+  "a load of 2 s": [slowLoad(2000), 3, 3, 3, 3],
+  "a load of 8 s": [slowLoad(8000), 3, 3, 3, 3],
+  "a load that times out": [slowLoad(60_000), 3, 3, 10, 3], // with a retry that is 1 s late, two loads are slow
+  "a stall that delays a load and its retry": [(topic) => topic.app.stall(25_000), 5, 10, 10, 20],
+  "an outage of a minute": [errors(1, 60_000), 3, 3, 3, 3],
+  "five minutes in which every other load fails": [errors(0.5, 300_000), 60, 60, 60, 60],
+  "a crowd that needs 8 s": [crowd(8000), 25, 75, 75, 150],
+  "a crowd that needs 20 s": [crowd(20_000), 25, 75, 75, 150],
+  "a crowd that the app rejects": [crowd(8000, { patience: 200 }), 60, 60, 60, 60],
 };
 
 /** pausesAfter returns the pauses of the watched loads, which follow the trouble and some further loads. */
-function pausesAfter(options, trouble, skipped, watched) {
-  return simulate(Refetcher, { service: 5, ...options }, async (topic) => {
-    await topic.open(watchedPages);
+function pausesAfter({ pages: count, ...options }, trouble, skipped, watched) {
+  return simulate(Refetcher, { service: 1, ...options }, async (topic) => {
+    await topic.open(count);
     await topic.nextLoads(5);
     await trouble(topic);
     const pages = await topic.nextLoads(skipped + watched);
@@ -69,12 +71,12 @@ function pausesAfter(options, trouble, skipped, watched) {
 
 for (const seed of seeds) {
   for (const [kind, period] of Object.entries(periods)) {
-    for (const [name, { network, column, mayBeLate }] of Object.entries(networks)) {
+    for (const [name, { network, column, mayBeLate, pages }] of Object.entries(networks)) {
       const runs = process.env.SKEIN_CROWDS || shortRun.includes(`${kind} ${name}`);
       const skip = !runs && "all combinations take a while; set SKEIN_CROWDS=1 to run them";
 
       test(`a ${kind} topic is prompt again, if the network is ${name}, with seed ${seed}`, { skip }, async () => {
-        const options = { seed, period, network };
+        const options = { seed, period, network, pages };
         const control = await pausesAfter(options, () => {}, 0, 5 * watchedLoads);
         const usual = control.sort((a, b) => a - b)[Math.floor(0.98 * control.length)];
 

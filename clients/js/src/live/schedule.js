@@ -18,6 +18,8 @@ const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
 const restPerLoad = 3;
+// After this many loads in a row without a wait, the trouble has ended. Shorter runs are common in a crowd.
+const fastLoadsToRecover = 3;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
 const longestRetry = 10_000;
@@ -73,6 +75,11 @@ export class LoadSchedule {
      * @private
      */
     this.latestDuration = 0;
+    /**
+     * The number of successful loads in a row that have not waited in a queue.
+     * @private
+     */
+    this.fastLoads = 0;
     /**
      * The pause that failed loads ask for. It doubles with a failure, and shrinks slowly. One failure asks for no more
      * than the shortest rest.
@@ -218,6 +225,9 @@ export class LoadSchedule {
    */
   succeeded(time, duration) {
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
+    const isFast = duration !== null && duration - this.fastest <= normalVariation;
+    this.fastLoads = isFast ? this.fastLoads + 1 : 0;
+
     this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
@@ -229,6 +239,7 @@ export class LoadSchedule {
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
+    this.fastLoads = 0;
     this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
@@ -267,13 +278,14 @@ export class LoadSchedule {
     // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = restPerLoad * duration + queued ** 2 / 25;
+    const kept = this.fastLoads < fastLoadsToRecover ? 0.8 * this.slowdown : 0;
 
-    // The pause moves there in steps, so that the pages do not swing together. A slow load that follows a fast one can
+    // The pause grows in steps, so that the pages do not swing together. A slow load that follows a fast one can
     // at most double it, because that may be a single stall, or a first load with empty caches. A slow retry
     // can keep the pause before it, or a crowd whose loads have timed out would come back at full speed.
     const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
     const step = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step, longestRest);
+    this.slowdown = Math.min(Math.max(wanted, kept), this.slowdown + step, longestRest);
     this.latestDuration = duration;
   }
 
@@ -305,10 +317,7 @@ export class LoadSchedule {
    * @returns {number}
    */
   get turnAt() {
-    const knowsOfQueue = this.crowd.spread > this.usualSpread;
-    // The pages that have yet to notice the queue keep the app busy during the usual spread, so the others avoid it.
-    const [earliest, latest] = knowsOfQueue ? [this.usualSpread, this.crowd.spread] : [0, this.usualSpread];
-    return this.changedAt + earliest + this.random * (latest - earliest);
+    return this.changedAt + this.crowd.delayAt(this.random, this.usualSpread);
   }
 
   /**

@@ -108,7 +108,8 @@ class Page {
 
   #show({ changedAt, pause }) {
     this.#idleSince = time;
-    if (changedAt < Infinity) this.loads.push({ pause, delay: time - changedAt });
+    const precedesStall = this.stall > 0; // such a load is no part of the recovery
+    if (changedAt < Infinity && !precedesStall) this.loads.push({ pause, delay: time - changedAt });
   }
 
   #failed() {
