@@ -50,7 +50,8 @@ func (e excerpt) correct(page string) error {
 		parts := link.FindStringSubmatch(match)
 		opening, path := parts[1], parts[2]
 		target := filepath.Join(filepath.Dir(page), path)
-		if path == "" || strings.Contains(path, ":") || e.has(target) {
+		staysValid := path == "" || strings.Contains(path, ":") || e.has(target)
+		if staysValid {
 			return match
 		}
 		url, err := e.url(filepath.Join(e.origin, target))

@@ -97,7 +97,8 @@ func collect(files map[component][]string, p goPackage) error {
 		// Debian and Homebrew move Go's licence out of its folder. This file has the same text.
 		names = append(names, "src/vendor/golang.org/x/net/LICENSE")
 	}
-	if !slices.ContainsFunc(names, func(name string) bool { return licence.MatchString(filepath.Base(name)) }) {
+	licensed := slices.ContainsFunc(names, func(name string) bool { return licence.MatchString(filepath.Base(name)) })
+	if !licensed {
 		return fmt.Errorf("%s has no licence in %s, so it cannot be passed on", p.ImportPath, c.dir)
 	}
 	files[c] = append(files[c], names...)
@@ -114,7 +115,9 @@ func legalFiles(root, dir string) ([]string, error) {
 			return nil, err
 		}
 		for _, entry := range entries {
-			if name := entry.Name(); !entry.IsDir() && (licence.MatchString(name) || notice.MatchString(name)) {
+			name := entry.Name()
+			isLegal := licence.MatchString(name) || notice.MatchString(name)
+			if !entry.IsDir() && isLegal {
 				names = append(names, strings.TrimPrefix(filepath.Join(dir, name), root+"/"))
 			}
 		}

@@ -80,7 +80,9 @@ func (p *Picture) SVG(w io.Writer) error {
 	if err := p.addMarks(diagram); err != nil {
 		return err
 	}
-	diagram.Legend.XOffs, diagram.Legend.YOffs, diagram.Legend.Padding = -vg.Points(6), vg.Points(6), vg.Points(3)
+	diagram.Legend.XOffs = -vg.Points(6)
+	diagram.Legend.YOffs = vg.Points(6)
+	diagram.Legend.Padding = vg.Points(3)
 	canvas := vgsvg.New(width, height)
 	diagram.Draw(draw.New(canvas))
 	if _, err := canvas.WriteTo(w); err != nil {

@@ -34,7 +34,8 @@ func find(root fs.FS) (all []metric, _ error) {
 	var errs []error
 	uses := labelUses{}
 	visit := func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+		isSource := strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go")
+		if err != nil || !isSource {
 			return err
 		}
 		text, err := fs.ReadFile(root, path)
@@ -42,7 +43,8 @@ func find(root fs.FS) (all []metric, _ error) {
 			return err
 		}
 		found, err := findInFile(path, text, uses)
-		all, errs = append(all, found...), append(errs, err)
+		all = append(all, found...)
+		errs = append(errs, err)
 		return nil
 	}
 	for _, folder := range []string{"cmd", "dashboard", "internal", "pkg", "services"} {
@@ -66,7 +68,8 @@ func findInFile(path string, text []byte, uses labelUses) (all []metric, _ error
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
-			return path != setFile || !slices.Contains([]string{"Counter", "Gauge", "Seconds"}, n.Name.Name)
+			wrapsMeter := path == setFile && slices.Contains([]string{"Counter", "Gauge", "Seconds"}, n.Name.Name)
+			return !wrapsMeter
 		case *ast.CallExpr:
 			uses.add(path, n, values)
 			m, err := describe(n)
@@ -86,8 +89,10 @@ func findInFile(path string, text []byte, uses labelUses) (all []metric, _ error
 func describe(call *ast.CallExpr) (metric, error) {
 	var kind string
 	var unit, help ast.Expr
-	switch name, args := method(call), call.Args; {
-	case (name == "Counter" || name == "Gauge") && len(args) == 3:
+	name, args := method(call), call.Args
+	takesUnit := name == "Counter" || name == "Gauge"
+	switch {
+	case takesUnit && len(args) == 3:
 		kind, unit, help = name, args[1], args[2]
 	case name == "Seconds" && len(args) == 2:
 		kind, unit, help = "Gauge", &ast.BasicLit{Value: `"s"`}, args[1]

@@ -16,12 +16,16 @@ type use struct{ file, variable string }
 func (u labelUses) add(file string, call *ast.CallExpr, values assigned) {
 	var instrument ast.Expr
 	var labels []string
-	switch name, args := method(call), call.Args; {
-	case (name == "Int" || name == "Bool") && len(args) >= 3: // of package metrics
+	name, args := method(call), call.Args
+	observedBySet := name == "Int" || name == "Bool" // of package metrics
+	observed := name == "ObserveInt64" || name == "ObserveFloat64"
+	recorded := name == "Add" || name == "Record"
+	switch {
+	case observedBySet && len(args) >= 3:
 		instrument, labels = args[1], values.pairs(args[3:], call.Ellipsis.IsValid())
-	case (name == "ObserveInt64" || name == "ObserveFloat64") && len(args) >= 2:
+	case observed && len(args) >= 2:
 		instrument, labels = args[0], values.attributes(args[2:], maxDepth)
-	case (name == "Add" || name == "Record") && len(args) >= 2:
+	case recorded && len(args) >= 2:
 		if selector, ok := call.Fun.(*ast.SelectorExpr); ok {
 			instrument, labels = selector.X, values.attributes(args[2:], maxDepth)
 		}
@@ -35,7 +39,8 @@ func (u labelUses) add(file string, call *ast.CallExpr, values assigned) {
 func (u labelUses) of(m metric) []string {
 	labels, found := u[use{m.file, m.variable}]
 	for key, more := range u {
-		if !found && key.variable == m.variable && path.Dir(key.file) == path.Dir(m.file) {
+		samePackage := path.Dir(key.file) == path.Dir(m.file)
+		if !found && key.variable == m.variable && samePackage {
 			labels = append(labels, more...)
 		}
 	}
