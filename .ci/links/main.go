@@ -26,6 +26,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: links URL COMMIT FOLDER COPY")
 		os.Exit(2)
 	}
+
 	e := excerpt{os.Args[1], os.Args[2], os.Args[3], os.Args[4]}
 	err := fs.WalkDir(os.DirFS(e.dir), ".", func(page string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(page) != ".md" {
@@ -45,6 +46,7 @@ func (e excerpt) correct(page string) error {
 	if err != nil {
 		return err
 	}
+
 	var dead error
 	corrected := link.ReplaceAllStringFunc(string(text), func(match string) string {
 		parts := link.FindStringSubmatch(match)
@@ -54,10 +56,12 @@ func (e excerpt) correct(page string) error {
 		if staysValid {
 			return match
 		}
+
 		url, err := e.url(filepath.Join(e.origin, target))
 		dead = errors.Join(dead, err)
 		return opening + url
 	})
+
 	if dead != nil {
 		return fmt.Errorf("%s has a dead link: %w", filepath.Join(e.origin, page), dead)
 	}
@@ -75,6 +79,7 @@ func (e excerpt) url(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	view := "blob"
 	if info.IsDir() {
 		view = "tree"

@@ -52,6 +52,7 @@ func run(args []string) error {
 	if len(args) < 3 {
 		return errors.New("name a system, an architecture and packages, such as linux amd64 ./cmd/skein")
 	}
+
 	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,EmbedFiles,Module"}, args[2:]...)...)
 	list.Env = append(os.Environ(), "GOOS="+args[0], "GOARCH="+args[1], "CGO_ENABLED=0")
 	list.Stderr = os.Stderr
@@ -59,6 +60,7 @@ func run(args []string) error {
 	if err != nil {
 		return fmt.Errorf("go list: %w", err)
 	}
+
 	files := map[component][]string{}
 	for decoder := json.NewDecoder(bytes.NewReader(listed)); decoder.More(); {
 		var p goPackage
@@ -89,6 +91,7 @@ func collect(files map[component][]string, p goPackage) error {
 		}
 		return nil
 	}
+
 	names, err := legalFiles(c.dir, p.Dir)
 	if err != nil {
 		return err
@@ -97,6 +100,7 @@ func collect(files map[component][]string, p goPackage) error {
 		// Debian and Homebrew move Go's licence out of its folder. This file has the same text.
 		names = append(names, "src/vendor/golang.org/x/net/LICENSE")
 	}
+
 	licensed := slices.ContainsFunc(names, func(name string) bool { return licence.MatchString(filepath.Base(name)) })
 	if !licensed {
 		return fmt.Errorf("%s has no licence in %s, so it cannot be passed on", p.ImportPath, c.dir)
@@ -114,6 +118,7 @@ func legalFiles(root, dir string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		for _, entry := range entries {
 			name := entry.Name()
 			isLegal := licence.MatchString(name) || notice.MatchString(name)
@@ -129,6 +134,7 @@ func write(files map[component][]string) error {
 	out := bytes.NewBufferString("# Third-party notices\n\nThis build of Skein contains the following software. Its source is unchanged, and is available under the terms below.\n")
 	for _, c := range slices.SortedFunc(maps.Keys(files), func(a, b component) int { return cmp.Compare(a.title, b.title) }) {
 		fmt.Fprintf(out, "\n## %s\n\nSource: %s\n", c.title, c.source)
+
 		slices.Sort(files[c])
 		for _, name := range slices.Compact(files[c]) {
 			text, err := os.ReadFile(filepath.Join(c.dir, name))
@@ -138,6 +144,7 @@ func write(files map[component][]string) error {
 			fmt.Fprintf(out, "\n### %s\n\n````text\n%s\n````\n", name, text)
 		}
 	}
+
 	_, err := out.WriteTo(os.Stdout)
 	return err
 }

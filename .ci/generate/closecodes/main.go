@@ -49,6 +49,7 @@ func write(w io.Writer, endings []phx.EndingInfo) error {
 		if advice[name] == "" {
 			return fmt.Errorf("the ending %q has no advice: add it to .ci/generate/closecodes/main.go", name)
 		}
+
 		socket, poll := fmt.Sprint(e.Code), "–"
 		switch {
 		case e.Event != "":

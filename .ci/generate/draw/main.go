@@ -20,6 +20,7 @@ import (
 func main() {
 	lines := flag.Bool("lines", false, "read a title, labels and lines instead of a simulated run")
 	flag.Parse()
+
 	convert := drawRun
 	if *lines {
 		convert = drawLines
@@ -44,6 +45,7 @@ func drawRun(in io.Reader, out io.Writer) error {
 	if err := json.NewDecoder(in).Decode(&r); err != nil {
 		return fmt.Errorf("read the output of skein rebalance simulate -o json: %w", err)
 	}
+
 	p := Picture{
 		Title: fmt.Sprintf("%s: %s, %s", r.Scenario, r.Strategy, r.Policy), X: "seconds", Y: "connections of each edge",
 	}
@@ -54,6 +56,7 @@ func drawRun(in io.Reader, out io.Writer) error {
 		}
 		p.Lines = append(p.Lines, line)
 	}
+
 	for _, m := range r.Series.Marks {
 		p.Marks = append(p.Marks, Mark{X: m.At, Text: m.What})
 	}

@@ -53,6 +53,7 @@ func (p *Picture) SVG(w io.Writer) error {
 	if len(p.Lines) == 0 {
 		return errors.New("there is no line to draw")
 	}
+
 	diagram := plot.New()
 	diagram.Title.Text = p.Title
 	diagram.Title.Padding = vg.Points(6)
@@ -62,17 +63,20 @@ func (p *Picture) SVG(w io.Writer) error {
 	} {
 		f.Variant, f.Size = "Sans", vg.Points(10) // browsers have a sans-serif font of the same width
 	}
+
 	diagram.X.Label.Text, diagram.Y.Label.Text = p.X, p.Y
 	diagram.X.Tick.Marker, diagram.Y.Tick.Marker = round{}, round{}
 	diagram.X.Min, diagram.Y.Min = 0, 0
 	grid := plotter.NewGrid()
 	grid.Vertical.Color = nil
 	diagram.Add(grid)
+
 	for i, l := range p.Lines {
 		if err := addLine(diagram, i, l, len(p.Lines)); err != nil {
 			return err
 		}
 	}
+
 	diagram.Y.Max *= 1.15 // room for the marks
 	if len(p.Lines) <= inLegend {
 		diagram.X.Max *= 1.15 // room for the legend
@@ -80,6 +84,7 @@ func (p *Picture) SVG(w io.Writer) error {
 	if err := p.addMarks(diagram); err != nil {
 		return err
 	}
+
 	diagram.Legend.XOffs = -vg.Points(6)
 	diagram.Legend.YOffs = vg.Points(6)
 	diagram.Legend.Padding = vg.Points(3)
@@ -100,6 +105,7 @@ func addLine(diagram *plot.Plot, i int, l Line, all int) error {
 	if err != nil {
 		return fmt.Errorf("line %q: %w", l.Name, err)
 	}
+
 	line.Color, line.Width = plotutil.Color(i), vg.Points(1.3)
 	line.Dashes = plotutil.Dashes(i / len(plotutil.DefaultColors))
 	diagram.Add(line)
@@ -119,10 +125,12 @@ func (p *Picture) addMarks(diagram *plot.Plot) error {
 		}
 		line.Color, line.Dashes = color.Gray{Y: 0x90}, []vg.Length{vg.Points(2), vg.Points(3)}
 		diagram.Add(line)
+
 		below := 0.055 * float64(len(labels.XYs)%2) // so that neighbours do not overlap
 		labels.XYs = append(labels.XYs, plotter.XY{X: m.X, Y: diagram.Y.Max * (1 - below)})
 		labels.Labels = append(labels.Labels, " "+m.Text)
 	}
+
 	if len(p.Marks) == 0 || len(p.Marks) > inText {
 		return nil
 	}
@@ -130,6 +138,7 @@ func (p *Picture) addMarks(diagram *plot.Plot) error {
 	if err != nil {
 		return fmt.Errorf("marks: %w", err)
 	}
+
 	for i := range texts.TextStyle {
 		texts.TextStyle[i].YAlign = text.YTop
 		texts.TextStyle[i].Font.Variant, texts.TextStyle[i].Font.Size = "Sans", vg.Points(8.5)
@@ -147,10 +156,12 @@ func (round) Ticks(lowest, highest float64) []plot.Tick {
 	if width <= 0 || math.IsInf(width, 0) || math.IsNaN(width) {
 		return nil
 	}
+
 	unit := math.Pow(10, math.Floor(math.Log10(width/3)))
 	if width/unit > 6 { // it is below 30
 		unit *= 5
 	}
+
 	var ticks []plot.Tick
 	for at := math.Ceil(lowest/unit) * unit; at <= highest; at += unit {
 		ticks = append(ticks, plot.Tick{Value: at, Label: strconv.FormatFloat(at, 'f', -1, 64)})

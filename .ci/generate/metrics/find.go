@@ -38,6 +38,7 @@ func find(root fs.FS) (all []metric, _ error) {
 		if err != nil || !isSource {
 			return err
 		}
+
 		text, err := fs.ReadFile(root, path)
 		if err != nil {
 			return err
@@ -47,9 +48,11 @@ func find(root fs.FS) (all []metric, _ error) {
 		errs = append(errs, err)
 		return nil
 	}
+
 	for _, folder := range []string{"cmd", "dashboard", "internal", "pkg", "services"} {
 		errs = append(errs, fs.WalkDir(root, folder, visit))
 	}
+
 	for i, m := range all {
 		all[i].labels = uses.of(m)
 	}
@@ -63,6 +66,7 @@ func findInFile(path string, text []byte, uses labelUses) (all []metric, _ error
 	if err != nil {
 		return nil, err
 	}
+
 	var errs []error
 	values := assignments(file)
 	ast.Inspect(file, func(n ast.Node) bool {
@@ -101,10 +105,12 @@ func describe(call *ast.CallExpr) (metric, error) {
 	default:
 		return metric{}, nil
 	}
+
 	m := metric{otlp: literal(call.Args[0]), help: literal(help)}
 	if m.otlp == "" || m.help == "" {
 		return metric{}, errors.New("the reference needs the name and the description of this metric; write both as literals in the call")
 	}
+
 	translated := otlptranslator.Metric{Name: m.otlp, Unit: literal(unit)}
 	switch kind {
 	case "Counter":
@@ -116,6 +122,7 @@ func describe(call *ast.CallExpr) (metric, error) {
 	default:
 		m.kind, translated.Type = "gauge", otlptranslator.MetricTypeGauge
 	}
+
 	namer := otlptranslator.NewMetricNamer("", otlptranslator.UnderscoreEscapingWithSuffixes)
 	var err error
 	m.name, err = namer.Build(translated)

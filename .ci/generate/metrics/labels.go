@@ -16,6 +16,7 @@ type use struct{ file, variable string }
 func (u labelUses) add(file string, call *ast.CallExpr, values assigned) {
 	var instrument ast.Expr
 	var labels []string
+
 	name, args := method(call), call.Args
 	observedBySet := name == "Int" || name == "Bool" // of package metrics
 	observed := name == "ObserveInt64" || name == "ObserveFloat64"
@@ -30,6 +31,7 @@ func (u labelUses) add(file string, call *ast.CallExpr, values assigned) {
 			instrument, labels = selector.X, values.attributes(args[2:], maxDepth)
 		}
 	}
+
 	if key := (use{file, lastName(instrument)}); key.variable != "" {
 		u[key] = append(u[key], labels...)
 	}
@@ -89,9 +91,11 @@ func (a assigned) pairs(list []ast.Expr, spread bool) (names []string) {
 		}
 		return names
 	}
+
 	if call, ok := list[0].(*ast.CallExpr); ok && lastName(call.Fun) == "append" {
 		return append(a.pairs(call.Args[:1], true), a.pairs(call.Args[1:], false)...)
 	}
+
 	for _, value := range a[lastName(list[0])] {
 		if slice, ok := value.(*ast.CompositeLit); ok {
 			names = append(names, a.pairs(slice.Elts, false)...)

@@ -40,9 +40,11 @@ var sections = []struct{ folder, title string }{ //nolint:gochecknoglobals // a 
 
 func write(w io.Writer, all []metric) {
 	fmt.Fprint(w, introduction)
+
 	slices.SortFunc(all, func(a, b metric) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.help, b.help)) })
 	for _, s := range sections {
 		fmt.Fprintf(w, "\n## %s\n\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n", s.title)
+
 		belongs := func(m metric) bool { return strings.HasPrefix(m.file, s.folder) }
 		var rows []string
 		for _, m := range all {
@@ -50,6 +52,7 @@ func write(w io.Writer, all []metric) {
 				rows = append(rows, fmt.Sprintf("| `%s`<br>%s | %s | %s | %s |\n", m.name, m.otlp, m.kind, code(m.labels), sentence(m.help)))
 			}
 		}
+
 		fmt.Fprint(w, strings.Join(slices.Compact(rows), ""))
 		all = slices.DeleteFunc(all, belongs)
 	}

@@ -46,6 +46,7 @@ func read(rules io.Reader) ([]alert, error) {
 	if err := yaml.NewDecoder(rules).Decode(&file); err != nil {
 		return nil, err
 	}
+
 	var alerts []alert
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
@@ -98,6 +99,7 @@ func write(w io.Writer, alerts []alert) {
 		fmt.Fprintf(w, "The alert has the severity `%s`, and fires %s:\n\n", a.Labels["severity"], when)
 		fmt.Fprintf(w, "```promql\n%s\n```\n", strings.TrimSpace(a.Expr))
 	}
+
 	fmt.Fprintf(w, otherSections, guides())
 }
 
