@@ -38,7 +38,8 @@ func (b *batcher) publish(ctx context.Context, m *routerv1.PublishRequest) (Rece
 	case <-ctx.Done():
 	}
 	err := status.FromContextError(ctx.Err()).Err()
-	return Receipt{}, conclude(err, !b.withdraw(p))
+	withdrawn := b.withdraw(p)
+	return Receipt{}, conclude(err, !withdrawn)
 }
 
 func (b *batcher) add(ctx context.Context, p *pending) {

@@ -59,25 +59,35 @@ func call[Req, Resp any](
 		return outcome[Resp]{resp, err, at, a.sent.Load() != nil && uncertain(err)}
 	}}
 	defer attempts.end()
-	done := false // an attempt may have been executed
+	maybeExecuted := false // by any attempt so far
 	broken := 0
 	for tries := 1; ; tries++ {
 		o := attempts.next(ctx)
 		if o.err == nil {
 			return o.resp, nil
 		}
-		done = done || o.uncertain || attempts.open > 0
+		maybeExecuted = maybeExecuted || o.uncertain || attempts.open > 0
 		unavailable := status.Code(o.err) == codes.Unavailable
 		if !unavailable {
 			broken++
 		}
-		if ctx.Err() != nil || !unavailable && (!repeat || !o.uncertain || broken > maxBroken) {
-			return o.resp, conclude(withContextError(ctx, o.err), done)
+		worthRepeating := repeat && o.uncertain && broken <= maxBroken
+		retryable := unavailable || worthRepeating
+		if ctx.Err() != nil || !retryable {
+			return o.resp, conclude(withContextError(ctx, o.err), maybeExecuted)
 		}
 		c.failover(o.at)
-		// After all routers have failed, wait before the next round.
-		if done && !repeat || tries%len(c.routers) == 0 && !pause(ctx, tries/len(c.routers)) {
-			return o.resp, conclude(withContextError(ctx, o.err), done)
+		if maybeExecuted && !repeat {
+			return o.resp, conclude(withContextError(ctx, o.err), maybeExecuted)
+		}
+
+		allRoutersFailed := tries%len(c.routers) == 0
+		if !allRoutersFailed {
+			continue
+		}
+		slept := pause(ctx, tries/len(c.routers))
+		if !slept {
+			return o.resp, conclude(withContextError(ctx, o.err), maybeExecuted)
 		}
 	}
 }

@@ -120,7 +120,8 @@ func New(addresses []string, o Options) (*Client, error) {
 			failure.Default, failure.Max, o.FailureTimeout)
 	}
 	var err error
-	if o.APIKey, err = cleanKey(o.APIKey); err != nil {
+	o.APIKey, err = cleanKey(o.APIKey)
+	if err != nil {
 		return nil, err
 	}
 	c := &Client{options: o, patience: failure.New(o.FailureTimeout)}
@@ -129,7 +130,8 @@ func New(addresses []string, o Options) (*Client, error) {
 		c.batcher = &batcher{client: c}
 	}
 	for _, address := range addresses {
-		if o.APIKey != "" && o.TLS == nil && !o.Insecure && !loopback(address) {
+		exposesKey := o.APIKey != "" && o.TLS == nil && !o.Insecure && !loopback(address)
+		if exposesKey {
 			return nil, errors.Join(c.Close(), fmt.Errorf("client: API key without TLS to the remote address %s; set TLS, or set Insecure if you trust the network", address))
 		}
 		dial := o.dial(address)
@@ -178,8 +180,9 @@ func onThisMachine(target string) bool {
 	name, err := os.Hostname()
 	own, _ := net.InterfaceAddrs() // as does an address that cannot be listed
 	ip := net.ParseIP(host)
-	return err == nil && strings.EqualFold(host, name) || ip.IsUnspecified() ||
-		slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") })
+	ownName := err == nil && strings.EqualFold(host, name)
+	hasIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") }
+	return ownName || ip.IsUnspecified() || slices.ContainsFunc(own, hasIP)
 }
 
 // loopback reports whether only this machine can reach an address.
@@ -189,7 +192,8 @@ func loopback(address string) bool {
 		return false
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	loopbackIP := ip != nil && ip.IsLoopback()
+	return host == "localhost" || loopbackIP
 }
 
 // cleanKey removes what a file has around an API key. Its errors never quote the key.

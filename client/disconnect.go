@@ -84,7 +84,8 @@ func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (Clo
 		req.Target = &routerv1.CloseChannelsRequest_User{User: t.User}
 	}
 	resp, err := call(ctx, c, idempotent, router.CloseChannels, req)
-	if err == nil && strings.HasSuffix(topic, "*") && !resp.GetPrefix() {
+	prefixIgnored := err == nil && strings.HasSuffix(topic, "*") && !resp.GetPrefix()
+	if prefixIgnored {
 		err = errors.New("the router is too old to close channels by prefix; name each topic, or update it")
 	}
 	if err != nil {

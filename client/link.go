@@ -89,7 +89,8 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 // measure takes the round trip from a call that has got a response.
 func (l *link) measure(sent *time.Time, err error) {
 	code := status.Code(err)
-	if sent == nil || code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable {
+	unanswered := code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable
+	if sent == nil || unanswered {
 		return
 	}
 	l.mu.Lock()
@@ -103,7 +104,8 @@ func (l *link) gauge() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	conn := l.current
-	if l.trip <= headStart || l.gauged == conn || l.closed || conn.GetState() != connectivity.Ready {
+	near := l.trip <= headStart
+	if near || l.gauged == conn || l.closed || conn.GetState() != connectivity.Ready {
 		return
 	}
 	l.gauged = conn
@@ -143,8 +145,10 @@ func (l *link) prepare(ctx context.Context) <-chan struct{} {
 	defer l.mu.Unlock()
 	paused := now.Sub(l.used).Abs() > min(max(quietTrips*l.trip, minQuiet), maxQuiet)
 	l.used = now
-	if paused && l.checked == nil && !l.closed && l.current.GetState() == connectivity.Ready {
-		checked, patience := make(chan struct{}), l.trip+min(headStart, left/4)
+	needsCheck := paused && l.checked == nil && !l.closed
+	if needsCheck && l.current.GetState() == connectivity.Ready {
+		checked := make(chan struct{})
+		patience := l.trip + min(headStart, left/4)
 		l.checked = checked
 		l.checks.Go(func() { l.check(patience, checked) }) //nolint:contextcheck // other calls wait for it too
 	}
@@ -159,7 +163,8 @@ func (l *link) prepare(ctx context.Context) <-chan struct{} {
 func (l *link) check(patience time.Duration, checked chan<- struct{}) {
 	proceed := sync.OnceFunc(func() { close(checked) })
 	defer proceed()
-	first, began := l.acquire(), time.Now()
+	first := l.acquire()
+	began := time.Now()
 	defer l.release(first)
 	silent, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // it serves several calls
 	defer cancel()
@@ -167,7 +172,11 @@ func (l *link) check(patience time.Duration, checked chan<- struct{}) {
 		defer cancel()
 		_, _ = healthv1.NewHealthClient(first).Check(silent, &healthv1.HealthCheckRequest{})
 	})
-	replaced := wait.Sleep(silent, patience) && l.trySecond(silent, proceed)
+	replaced := false
+	late := wait.Sleep(silent, patience)
+	if late {
+		replaced = l.trySecond(silent, proceed)
+	}
 	var took time.Duration
 	if replaced {
 		l.gauge()
@@ -199,8 +208,12 @@ func (l *link) trySecond(ctx context.Context, proceed func()) bool {
 			l.use(second)
 			proceed()
 		}
-		if state == connectivity.Ready || !second.WaitForStateChange(ctx, state) {
-			return state == connectivity.Ready
+		if state == connectivity.Ready {
+			return true
+		}
+		changed := second.WaitForStateChange(ctx, state)
+		if !changed {
+			return false
 		}
 	}
 }

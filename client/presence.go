@@ -35,15 +35,18 @@ func (c *Client) ListPresences(ctx context.Context, topic string) ([]Presence, e
 	ctx, cancel := c.bounded(ctx, DefaultTimeout)
 	defer cancel()
 	var all []Presence
-	for req, more := (&presencev1.ListRequest{Topic: topic}), true; more; more = req.GetPageToken() != "" {
+	req := &presencev1.ListRequest{Topic: topic}
+	for {
 		resp, err := call(ctx, c, idempotent, router.List, req)
 		if err != nil {
 			return nil, fmt.Errorf("list the online users of %q: %w", topic, err)
 		}
 		all = append(all, newPresences(resp.GetPresences())...)
 		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
+			return all, nil
+		}
 	}
-	return all, nil
 }
 
 // PresenceCount is the number of online users of a topic.
@@ -123,7 +126,8 @@ func watch(ctx context.Context, r router, topic string, yield func(PresenceChang
 			continue
 		}
 		active = true
-		if !yield(change, nil) {
+		wantsMore := yield(change, nil)
+		if !wantsMore {
 			return active, errStopped
 		}
 		change = PresenceChange{}

@@ -48,15 +48,19 @@ func (c *Client) PublishMessage(ctx context.Context, message Message) (Receipt, 
 	if c.batcher != nil {
 		once = c.batcher.publish
 	}
-	done := false // an attempt may have been executed
+	maybeExecuted := false // by any attempt so far
 	for tries := 1; ; tries++ {
 		receipt, err := once(ctx, m)
 		if err == nil {
 			return receipt, nil
 		}
-		done = done || errors.Is(err, ErrUncertain)
-		if !c.again(m, err) || !pause(ctx, tries) {
-			return Receipt{}, failed(m, conclude(withContextError(ctx, err), done))
+		maybeExecuted = maybeExecuted || errors.Is(err, ErrUncertain)
+		retry := c.again(m, err)
+		if retry {
+			retry = pause(ctx, tries)
+		}
+		if !retry {
+			return Receipt{}, failed(m, conclude(withContextError(ctx, err), maybeExecuted))
 		}
 	}
 }
@@ -87,8 +91,9 @@ func (c *Client) repeatable(m *routerv1.PublishRequest) bool {
 
 // safetyOf returns the safety of a call that publishes these messages.
 func (c *Client) safetyOf(messages ...*routerv1.PublishRequest) safety {
+	lacksKey := func(m *routerv1.PublishRequest) bool { return m.GetIdempotencyKey() == "" }
 	switch {
-	case !slices.ContainsFunc(messages, func(m *routerv1.PublishRequest) bool { return m.GetIdempotencyKey() == "" }):
+	case !slices.ContainsFunc(messages, lacksKey):
 		return idempotent
 	case c.options.AllowDuplicates:
 		return tolerated
@@ -157,10 +162,13 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 			continue
 		}
 		size := proto.Size(encoded)
-		if len(batch) == maxBatch || len(batch) > 0 && bytes+size > maxBatchBytes {
+		tooLarge := len(batch) > 0 && bytes+size > maxBatchBytes
+		if len(batch) == maxBatch || tooLarge {
 			send()
 		}
-		batch, indexes, bytes = append(batch, encoded), append(indexes, i), bytes+size
+		batch = append(batch, encoded)
+		indexes = append(indexes, i)
+		bytes = bytes + size
 	}
 	if len(batch) > 0 {
 		send()
@@ -178,7 +186,8 @@ func sum(results []Result) error {
 		if r.Err == nil {
 			continue
 		}
-		if count++; count <= shownErrors {
+		count++
+		if count <= shownErrors {
 			errs = append(errs, r.Err)
 		}
 	}
@@ -193,7 +202,12 @@ func (c *Client) publishWithRetries(ctx context.Context, messages []*routerv1.Pu
 	results := c.publishAll(ctx, messages)
 	for tries := 1; ; tries++ {
 		indexes := c.unfinished(messages, results)
-		if len(indexes) == 0 || !pause(ctx, tries) {
+		if len(indexes) == 0 {
+			return results
+		}
+
+		slept := pause(ctx, tries)
+		if !slept {
 			for _, i := range indexes {
 				results[i].Err = withContextError(ctx, results[i].Err)
 			}

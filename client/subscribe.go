@@ -86,8 +86,11 @@ func (r router) open(ctx context.Context, request *routerv1.SubscribeRequest) (s
 func (c *Client) follow(
 	ctx context.Context, interrupted func(err error, failures int), listen func(router) (active bool, err error),
 ) error {
-	for failures, brief := 0, 0; ; {
-		current, began := c.current.Load(), time.Now()
+	failures := 0
+	brief := 0 // confirmed streams in a row that failed before steadyTime
+	for {
+		current := c.current.Load()
+		began := time.Now()
 		active, err := listen(c.router(current))
 		switch {
 		case errors.Is(err, errStopped) || ctx.Err() != nil:
@@ -101,13 +104,20 @@ func (c *Client) follow(
 		}
 		failures++
 		if active {
-			failures, brief = brief, brief+1
+			failures = brief
+			brief++
 		}
 		interrupted(err, failures)
-		if !active || !subscription.Lost(err) {
+		keepRouter := active && subscription.Lost(err)
+		if !keepRouter {
 			c.failover(current)
 		}
-		if (active || failures >= len(c.routers)) && !pause(ctx, failures/len(c.routers)) {
+		othersUntried := !active && failures < len(c.routers)
+		if othersUntried {
+			continue
+		}
+		slept := pause(ctx, failures/len(c.routers))
+		if !slept {
 			return nil
 		}
 	}
@@ -165,7 +175,8 @@ func (h handler) Gap(topic string) {
 
 // Message implements [subscription.Handler].
 func (h handler) Message(m *routerv1.Message) error {
-	if !h.yield(decode(m), nil) {
+	wantsMore := h.yield(decode(m), nil)
+	if !wantsMore {
 		return errStopped
 	}
 	return nil

@@ -68,8 +68,11 @@ func (s *service) codeOf(ctx context.Context, id messageID, err error) codes.Cod
 		return codes.ResourceExhausted
 	case ctx.Err() != nil, anyCause(err, isTemporary):
 		return codes.Unavailable
-	case anyCause(err, isAmbiguous) && s.ambiguous.allowRetry(id):
-		return codes.Unavailable
+	case anyCause(err, isAmbiguous):
+		allowed := s.ambiguous.allowRetry(id)
+		if allowed {
+			return codes.Unavailable
+		}
 	}
 	return codes.Internal
 }

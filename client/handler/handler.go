@@ -83,7 +83,9 @@ func (r Route) check(earlier []Route) error {
 			return errors.New("handler: the second OnConnect is never called: put both checks into one function")
 		}
 
-		sameKind := e.join != nil && r.join != nil || e.push != nil && r.push != nil
+		bothJoin := e.join != nil && r.join != nil
+		bothPush := e.push != nil && r.push != nil
+		sameKind := bothJoin || bothPush
 		if sameKind && e.topics.matches(string(r.topics)) && e.event.matches(string(r.event)) {
 			return fmt.Errorf("handler: %s is never called: remove it, or put it before %s", r.describe(), e.describe())
 		}

@@ -189,7 +189,7 @@ func reasonIn(body []byte, status string) replyError {
 	var rejection struct {
 		Reason string `json:"reason"`
 	}
-	if json.Unmarshal(body, &rejection) != nil {
+	if err := json.Unmarshal(body, &rejection); err != nil {
 		rejection.Reason = string(bytes.TrimSpace(body))
 	}
 	return replyError(cmp.Or(rejection.Reason, status))
@@ -202,7 +202,12 @@ func retry[T any](ctx context.Context, attempt func() (T, error)) (T, error) {
 		result, err := attempt()
 		reason, _ := errors.AsType[replyError](err)
 		temporary := reason == "unavailable" || reason == "overloaded" || reason == "timeout"
-		if !temporary || !wait.Sleep(ctx, backoff.Next()) {
+		if !temporary {
+			return result, err
+		}
+
+		slept := wait.Sleep(ctx, backoff.Next())
+		if !slept {
 			return result, err
 		}
 	}

@@ -26,7 +26,8 @@ func declareInputs(program string, args []string) {
 
 	config := configurationOf(args)
 	settings = append(settings, config)
-	if declareFile(config) {
+	declared := declareFile(config)
+	if declared {
 		text, _ := os.ReadFile(config) //nolint:gosec // the test names the file, and Skein reports an error
 		settings = append(settings, string(text))
 		for _, match := range variable.FindAllSubmatch(text, -1) {
