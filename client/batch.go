@@ -13,6 +13,9 @@ import (
 
 // batcher collects the messages that are published during a call, and sends them in the
 // next call. It contains only messages whose callers wait.
+//
+// It is idle or sending. While it is sending, one goroutine makes one call at a time. That goroutine ends under the
+// same lock under which it finds nothing waiting, so an idle batcher has no messages.
 type batcher struct {
 	client  *Client
 	running sync.WaitGroup // of the goroutine that sends
@@ -32,11 +35,13 @@ type pending struct {
 func (b *batcher) publish(ctx context.Context, m *routerv1.PublishRequest) (Receipt, error) {
 	p := &pending{m, make(chan Result, 1)}
 	b.add(moveTrace(ctx, m), p)
+
 	select {
 	case r := <-p.done:
 		return r.Receipt, r.Err
 	case <-ctx.Done():
 	}
+
 	err := status.FromContextError(ctx.Err()).Err()
 	withdrawn := b.withdraw(p)
 	return Receipt{}, conclude(err, !withdrawn)
@@ -45,6 +50,7 @@ func (b *batcher) publish(ctx context.Context, m *routerv1.PublishRequest) (Rece
 func (b *batcher) add(ctx context.Context, p *pending) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.waiting = append(b.waiting, p)
 	if !b.sending {
 		b.sending = true
@@ -58,6 +64,7 @@ func (b *batcher) add(ctx context.Context, p *pending) {
 func (b *batcher) withdraw(p *pending) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	i := slices.Index(b.waiting, p)
 	if i < 0 {
 		return false
@@ -74,10 +81,12 @@ func (b *batcher) send(ctx context.Context) {
 		for _, p := range batch {
 			messages = append(messages, p.message)
 		}
+
 		keyed := slices.ContainsFunc(batch, func(p *pending) bool { return p.message.GetIdempotencyKey() != "" })
 		ctx, cancel := b.client.bounded(ctx, b.client.timeoutFor(keyed))
 		results := b.client.publishAll(ctx, messages)
 		cancel()
+
 		for i, p := range batch {
 			p.done <- results[i]
 		}
@@ -89,18 +98,21 @@ func (b *batcher) send(ctx context.Context) {
 func (b *batcher) next() []*pending {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if len(b.waiting) == 0 {
 		b.sending = false
 		return nil
 	}
+
 	n, bytes := 0, 0
 	for n < min(len(b.waiting), maxBatch) {
 		bytes += proto.Size(b.waiting[n].message)
-		if n > 0 && bytes > maxBatchBytes {
+		if n > 0 && bytes > maxBatchBytes { // a larger message goes alone
 			break
 		}
 		n++
 	}
+
 	batch := slices.Clone(b.waiting[:n])
 	b.waiting = slices.Delete(b.waiting, 0, n)
 	return batch

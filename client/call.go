@@ -52,6 +52,7 @@ func call[Req, Resp any](
 ) (Resp, error) {
 	ctx, cancel := c.bounded(withTrace(ctx), DefaultTimeout)
 	defer cancel()
+
 	repeat := s >= tolerated
 	attempts := hedging[Resp]{client: c, safe: s == idempotent, try: func(ctx context.Context, at uint64) outcome[Resp] {
 		a := &attempt{}
@@ -59,6 +60,7 @@ func call[Req, Resp any](
 		return outcome[Resp]{resp, err, at, a.sent.Load() != nil && uncertain(err)}
 	}}
 	defer attempts.end()
+
 	maybeExecuted := false // by any attempt so far
 	broken := 0
 	for tries := 1; ; tries++ {
@@ -66,16 +68,20 @@ func call[Req, Resp any](
 		if o.err == nil {
 			return o.resp, nil
 		}
+
 		maybeExecuted = maybeExecuted || o.uncertain || attempts.open > 0
 		unavailable := status.Code(o.err) == codes.Unavailable
 		if !unavailable {
 			broken++
 		}
+
 		worthRepeating := repeat && o.uncertain && broken <= maxBroken
 		retryable := unavailable || worthRepeating
 		if ctx.Err() != nil || !retryable {
 			return o.resp, conclude(withContextError(ctx, o.err), maybeExecuted)
 		}
+
+		// Later calls avoid this router too, even if this call must not be repeated.
 		c.failover(o.at)
 		if maybeExecuted && !repeat {
 			return o.resp, conclude(withContextError(ctx, o.err), maybeExecuted)
@@ -160,6 +166,7 @@ func (sentWatcher) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	if !ok {
 		return
 	}
+
 	switch s := s.(type) {
 	case *stats.OutHeader:
 		a.sent.Store(new(time.Now()))

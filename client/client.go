@@ -119,21 +119,25 @@ func New(addresses []string, o Options) (*Client, error) {
 		return nil, fmt.Errorf("client: FailureTimeout must be %s to %s, like failure_timeout of the fleet, got %s",
 			failure.Default, failure.Max, o.FailureTimeout)
 	}
+
 	var err error
 	o.APIKey, err = cleanKey(o.APIKey)
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Client{options: o, patience: failure.New(o.FailureTimeout)}
 	c.current.Store(rand.Uint64N(uint64(len(addresses)))) //nolint:gosec // spreads clients over routers
 	if o.Batch {
 		c.batcher = &batcher{client: c}
 	}
+
 	for _, address := range addresses {
 		exposesKey := o.APIKey != "" && o.TLS == nil && !o.Insecure && !loopback(address)
 		if exposesKey {
 			return nil, errors.Join(c.Close(), fmt.Errorf("client: API key without TLS to the remote address %s; set TLS, or set Insecure if you trust the network", address))
 		}
+
 		dial := o.dial(address)
 		conn, err := newLink(func() (*grpc.ClientConn, error) { return grpc.NewClient(address, dial...) })
 		if err != nil {
@@ -150,6 +154,7 @@ func (o Options) dial(address string) []grpc.DialOption {
 	if o.TLS != nil {
 		transport = credentials.NewTLS(o.TLS.Clone())
 	}
+
 	pingTimeout := failure.New(o.FailureTimeout).Extend(failure.Connection)
 	dial := []grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
@@ -162,12 +167,14 @@ func (o Options) dial(address string) []grpc.DialOption {
 			MinConnectTimeout: 2 * time.Second, // is not extended, because an unsent call can go to another router
 		}),
 	}
+
 	if o.APIKey != "" {
 		dial = append(dial, grpc.WithPerRPCCredentials(apiKey{o.APIKey, o.TLS != nil}))
 	}
 	if onThisMachine(address) {
 		dial = append(dial, grpc.WithNoProxy())
 	}
+
 	// gRPC uses the first resolver of a scheme, so one in o.Dial takes precedence.
 	dns := grpc.WithResolvers(resolve.AfterFailures(resolveInterval, resolver.Get("dns")))
 	return append(append(dial, o.Dial...), dns)
@@ -180,6 +187,7 @@ func onThisMachine(target string) bool {
 	name, err := os.Hostname()
 	own, _ := net.InterfaceAddrs() // as does an address that cannot be listed
 	ip := net.ParseIP(host)
+
 	ownName := err == nil && strings.EqualFold(host, name)
 	hasIP := func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") }
 	return ownName || ip.IsUnspecified() || slices.ContainsFunc(own, hasIP)
@@ -232,6 +240,7 @@ func (c *Client) Close() error {
 	for _, r := range c.routers {
 		errs = append(errs, r.conn.Close())
 	}
+
 	if c.batcher != nil {
 		c.batcher.running.Wait()
 	}

@@ -47,6 +47,7 @@ func (c *Client) Disconnect(ctx context.Context, t Target) (Disconnected, error)
 	if t.ConnectionID != "" {
 		req.Target = &routerv1.DisconnectRequest_ConnectionId{ConnectionId: t.ConnectionID}
 	}
+
 	err := t.validate()
 	if t.AllUsers {
 		err = errors.New("one call cannot disconnect all users")
@@ -54,6 +55,7 @@ func (c *Client) Disconnect(ctx context.Context, t Target) (Disconnected, error)
 	if err != nil {
 		return Disconnected{}, fmt.Errorf("disconnect: %w", err)
 	}
+
 	resp, err := call(ctx, c, idempotent, router.Disconnect, req)
 	if err != nil {
 		return Disconnected{}, fmt.Errorf("disconnect: %w", err)
@@ -74,6 +76,7 @@ func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (Clo
 	if err := t.validate(); err != nil {
 		return ClosedChannels{}, fmt.Errorf("close channels of %q: %w", topic, err)
 	}
+
 	req := &routerv1.CloseChannelsRequest{Topic: topic, Reason: t.Reason}
 	switch {
 	case t.AllUsers:
@@ -83,6 +86,7 @@ func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (Clo
 	default:
 		req.Target = &routerv1.CloseChannelsRequest_User{User: t.User}
 	}
+
 	resp, err := call(ctx, c, idempotent, router.CloseChannels, req)
 	prefixIgnored := err == nil && strings.HasSuffix(topic, "*") && !resp.GetPrefix()
 	if prefixIgnored {

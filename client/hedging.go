@@ -21,6 +21,9 @@ type outcome[Resp any] struct {
 }
 
 // hedging makes the attempts of one call.
+//
+// An attempt is open from its start until next or end has taken its outcome. At most maxOpen are open, so none of
+// them ever waits to report its outcome. Only the caller's goroutine changes the fields.
 type hedging[Resp any] struct {
 	client *Client
 	safe   bool // several attempts may run at the same time
@@ -36,6 +39,7 @@ func (h *hedging[Resp]) next(ctx context.Context) outcome[Resp] {
 	if !h.safe {
 		return h.try(ctx, h.client.current.Load())
 	}
+
 	if h.outcomes == nil {
 		h.outcomes = make(chan outcome[Resp], maxOpen)
 	}
@@ -46,6 +50,7 @@ func (h *hedging[Resp]) next(ctx context.Context) outcome[Resp] {
 			h.begin(ctx, at)
 			silence = time.After(hedgeTime)
 		}
+
 		select {
 		case o := <-h.outcomes:
 			h.open--
@@ -60,6 +65,7 @@ func (h *hedging[Resp]) begin(ctx context.Context, at uint64) {
 	ctx, cancel := context.WithCancel(ctx)
 	h.cancels = append(h.cancels, cancel)
 	h.open++
+
 	go func() {
 		defer cancel()
 		h.outcomes <- h.try(ctx, at)

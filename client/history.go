@@ -33,10 +33,12 @@ func (c *Client) History(ctx context.Context, q HistoryQuery) (History, error) {
 	if q.Limit < 0 {
 		return History{}, fmt.Errorf("history of %q: the limit must not be negative, got %d", q.Topic, q.Limit)
 	}
+
 	resp, err := call(ctx, c, idempotent, router.History, &routerv1.HistoryRequest{Topic: q.Topic, Since: q.Since, PageSize: uint32(q.Limit)}) //nolint:gosec // routers reject large values
 	if err != nil {
 		return History{}, fmt.Errorf("history of %q: %w", q.Topic, err)
 	}
+
 	h := History{Recovered: resp.GetRecovered(), Cursor: resp.GetCursor(), More: resp.GetMore()}
 	for _, m := range resp.GetMessages() {
 		h.Messages = append(h.Messages, decode(m))

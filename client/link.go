@@ -74,9 +74,11 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 		case <-ctx.Done(): // gRPC returns its status, and sends nothing
 		}
 	}
+
 	conn := l.acquire()
 	defer l.release(conn)
 	err := conn.Invoke(ctx, method, req, resp, options...)
+
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
 		l.measure(a.sent.Load(), err)
 	}
@@ -93,6 +95,7 @@ func (l *link) measure(sent *time.Time, err error) {
 	if sent == nil || unanswered {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trip = min(l.trip, time.Since(*sent))
@@ -103,15 +106,18 @@ func (l *link) measure(sent *time.Time, err error) {
 func (l *link) gauge() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	conn := l.current
 	near := l.trip <= headStart
 	if near || l.gauged == conn || l.closed || conn.GetState() != connectivity.Ready {
 		return
 	}
+
 	l.gauged = conn
 	l.checks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxTrip) //nolint:forbidigo // it serves later calls
 		defer cancel()
+
 		sent := time.Now()
 		_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
 		l.measure(&sent, err)
@@ -124,11 +130,13 @@ func (l *link) NewStream(
 ) (grpc.ClientStream, error) {
 	conn := l.acquire()
 	release := sync.OnceFunc(func() { l.release(conn) })
+
 	stream, err := conn.NewStream(ctx, desc, method, append(options, grpc.OnFinish(func(error) { go release() }))...)
 	if err != nil {
 		release()
 		return nil, explainWrongPort(err, conn.Target())
 	}
+
 	l.gauge() //nolint:contextcheck // it serves later calls
 	return stream, nil
 }
@@ -141,8 +149,10 @@ func (l *link) prepare(ctx context.Context) <-chan struct{} {
 	if deadline, set := ctx.Deadline(); set {
 		left = time.Until(deadline)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	paused := now.Sub(l.used).Abs() > min(max(quietTrips*l.trip, minQuiet), maxQuiet)
 	l.used = now
 	needsCheck := paused && l.checked == nil && !l.closed
@@ -152,6 +162,7 @@ func (l *link) prepare(ctx context.Context) <-chan struct{} {
 		l.checked = checked
 		l.checks.Go(func() { l.check(patience, checked) }) //nolint:contextcheck // other calls wait for it too
 	}
+
 	if left <= 3*l.trip { // too short for the check, a second connection and the call
 		return nil
 	}
@@ -163,20 +174,25 @@ func (l *link) prepare(ctx context.Context) <-chan struct{} {
 func (l *link) check(patience time.Duration, checked chan<- struct{}) {
 	proceed := sync.OnceFunc(func() { close(checked) })
 	defer proceed()
+
 	first := l.acquire()
 	began := time.Now()
 	defer l.release(first)
+
+	// This context lasts as long as the first connection is silent.
 	silent, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // it serves several calls
 	defer cancel()
 	l.checks.Go(func() {
 		defer cancel()
 		_, _ = healthv1.NewHealthClient(first).Check(silent, &healthv1.HealthCheckRequest{})
 	})
+
 	replaced := false
 	late := wait.Sleep(silent, patience)
 	if late {
 		replaced = l.trySecond(silent, proceed)
 	}
+
 	var took time.Duration
 	if replaced {
 		l.gauge()
@@ -184,6 +200,7 @@ func (l *link) check(patience time.Duration, checked chan<- struct{}) {
 		l.use(first)
 		took = min(time.Since(began), maxTrip)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.trip = max(l.trip, took)
@@ -197,10 +214,12 @@ func (l *link) trySecond(ctx context.Context, proceed func()) bool {
 	if err != nil { // it only reads the options, which were valid before
 		return false
 	}
+
 	l.mu.Lock()
 	l.users[second]++
 	l.mu.Unlock()
 	defer l.release(second)
+
 	for {
 		second.Connect()
 		state := second.GetState()
@@ -208,6 +227,7 @@ func (l *link) trySecond(ctx context.Context, proceed func()) bool {
 			l.use(second)
 			proceed()
 		}
+
 		if state == connectivity.Ready {
 			return true
 		}
@@ -226,6 +246,7 @@ func (l *link) use(conn *grpc.ClientConn) {
 		l.current, conn = conn, l.current
 	}
 	l.mu.Unlock()
+
 	l.release(conn)
 }
 
@@ -244,6 +265,7 @@ func (l *link) release(conn *grpc.ClientConn) {
 		delete(l.users, conn)
 	}
 	l.mu.Unlock()
+
 	if unused {
 		_ = conn.Close() // fails only after Close
 	}
@@ -255,6 +277,7 @@ func (l *link) Close() error {
 	l.closed = true
 	conns := slices.Collect(maps.Keys(l.users))
 	l.mu.Unlock()
+
 	var err error
 	for _, conn := range conns {
 		closed := conn.Close()
@@ -262,6 +285,7 @@ func (l *link) Close() error {
 			err = closed
 		}
 	}
+
 	l.checks.Wait()
 	return err
 }

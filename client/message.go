@@ -66,6 +66,7 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 		ExcludeConnectionId: m.ExcludeConnectionID, ExcludeUser: m.ExcludeUser, SkipHistory: m.SkipHistory,
 		Traceparent: traceField(m.Traceparent), Tracestate: traceField(m.Tracestate),
 	}
+
 	switch payload := m.Payload.(type) {
 	case nil:
 	case Binary:
@@ -79,6 +80,7 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 		}
 		encoded.Payload = jsonPayload(text)
 	}
+
 	return encoded, cmp.Or(checkTexts(encoded), fits(encoded))
 }
 
@@ -110,6 +112,7 @@ func decode(m *routerv1.Message) Message {
 	if at := m.GetPublished(); at != nil {
 		decoded.Published = at.AsTime()
 	}
+
 	if payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Binary); ok {
 		decoded.Payload = Binary(payload.Binary)
 	} else {

@@ -34,6 +34,7 @@ func newPresences(all []*presencev1.Presence) []Presence {
 func (c *Client) ListPresences(ctx context.Context, topic string) ([]Presence, error) {
 	ctx, cancel := c.bounded(ctx, DefaultTimeout)
 	defer cancel()
+
 	var all []Presence
 	req := &presencev1.ListRequest{Topic: topic}
 	for {
@@ -41,6 +42,7 @@ func (c *Client) ListPresences(ctx context.Context, topic string) ([]Presence, e
 		if err != nil {
 			return nil, fmt.Errorf("list the online users of %q: %w", topic, err)
 		}
+
 		all = append(all, newPresences(resp.GetPresences())...)
 		req.PageToken = resp.GetNextPageToken()
 		if req.GetPageToken() == "" {
@@ -63,6 +65,7 @@ func (c *Client) CountPresences(ctx context.Context, topics ...string) ([]Presen
 	if err != nil {
 		return nil, fmt.Errorf("count online users: %w", err)
 	}
+
 	var counts []PresenceCount
 	for _, n := range resp.GetCounts() {
 		counts = append(counts, PresenceCount{n.GetTopic(), n.GetKeys(), n.GetPresences()})
@@ -106,10 +109,12 @@ func (c *Client) WatchPresences(ctx context.Context, topic string) iter.Seq2[Pre
 func watch(ctx context.Context, r router, topic string, yield func(PresenceChange, error) bool) (active bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	stream, err := r.Watch(ctx, &presencev1.WatchRequest{Topic: topic})
 	if err != nil {
 		return false, err
 	}
+
 	var change PresenceChange
 	for {
 		resp, err := stream.Recv()
@@ -119,12 +124,14 @@ func watch(ctx context.Context, r router, topic string, yield func(PresenceChang
 		if err != nil {
 			return active, err
 		}
+
 		change.Complete = resp.GetState()
 		change.Joins = append(change.Joins, newPresences(resp.GetJoins())...)
 		change.Leaves = append(change.Leaves, newPresences(resp.GetLeaves())...)
 		if resp.GetMore() {
 			continue
 		}
+
 		active = true
 		wantsMore := yield(change, nil)
 		if !wantsMore {

@@ -42,18 +42,22 @@ func (c *Client) PublishMessage(ctx context.Context, message Message) (Receipt, 
 	if err != nil {
 		return Receipt{}, failed(m, invalidError{err})
 	}
+
 	ctx, cancel := c.bounded(ctx, c.timeoutFor(m.GetIdempotencyKey() != ""))
 	defer cancel()
+
 	once := c.publish
 	if c.batcher != nil {
 		once = c.batcher.publish
 	}
+
 	maybeExecuted := false // by any attempt so far
 	for tries := 1; ; tries++ {
 		receipt, err := once(ctx, m)
 		if err == nil {
 			return receipt, nil
 		}
+
 		maybeExecuted = maybeExecuted || errors.Is(err, ErrUncertain)
 		retry := c.again(m, err)
 		if retry {
@@ -145,6 +149,7 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 	keyed := slices.ContainsFunc(messages, func(m Message) bool { return m.IdempotencyKey != "" })
 	ctx, cancel := c.bounded(ctx, c.timeoutFor(keyed))
 	defer cancel()
+
 	results := make([]Result, len(messages))
 	var batch []*routerv1.PublishRequest
 	var indexes []int // indexes in results of the messages in batch
@@ -155,12 +160,14 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 		}
 		batch, indexes, bytes = nil, nil, 0
 	}
+
 	for i, m := range messages {
 		encoded, err := m.encode()
 		if err != nil {
 			results[i].Err = failed(encoded, invalidError{err})
 			continue
 		}
+
 		size := proto.Size(encoded)
 		tooLarge := len(batch) > 0 && bytes+size > maxBatchBytes
 		if len(batch) == maxBatch || tooLarge {
@@ -170,6 +177,7 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 		indexes = append(indexes, i)
 		bytes = bytes + size
 	}
+
 	if len(batch) > 0 {
 		send()
 	}
@@ -191,6 +199,7 @@ func sum(results []Result) error {
 			errs = append(errs, r.Err)
 		}
 	}
+
 	if count == 0 {
 		return nil
 	}
@@ -213,12 +222,15 @@ func (c *Client) publishWithRetries(ctx context.Context, messages []*routerv1.Pu
 			}
 			return results
 		}
+
 		rest := make([]*routerv1.PublishRequest, len(indexes))
 		for i, index := range indexes {
 			rest[i] = messages[index]
 		}
+
 		for i, r := range c.publishAll(ctx, rest) {
 			if r.Err != nil {
+				// A clean failure of this attempt does not undo an earlier one that may have published the message.
 				r.Err = conclude(r.Err, errors.Is(results[indexes[i]].Err, ErrUncertain))
 			}
 			results[indexes[i]] = r
@@ -232,6 +244,7 @@ func (c *Client) unfinished(messages []*routerv1.PublishRequest, results []Resul
 	if !slices.ContainsFunc(results, func(r Result) bool { return r.Err != nil }) {
 		return nil
 	}
+
 	var indexes []int
 	overtaken := map[string]bool{} // topics in which a later message may have been published
 	for i, m := range slices.Backward(messages) {
@@ -242,6 +255,7 @@ func (c *Client) unfinished(messages []*routerv1.PublishRequest, results []Resul
 			overtaken[m.GetTopic()] = true
 		}
 	}
+
 	slices.Reverse(indexes)
 	return indexes
 }
@@ -254,12 +268,14 @@ func (c *Client) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 	if err == nil && len(resp.GetResults()) != len(messages) {
 		err = fmt.Errorf("the router returned %d results for %d messages (%w)", len(resp.GetResults()), len(messages), ErrUncertain)
 	}
+
 	results := make([]Result, len(messages))
 	for i, m := range messages {
 		if err != nil {
 			results[i].Err = failed(m, err)
 			continue
 		}
+
 		r := resp.GetResults()[i]
 		results[i].Receipt = Receipt{r.GetOwner(), r.GetCursor(), r.GetWarning()}
 		if err := statusOf(r.GetError()).Err(); err != nil {

@@ -67,6 +67,7 @@ func (c *Client) Subscribe(ctx context.Context, s Subscription) iter.Seq2[Messag
 				c.warnOnce(ctx, failures, err)
 			}
 		}
+
 		err := c.follow(ctx, interrupted, func(r router) (bool, error) { return l.Listen(ctx, r.open) })
 		if err != nil {
 			yield(Message{}, fmt.Errorf("subscribe %w", err))
@@ -98,6 +99,7 @@ func (c *Client) follow(
 		case final(err):
 			return fmt.Errorf("through %s: %w", c.router(current).address, err)
 		}
+
 		// A router can confirm each attempt and then fail, as when it cannot read the history of one topic.
 		if subscription.Lost(err) || time.Since(began) >= steadyTime {
 			brief = 0
@@ -108,10 +110,12 @@ func (c *Client) follow(
 			brief++
 		}
 		interrupted(err, failures)
+
 		keepRouter := active && subscription.Lost(err)
 		if !keepRouter {
 			c.failover(current)
 		}
+
 		othersUntried := !active && failures < len(c.routers)
 		if othersUntried {
 			continue

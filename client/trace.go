@@ -35,6 +35,7 @@ func withTrace(ctx context.Context) context.Context {
 	if md, _ := metadata.FromOutgoingContext(ctx); len(md[traceparent]) > 0 {
 		return ctx
 	}
+
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
 	pairs := []string{traceparent, carrier[traceparent]}
@@ -51,12 +52,14 @@ func moveTrace(ctx context.Context, m *routerv1.PublishRequest) context.Context 
 	if len(md[traceparent]) == 0 {
 		return ctx
 	}
+
 	if m.GetTraceparent() == "" {
 		m.Traceparent = traceField(md[traceparent][0])
 		if state := md[tracestate]; len(state) > 0 {
 			m.Tracestate = traceField(state[0])
 		}
 	}
+
 	md.Delete(traceparent)
 	md.Delete(tracestate)
 	return metadata.NewOutgoingContext(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), md)
