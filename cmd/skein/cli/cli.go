@@ -148,7 +148,8 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		err := load(root.Name())
-		out.JSON, api.Options = flags.json(), flags.remote()
+		out.JSON = flags.json()
+		api.Options = flags.remote()
 		return err
 	}
 	root.SetFlagErrorFunc(command.FlagError)
