@@ -49,12 +49,14 @@ type Env struct {
 func Main(ctx context.Context, env Env) int {
 	out := &output.Printer{Stdout: env.Stdout, Stderr: env.Stderr}
 	defer out.Flush()
+
 	api := &command.Client{Dial: env.Dial, Getenv: env.Getenv, Note: func(line string) { fmt.Fprintln(out.Stderr, line) }}
 	read := &command.Env{Getenv: env.Getenv, Environ: env.Environ, Stdin: env.Stdin}
 	root := newRoot(out, api, read)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
+
 	args, err := resolveAliases(root, env.Args)
 	if err == nil {
 		root.SetArgs(args)
@@ -63,6 +65,7 @@ func Main(ctx context.Context, env Env) int {
 	if err == nil {
 		err = read.HelpError
 	}
+
 	var usage command.UsageError
 	var bad *conf.Error
 	switch {
@@ -138,9 +141,11 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		Args:                       command.Unknown,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // the format of the services
 	cobra.AddTemplateFunc("flagUsages", conf.FlagUsages)
 	root.SetUsageTemplate(regexp.MustCompile(`\.(\w+)\.FlagUsages`).ReplaceAllString(root.UsageTemplate(), "flagUsages .$1"))
+
 	flags := defaults()
 	commonEnv, warning := env.WithoutBadFailureTimeout()
 	api.Warning = warning
@@ -153,6 +158,7 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		return err
 	}
 	root.SetFlagErrorFunc(command.FlagError)
+
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
@@ -179,6 +185,7 @@ func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		}
 	}
 	root.AddCommand(versionCommand(out))
+
 	command.ReadLikeServices(root)
 	checkHelp(env, root)
 	return root
@@ -196,11 +203,13 @@ func checkHelp(env *command.Env, root *cobra.Command) {
 			show(cmd, args)
 		}
 	})
+
 	root.InitDefaultHelpCmd()
 	help, _, err := root.Find([]string{"help"})
 	if err != nil {
 		return // it was added above
 	}
+
 	help.Run = nil
 	help.RunE = func(_ *cobra.Command, args []string) error {
 		cmd, rest, err := root.Find(args)
@@ -210,6 +219,7 @@ func checkHelp(env *command.Env, root *cobra.Command) {
 		if err != nil {
 			return err
 		}
+
 		cmd.InitDefaultHelpFlag() // as cobra does
 		return cmd.Help()
 	}
