@@ -40,7 +40,8 @@ func (c *Client) NodeConn(ctx context.Context, node string) (*grpc.ClientConn, e
 		return conn, nil
 	}
 	_ = conn.Close() // it was needed for the list of members only
-	if conn, err = c.Connect(ctx, all[i].Address); err != nil {
+	conn, err = c.Connect(ctx, all[i].Address)
+	if err != nil {
 		return nil, fmt.Errorf("cannot reach %s at %s: %w", node, all[i].Address, err)
 	}
 	return conn, nil
@@ -95,14 +96,16 @@ func AskEach[R any](
 	ctx context.Context, c *Client, first *grpc.ClientConn, all []Process,
 	ask func(Process, adminv1.AdminServiceClient) (R, error),
 ) ([]R, []error) {
-	responses, errs := make([]R, len(all)), make([]error, len(all))
+	responses := make([]R, len(all))
+	errs := make([]error, len(all))
 	var group errgroup.Group
 	group.SetLimit(MaxCalls)
 	for i, p := range all {
 		group.Go(func() error {
 			conn := first
 			if p.Address != "" {
-				if conn, errs[i] = c.Connect(ctx, p.Address); errs[i] != nil {
+				conn, errs[i] = c.Connect(ctx, p.Address)
+				if errs[i] != nil {
 					return nil
 				}
 				defer conn.Close() //nolint:errcheck // the calls are complete

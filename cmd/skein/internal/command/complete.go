@@ -21,7 +21,7 @@ type Offers func(ctx context.Context, api *Client, begun string) ([]string, erro
 // command line.
 func CompleteAny(api *Client, find Offers) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-		if cmd.Root().PersistentPreRunE(cmd, nil) != nil { // completions skip it, but need the common flags
+		if err := cmd.Root().PersistentPreRunE(cmd, nil); err != nil { // completions skip it, but need the common flags
 			return nil, cobra.ShellCompDirectiveError
 		}
 		found, err := find(cmd.Context(), api, begun)
@@ -126,7 +126,8 @@ const maxOffers = 100
 // harmless reports whether a topic contains no special characters of shells. Clients
 // choose the names of topics, so such a name could make the shell run a command.
 func harmless(topic string) bool {
-	return !strings.HasPrefix(topic, "-") && !strings.ContainsFunc(topic, func(r rune) bool {
+	special := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(":._-/@+,", r)
-	})
+	}
+	return !strings.HasPrefix(topic, "-") && !strings.ContainsFunc(topic, special)
 }

@@ -44,7 +44,8 @@ func (e *Env) AddFlags(to *pflag.FlagSet, cfg conf.Config) (load func(command st
 func ReadLikeServices(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if items, ok := f.Value.(pflag.SliceValue); ok && f.Value.Type() == "stringSlice" {
-			f.Value, f.DefValue = listValue{f.Value, items}, strings.Trim(f.DefValue, "[]")
+			f.Value = listValue{f.Value, items}
+			f.DefValue = strings.Trim(f.DefValue, "[]")
 		} else if f.Value.Type() == "duration" {
 			f.Value = durationValue{f.Value}
 		}
@@ -73,7 +74,9 @@ type listValue struct {
 // Set implements [pflag.Value].
 func (v listValue) Set(text string) error {
 	for line := range strings.SplitSeq(text, "\n") { // pflag would read only the first
-		if v.Value.Set(strings.TrimSuffix(strings.TrimSpace(line), ",")) != nil || strings.TrimSpace(line) == "," {
+		line = strings.TrimSpace(line)
+		err := v.Value.Set(strings.TrimSuffix(line, ","))
+		if err != nil || line == "," {
 			return errors.New(`must be a list such as a,b; an item with a comma needs quotes: a,"b,c"`)
 		}
 	}

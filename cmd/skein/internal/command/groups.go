@@ -44,8 +44,13 @@ func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]s
 		return slices.ContainsFunc(g.routers, func(p Process) bool { return slices.Contains(known, p) })
 	}
 	own := slices.IndexFunc(groups, meets)
+	if own < 0 {
+		return nil
+	}
+
 	for _, g := range groups {
-		if own < 0 || len(g.routers) == 0 || meets(g) || g.site != groups[own].site {
+		splitOff := len(g.routers) > 0 && !meets(g) && g.site == groups[own].site
+		if !splitOff {
 			continue
 		}
 		known = slices.Concat(known, g.routers)

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -46,7 +47,10 @@ func (c *Client) memoryFile() string {
 func (c *Client) recall() memory {
 	m := memory{}
 	text, err := os.ReadFile(c.memoryFile())
-	if err != nil || json.Unmarshal(text, &m) != nil {
+	if err != nil {
+		return memory{}
+	}
+	if err := json.Unmarshal(text, &m); err != nil {
 		return memory{}
 	}
 	return m
@@ -59,12 +63,14 @@ func memoryKey(flag string, configured []string) string {
 // learn requests the members of the fleet behind conn and remembers them, unless it
 // did so a moment ago. Commands do not depend on it, so errors are ignored.
 func (c *Client) learn(ctx context.Context, conn *grpc.ClientConn) {
-	file, now := c.memoryFile(), time.Now()
+	file := c.memoryFile()
+	now := time.Now()
 	if file == "" {
 		return
 	}
 	m := c.recall()
-	routers, presence := memoryKey(flagRouter, c.Routers), memoryKey(flagPresence, c.PresenceInstances)
+	routers := memoryKey(flagRouter, c.Routers)
+	presence := memoryKey(flagPresence, c.PresenceInstances)
 	if now.Sub(m[routers].At) < learnAgain {
 		return
 	}
@@ -93,7 +99,10 @@ func (c *Client) learn(ctx context.Context, conn *grpc.ClientConn) {
 // write replaces the file in one step: commands may run at the same time.
 func (m memory) write(file string) {
 	text, err := json.Marshal(m)
-	if err != nil || os.MkdirAll(filepath.Dir(file), 0o700) != nil {
+	if err != nil {
+		return
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return
 	}
 	fresh, err := os.CreateTemp(filepath.Dir(file), "fleets-*")
@@ -101,7 +110,11 @@ func (m memory) write(file string) {
 		return
 	}
 	_, err = fresh.Write(text)
-	if closed := fresh.Close(); err != nil || closed != nil || os.Rename(fresh.Name(), file) != nil {
+	err = errors.Join(err, fresh.Close())
+	if err == nil {
+		err = os.Rename(fresh.Name(), file)
+	}
+	if err != nil {
 		_ = os.Remove(fresh.Name()) // the old file stays
 	}
 }

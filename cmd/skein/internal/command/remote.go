@@ -128,7 +128,8 @@ func (c *Client) Connect(ctx context.Context, address string) (*grpc.ClientConn,
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	_, err = healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
-	if err == nil || status.Code(err) == codes.Unimplemented || conn.GetState() == connectivity.Ready {
+	responded := err == nil || status.Code(err) == codes.Unimplemented || conn.GetState() == connectivity.Ready
+	if responded {
 		return conn, nil
 	}
 	_ = conn.Close() // it never worked
