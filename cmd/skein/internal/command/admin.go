@@ -34,11 +34,13 @@ func (c *Client) NodeConn(ctx context.Context, node string) (*grpc.ClientConn, e
 	if err != nil {
 		return nil, err
 	}
+
 	all := ProcessesOf(list)
 	i := slices.IndexFunc(all, func(p Process) bool { return p.ID == node })
 	if i < 0 || all[i].Address == "" {
 		return conn, nil
 	}
+
 	_ = conn.Close() // it was needed for the list of members only
 	conn, err = c.Connect(ctx, all[i].Address)
 	if err != nil {
@@ -61,6 +63,7 @@ func (c *Client) ListMembers(ctx context.Context) (*grpc.ClientConn, *adminv1.Li
 	if err != nil {
 		return nil, nil, err
 	}
+
 	list, err := adminv1.NewAdminServiceClient(c.Bounded(conn)).ListMembers(ctx, &adminv1.ListMembersRequest{})
 	if err != nil {
 		_ = conn.Close() // the call has already failed
@@ -79,6 +82,7 @@ func ProcessesOf(list *adminv1.ListMembersResponse) []Process {
 		}
 		all = append(all, p)
 	}
+
 	for _, e := range list.GetEdges() {
 		all = append(all, Process{ID: e.GetId()})
 	}
@@ -100,6 +104,7 @@ func AskEach[R any](
 	errs := make([]error, len(all))
 	var group errgroup.Group
 	group.SetLimit(MaxCalls)
+
 	for i, p := range all {
 		group.Go(func() error {
 			conn := first
@@ -110,10 +115,12 @@ func AskEach[R any](
 				}
 				defer conn.Close() //nolint:errcheck // the calls are complete
 			}
+
 			responses[i], errs[i] = ask(p, adminv1.NewAdminServiceClient(c.Bounded(conn)))
 			return nil
 		})
 	}
+
 	_ = group.Wait() // each has its own error
 	return responses, errs
 }

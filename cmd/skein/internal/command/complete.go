@@ -24,6 +24,7 @@ func CompleteAny(api *Client, find Offers) cobra.CompletionFunc {
 		if err := cmd.Root().PersistentPreRunE(cmd, nil); err != nil { // completions skip it, but need the common flags
 			return nil, cobra.ShellCompDirectiveError
 		}
+
 		found, err := find(cmd.Context(), api, begun)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError
@@ -48,6 +49,7 @@ func OfferNodes(ctx context.Context, api *Client, _ string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var ids []string
 	for _, p := range ProcessesOf(list) {
 		ids = append(ids, p.ID)
@@ -78,6 +80,7 @@ func valuesOfEdges(
 		}
 		return err
 	})
+
 	slices.Sort(values)
 	return slices.Compact(values), err
 }
@@ -89,11 +92,13 @@ func OfferTopics(ctx context.Context, api *Client, begun string) ([]string, erro
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	ask := func(_ Process, c adminv1.AdminServiceClient) ([]string, error) {
 		resp, err := c.ListTopics(ctx, &adminv1.ListTopicsRequest{Prefix: begun, PageSize: maxOffers})
 		return resp.GetTopics(), err
 	}
 	owned, _ := AskEach(ctx, api, conn, RoutersOf(list), ask)
+
 	topics := slices.DeleteFunc(slices.Concat(owned...), func(topic string) bool { return !harmless(topic) })
 	slices.Sort(topics) // while topics move, two routers may have one
 	topics = slices.Compact(topics)
@@ -107,6 +112,7 @@ func OfferConns(ctx context.Context, api *Client, begun string) ([]string, error
 	if !complete {
 		edge = ""
 	}
+
 	var ids []string
 	err := api.WithAdmin(ctx, func(admin adminv1.AdminServiceClient) error {
 		resp, err := admin.ListConnections(ctx, &adminv1.ListConnectionsRequest{Edge: edge, PageSize: MaxConns})

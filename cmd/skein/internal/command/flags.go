@@ -34,6 +34,7 @@ func (e *Env) AddFlags(to *pflag.FlagSet, cfg conf.Config) (load func(command st
 			to.AddFlag(f)
 		}
 	})
+
 	return func(command string) error {
 		return conf.Resolve(cfg, flags, conf.Source{Name: command, Getenv: e.withoutFile})
 	}
@@ -50,6 +51,7 @@ func ReadLikeServices(cmd *cobra.Command) {
 			f.Value = durationValue{f.Value}
 		}
 	})
+
 	for _, sub := range cmd.Commands() {
 		ReadLikeServices(sub)
 	}
@@ -80,6 +82,7 @@ func (v listValue) Set(text string) error {
 			return errors.New(`must be a list such as a,b; an item with a comma needs quotes: a,"b,c"`)
 		}
 	}
+
 	items := v.GetSlice()
 	for i, item := range items {
 		items[i] = strings.TrimSpace(item)

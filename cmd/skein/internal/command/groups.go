@@ -30,6 +30,7 @@ func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]s
 	if len(addresses) < 2 || !slices.ContainsFunc(addresses, unknown) {
 		return nil
 	}
+
 	groups := make([]group, len(addresses))
 	var calls errgroup.Group
 	calls.SetLimit(MaxCalls)
@@ -40,6 +41,7 @@ func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]s
 		})
 	}
 	_ = calls.Wait() // a list may have old and spare addresses
+
 	meets := func(g group) bool {
 		return slices.ContainsFunc(g.routers, func(p Process) bool { return slices.Contains(known, p) })
 	}
@@ -53,7 +55,7 @@ func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]s
 		if !splitOff {
 			continue
 		}
-		known = slices.Concat(known, g.routers)
+		known = slices.Concat(known, g.routers) // so that another address of this group does not list it again
 		others = append(others, IDs(g.routers))
 	}
 	return others
@@ -71,6 +73,7 @@ func IDs(all []Process) (ids []string) {
 func (c *Client) resolved(ctx context.Context, lookup func(context.Context, string) ([]string, error)) []string {
 	ctx, cancel := context.WithTimeout(ctx, groupTimeout)
 	defer cancel()
+
 	all := slices.Clone(c.Routers)
 	for _, address := range c.Routers {
 		host, port, err := net.SplitHostPort(address)
@@ -89,11 +92,13 @@ func (c *Client) resolved(ctx context.Context, lookup func(context.Context, stri
 func (c *Client) groupAt(ctx context.Context, address string) (group, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.Timeout, groupTimeout))
 	defer cancel()
+
 	conn, err := c.Connect(ctx, address)
 	if err != nil {
 		return group{}, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
+
 	admin := adminv1.NewAdminServiceClient(conn)
 	list, err := admin.ListMembers(ctx, &adminv1.ListMembersRequest{})
 	if err != nil {
@@ -103,6 +108,7 @@ func (c *Client) groupAt(ctx context.Context, address string) (group, error) {
 	if err != nil {
 		return group{}, err
 	}
+
 	g := group{site: node.GetNode().GetSharedOptions()["site"]}
 	for _, m := range list.GetMembers() {
 		if m.GetRole() == adminv1.Role_ROLE_ROUTER {

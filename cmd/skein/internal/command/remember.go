@@ -68,16 +68,19 @@ func (c *Client) learn(ctx context.Context, conn *grpc.ClientConn) {
 	if file == "" {
 		return
 	}
+
 	m := c.recall()
 	routers := memoryKey(flagRouter, c.Routers)
 	presence := memoryKey(flagPresence, c.PresenceInstances)
 	if now.Sub(m[routers].At) < learnAgain {
 		return
 	}
+
 	resp, err := adminv1.NewAdminServiceClient(c.Bounded(conn)).ListMembers(ctx, &adminv1.ListMembersRequest{})
 	if err != nil {
 		return
 	}
+
 	found := memory{routers: {At: now}, presence: {At: now}}
 	for _, member := range resp.GetMembers() {
 		key := presence
@@ -88,6 +91,8 @@ func (c *Client) learn(ctx context.Context, conn *grpc.ClientConn) {
 			found[key] = remembered{append(found[key].Addresses, member.GetAddress()), now}
 		}
 	}
+
+	// The file also serves the user's other fleets.
 	for key, r := range m {
 		if _, fresh := found[key]; !fresh && now.Sub(r.At) < forgetTime {
 			found[key] = r
@@ -105,10 +110,12 @@ func (m memory) write(file string) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return
 	}
+
 	fresh, err := os.CreateTemp(filepath.Dir(file), "fleets-*")
 	if err != nil {
 		return
 	}
+
 	_, err = fresh.Write(text)
 	err = errors.Join(err, fresh.Close())
 	if err == nil {

@@ -97,6 +97,7 @@ func (c *Client) first(ctx context.Context, s service, configured []string) (*gr
 		errs = append(errs, err)
 	}
 	reasons := strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; ")
+
 	for _, address := range c.others(s.flag, configured) {
 		if conn, err := c.Connect(ctx, address); err == nil {
 			c.fallback.Do(func() { // commands that repeat connect each time
@@ -106,6 +107,7 @@ func (c *Client) first(ctx context.Context, s service, configured []string) (*gr
 			return conn, nil
 		}
 	}
+
 	if hint := grpccall.Hint(errors.Join(errs...)); hint != "" {
 		reasons += "\nCheck " + s.flag + ": " + hint + "."
 	}
@@ -125,6 +127,7 @@ func (c *Client) Connect(ctx context.Context, address string) (*grpc.ClientConn,
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	_, err = healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
@@ -132,6 +135,7 @@ func (c *Client) Connect(ctx context.Context, address string) (*grpc.ClientConn,
 	if responded {
 		return conn, nil
 	}
+
 	_ = conn.Close() // it never worked
 	if handshakeTimedOut(err) {
 		return nil, fmt.Errorf("%w; raise --timeout if the process is slow or paused", Plain(err))
@@ -186,6 +190,7 @@ func (o *Options) Protection(tel *telemetry.Telemetry, keyFile string) ([]grpc.D
 		}
 		options = append(options, grpc.WithTransportCredentials(files.ClientCredentials(nil)))
 	}
+
 	switch {
 	case keyFile != "":
 		if _, err := keyfile.Lines(keyFile); err != nil {
@@ -197,6 +202,7 @@ func (o *Options) Protection(tel *telemetry.Telemetry, keyFile string) ([]grpc.D
 	default:
 		return options, nil
 	}
+
 	if !o.TLS.Enabled() {
 		options = append(options, grpc.WithTransportCredentials(tlsfiles.Plaintext(o.Insecure, nil)))
 	}
@@ -253,6 +259,7 @@ func Plain(err error) error {
 	if err == nil || !ok {
 		return err
 	}
+
 	text := rpc.Message(s)
 	switch s.Code() { //nolint:exhaustive // other codes need no advice
 	case codes.DeadlineExceeded:

@@ -44,6 +44,7 @@ func Unknown(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
+
 	text := fmt.Sprintf("unknown command %q", keyfile.Misplaced(args[0]))
 	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
 		text += " (did you mean " + strings.Join(similar, " or ") + "?)"
@@ -58,6 +59,7 @@ func Exactly(names ...string) cobra.PositionalArgs {
 		if required > 0 && strings.HasSuffix(names[required-1], "?") {
 			required--
 		}
+
 		switch {
 		case len(args) < required:
 			return Usage(cmd, fmt.Errorf("missing argument: %s", names[len(args)]))
