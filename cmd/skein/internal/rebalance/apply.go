@@ -51,8 +51,11 @@ func apply(ctx context.Context, out *output.Printer, api *command.Client, f foll
 	case plan.Moves > 0:
 		text = append(text, "")
 	}
-	if err := out.Print(plan, text...); err != nil || plan.Moves == 0 || f.detach {
+	if err := out.Print(plan, text...); err != nil {
 		return err
+	}
+	if plan.Moves == 0 || f.detach {
+		return nil
 	}
 	var w planWatch
 	return f.follow(ctx, out, api, planContinues, w.update)
@@ -71,10 +74,12 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 		return output.Update{}, err
 	}
 	view := newStatus(s, time.Now())
-	l := output.Update{Line: view.line(), View: view}
-	if s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED {
-		w.number, w.withoutPlan = max(s.GetCurrent().GetNumber(), w.number), 0
-		return unlessStalled(l, s), nil
+	progress := output.Update{Line: view.line(), View: view}
+	underWay := s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED
+	if underWay {
+		w.number = max(s.GetCurrent().GetNumber(), w.number)
+		w.withoutPlan = 0
+		return unlessStalled(progress, s), nil
 	}
 	records, err := history(ctx, c)
 	if err != nil {
@@ -83,8 +88,8 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 	w.withoutPlan++
 	ended := len(records) > 0 && records[0].Number == w.number
 	if ended {
-		l.Line = "Done: " + records[0].String()
+		progress.Line = "Done: " + records[0].String()
 	}
-	l.Done = ended || w.withoutPlan >= confirmations
-	return l, nil
+	progress.Done = ended || w.withoutPlan >= confirmations
+	return progress, nil
 }

@@ -85,7 +85,8 @@ func (d *drainTracker) update(edges []*fleetv1.Edge) output.Update {
 		d.held, d.missed = edges[i].GetConnections(), 0
 		return draining(edges[i])
 	}
-	if d.missed++; d.missed < confirmations {
+	d.missed++
+	if d.missed < confirmations {
 		view := drainView{Edge: d.edge, State: "missing"}
 		return output.Update{Line: d.edge + " does not report to presence.", View: view}
 	}
@@ -112,7 +113,8 @@ func draining(e *fleetv1.Edge) output.Update {
 	id := e.GetId()
 	view := drainView{Edge: id, State: output.Words(e.GetState(), "EDGE_STATE_"), Connections: e.GetConnections()}
 	if pace := e.GetPace(); pace != nil {
-		view.Limit, view.Handler = output.Words(pace.GetLimit(), "PACE_LIMIT_"), pace.GetHandler()
+		view.Limit = output.Words(pace.GetLimit(), "PACE_LIMIT_")
+		view.Handler = pace.GetHandler()
 	}
 	left := output.Counted(e.GetConnections(), "connection")
 	switch {

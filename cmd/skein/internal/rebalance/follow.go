@@ -54,18 +54,23 @@ func (f *follower) follow(
 	for {
 		var last output.Update
 		err := api.WithFleet(ctx, func(c command.Fleet) error {
-			for !last.Done {
+			for {
 				var err error
-				if last, err = at(ctx, c); err != nil {
+				last, err = at(ctx, c)
+				if err != nil {
 					return err
 				}
 				lastResponse = time.Now()
 				p.Show(last)
-				if !last.Done && !wait.Sleep(ctx, f.interval) {
+				if last.Done {
+					return nil
+				}
+
+				slept := wait.Sleep(ctx, f.interval)
+				if !slept {
 					return ctx.Err()
 				}
 			}
-			return nil
 		})
 		switch {
 		case ctx.Err() != nil: // ctrl-C ends the command, but the operation continues

@@ -70,7 +70,9 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) er
 	if err != nil {
 		return err
 	}
-	overrides, groups, versions := newOverrides(status.GetOverrides()), parts(edges, (*fleetv1.Edge).GetGroup), parts(edges, (*fleetv1.Edge).GetVersion)
+	overrides := newOverrides(status.GetOverrides())
+	groups := parts(edges, (*fleetv1.Edge).GetGroup)
+	versions := parts(edges, (*fleetv1.Edge).GetVersion)
 	text := []any{"No rollout was requested. Versions:", "", output.RowsOr(versions, "No edges.")}
 	if ended := status.GetOverrides().GetEndedRollout(); ended != nil {
 		text[0] = endedLine(ended) + " Versions:"
@@ -184,7 +186,8 @@ func (t *tracker) update(edges []*fleetv1.Edge, s *fleetv1.Status, now time.Time
 	for _, g := range s.GetGates() {
 		view.Gates = append(view.Gates, g.GetName())
 		if g.GetName() == balance.GateMembership { // the planner knows whether a missing edge's clients have returned
-			view.Doubt, done = g.GetReason(), false
+			view.Doubt = g.GetReason()
+			done = false
 		}
 	}
 	return output.Update{Line: view.line(), View: view, Done: done}
@@ -199,7 +202,8 @@ func (t *tracker) unheard(edges []*fleetv1.Edge, group string) string {
 	for _, e := range edges {
 		delete(missing, e.GetId())
 		delete(t.held, e.GetId())
-		if e.GetGroup() == group && e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && e.GetConnections() > 0 {
+		serves := e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && e.GetConnections() > 0
+		if e.GetGroup() == group && serves {
 			t.held[e.GetId()] = e.GetConnections()
 		}
 	}
@@ -218,7 +222,8 @@ func (t *tracker) emptied(from part) bool {
 		return false
 	}
 	t.empty++
-	return from.Edges > 0 && from.Edges >= t.first.Edges || t.empty >= confirmations
+	allReport := from.Edges > 0 && from.Edges >= t.first.Edges
+	return allReport || t.empty >= confirmations
 }
 
 // measure measures how fast a group loses connections. Edges report every second.
