@@ -24,6 +24,7 @@ func applyCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), out, api, f) },
 	}
+
 	f.flags(cmd)
 	return cmd
 }
@@ -44,6 +45,7 @@ func apply(ctx context.Context, out *output.Printer, api *command.Client, f foll
 	if err != nil {
 		return err
 	}
+
 	text := plan.text()
 	switch {
 	case f.detach && plan.Moves > 0:
@@ -57,6 +59,7 @@ func apply(ctx context.Context, out *output.Printer, api *command.Client, f foll
 	if plan.Moves == 0 || f.detach {
 		return nil
 	}
+
 	var w planWatch
 	return f.follow(ctx, out, api, planContinues, w.update)
 }
@@ -73,6 +76,7 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 	if err != nil {
 		return output.Update{}, err
 	}
+
 	view := newStatus(s, time.Now())
 	progress := output.Update{Line: view.line(), View: view}
 	underWay := s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED
@@ -81,10 +85,12 @@ func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update,
 		w.withoutPlan = 0
 		return unlessStalled(progress, s), nil
 	}
+
 	records, err := history(ctx, c)
 	if err != nil {
 		return output.Update{}, err
 	}
+
 	w.withoutPlan++
 	ended := len(records) > 0 && records[0].Number == w.number
 	if ended {

@@ -38,6 +38,7 @@ func DrainCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return drain(cmd.Context(), out, api, args[0], f)
 		},
 	}
+
 	cmd.Flags().BoolVar(&undo, "undo", false, "cancel the drain: the edge accepts clients again")
 	f.flags(cmd)
 	return cmd
@@ -61,6 +62,7 @@ func drain(ctx context.Context, out *output.Printer, api *command.Client, edge s
 	if err != nil || f.detach {
 		return err
 	}
+
 	d := drainTracker{edge: edge}
 	continues := edge + " continues to drain."
 	return f.follow(ctx, out, api, continues, func(ctx context.Context, c command.Fleet) (output.Update, error) {
@@ -85,11 +87,13 @@ func (d *drainTracker) update(edges []*fleetv1.Edge) output.Update {
 		d.held, d.missed = edges[i].GetConnections(), 0
 		return draining(edges[i])
 	}
+
 	d.missed++
 	if d.missed < confirmations {
 		view := drainView{Edge: d.edge, State: "missing"}
 		return output.Update{Line: d.edge + " does not report to presence.", View: view}
 	}
+
 	view := drainView{Edge: d.edge, State: "gone"}
 	if d.held == 0 {
 		return output.Update{Line: d.edge + " has left the fleet.", View: view, Done: true}
@@ -116,6 +120,7 @@ func draining(e *fleetv1.Edge) output.Update {
 		view.Limit = output.Words(pace.GetLimit(), "PACE_LIMIT_")
 		view.Handler = pace.GetHandler()
 	}
+
 	left := output.Counted(e.GetConnections(), "connection")
 	switch {
 	case e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING:

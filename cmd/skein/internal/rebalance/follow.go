@@ -60,6 +60,7 @@ func (f *follower) follow(
 				if err != nil {
 					return err
 				}
+
 				lastResponse = time.Now()
 				p.Show(last)
 				if last.Done {
@@ -72,6 +73,7 @@ func (f *follower) follow(
 				}
 			}
 		})
+
 		switch {
 		case ctx.Err() != nil: // ctrl-C ends the command, but the operation continues
 			p.End(goesOn)
@@ -83,6 +85,7 @@ func (f *follower) follow(
 			p.End("")
 			return err
 		}
+
 		p.Show(output.Update{Line: "Retrying: " + err.Error(), View: map[string]string{"error": err.Error()}})
 		wait.Sleep(ctx, f.interval) // the loop checks ctx next
 	}

@@ -49,6 +49,7 @@ func newRecord(r *fleetv1.Record, now time.Time) recordView {
 	if r.GetEnded() != nil {
 		now = r.GetEnded().AsTime()
 	}
+
 	began := r.GetBegan().AsTime()
 	return recordView{
 		Number: r.GetNumber(), Trigger: output.Words(r.GetTrigger(), "TRIGGER_"), Reason: r.GetReason(),
@@ -72,6 +73,7 @@ func history(ctx context.Context, c command.Fleet) ([]recordView, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list plans through %s: %w", c.Target, err)
 	}
+
 	records := make([]recordView, 0, len(resp.GetRecords()))
 	for _, r := range resp.GetRecords() {
 		records = append(records, newRecord(r, time.Now()))

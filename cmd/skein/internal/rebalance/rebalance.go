@@ -26,6 +26,7 @@ func Command(out *output.Printer, api *command.Client, env *command.Env) *cobra.
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+
 	cmd.AddCommand(
 		planCommand(out, api),
 		applyCommand(out, api),

@@ -51,6 +51,7 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			return roll(cmd.Context(), out, api, r, f.follower)
 		},
 	}
+
 	cmd.Flags().StringVar(&f.from, "from", "", "group to move clients away from")
 	cmd.Flags().StringVar(&f.to, "to", "", "group that receives the clients")
 	cmd.Flags().StringVar(&f.rate, "rate", "500/s", "maximum number of connections to move per second, such as 500/s")
@@ -58,6 +59,7 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	for _, name := range []string{"from", "to"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, command.CompleteAny(api, command.OfferGroups)) // the flag exists
 	}
+
 	cmd.AddCommand(
 		pauseRolloutCommand(out, api, "pause", "Stop moving clients until resume", true),
 		pauseRolloutCommand(out, api, "resume", "Continue the rollout after a pause", false),
@@ -75,6 +77,7 @@ func (f *rolloutFlags) rollout() (*fleetv1.Rollout, error) {
 		p.Check(group.name == "" || cluster.CheckID(group.name) == nil, "%s: %q is not a valid group; use letters, digits, '-', '.' and '_'", group.flag, group.name)
 	}
 	p.Check(f.from == "" || f.from != f.to, "from, to: both are %q; name two groups", f.from)
+
 	rate, err := parseRate(f.rate)
 	p.Check(err == nil, "rate: %w", err)
 	return &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate}, p.Err()
@@ -106,6 +109,7 @@ func roll(ctx context.Context, out *output.Printer, api *command.Client, r *flee
 	if err != nil || f.detach {
 		return err
 	}
+
 	return f.follow(ctx, out, api, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		return watchRollout(ctx, c, &t)
 	})
@@ -117,6 +121,7 @@ func currentRollout(ctx context.Context, c command.Fleet) (*fleetv1.Rollout, err
 	if err != nil {
 		return nil, err
 	}
+
 	if r := status.GetOverrides().GetRollout(); r != nil {
 		return r, nil
 	}
@@ -134,6 +139,7 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 				if err != nil {
 					return err
 				}
+
 				changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused, Abort: r.GetAbort()}
 				text := fmt.Sprintf("Paused. No client moves from %s to %s until: skein rollout resume", r.GetFrom(), r.GetTo())
 				if !paused {

@@ -70,6 +70,7 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) er
 	if err != nil {
 		return err
 	}
+
 	overrides := newOverrides(status.GetOverrides())
 	groups := parts(edges, (*fleetv1.Edge).GetGroup)
 	versions := parts(edges, (*fleetv1.Edge).GetVersion)
@@ -106,6 +107,7 @@ func watchRollout(ctx context.Context, c command.Fleet, t *tracker) (output.Upda
 	if err != nil {
 		return output.Update{}, err
 	}
+
 	overrides := newOverrides(status.GetOverrides())
 	ended := status.GetOverrides().GetEndedRollout()
 	switch r := overrides.Rollout; {
@@ -170,9 +172,11 @@ func (t *tracker) update(edges []*fleetv1.Edge, s *fleetv1.Status, now time.Time
 			to = p
 		}
 	}
+
 	t.measure(from, now)
 	view := rolledView{rolloutView: *r, There: to.Connections, Left: from.Connections, PerSec: t.rate, Gates: []string{}}
 	view.abortable = choice.Of(s.GetOverrides()).GetAbortable()
+
 	t.total = max(t.total, from.Connections+to.Connections)
 	view.Reconnecting = t.total - from.Connections - to.Connections
 	if from.Moved > t.first.Moved {
@@ -181,6 +185,7 @@ func (t *tracker) update(edges []*fleetv1.Edge, s *fleetv1.Status, now time.Time
 	if t.rate > 0 {
 		view.Seconds = new(output.Seconds(float64(from.Connections) / t.rate))
 	}
+
 	view.Doubt = t.unheard(edges, r.From)
 	done := t.emptied(from)
 	for _, g := range s.GetGates() {
@@ -198,6 +203,7 @@ func (t *tracker) unheard(edges []*fleetv1.Edge, group string) string {
 	if t.held == nil {
 		t.held = map[string]uint64{}
 	}
+
 	missing := maps.Clone(t.held)
 	for _, e := range edges {
 		delete(missing, e.GetId())
@@ -207,6 +213,7 @@ func (t *tracker) unheard(edges []*fleetv1.Edge, group string) string {
 			t.held[e.GetId()] = e.GetConnections()
 		}
 	}
+
 	if len(missing) == 0 {
 		return ""
 	}
@@ -221,6 +228,7 @@ func (t *tracker) emptied(from part) bool {
 		t.empty = 0
 		return false
 	}
+
 	t.empty++
 	allReport := from.Edges > 0 && from.Edges >= t.first.Edges
 	return allReport || t.empty >= confirmations
@@ -253,6 +261,7 @@ func (v rolledView) line() string {
 	if v.Left == 0 {
 		return fmt.Sprintf("%s has no connections left, %s has %d. Undo the rollout with: skein rollout abort", v.From, v.To, v.There)
 	}
+
 	share := float64(v.There+v.Reconnecting) / float64(v.There+v.Reconnecting+v.Left)
 	filled := int(share * barWidth)
 	done := fmt.Sprintf("%d moved", v.Moved)
@@ -261,6 +270,7 @@ func (v rolledView) line() string {
 	}
 	text := fmt.Sprintf("%s to %s [%s%s] %3.0f%%  %s, %d left", v.From, v.To,
 		strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled), 100*share, done, v.Left)
+
 	switch {
 	case v.Paused:
 		return text + ", paused; continue with: skein rollout resume"

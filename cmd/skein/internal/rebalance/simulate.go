@@ -36,6 +36,7 @@ func simulateCommand(out *output.Printer, env *command.Env) *cobra.Command {
 			"  skein rebalance simulate --policy plain-roundrobin        # a load balancer that ignores weights\n" +
 			"  skein rebalance simulate --hidden 0.3 --arrivals 50 --departures 50 --balancers 2",
 	}
+
 	env.Bind(cmd, &options)
 	cmd.Flags().BoolVar(&compare, "compare", false, "run all strategies and print their results in one table")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -62,6 +63,7 @@ func simulateOne(ctx context.Context, out *output.Printer, options simulate.Opti
 	if err != nil {
 		return err
 	}
+
 	text := []any{newSimulated(result)}
 	if len(result.Events) > 0 {
 		text = append(text, "")
@@ -69,6 +71,7 @@ func simulateOne(ctx context.Context, out *output.Printer, options simulate.Opti
 	for _, e := range result.Events {
 		text = append(text, fmt.Sprintf("%8s  %s", virtual(e.At), e.What))
 	}
+
 	for i, p := range slices.Backward(result.Plans) {
 		if i == len(result.Plans)-1 {
 			text = append(text, "")
@@ -94,6 +97,7 @@ func simulateAll(ctx context.Context, out *output.Printer, options simulate.Opti
 			runs = append(runs, options)
 		}
 	}
+
 	var results []*simulate.Result
 	for _, run := range runs {
 		result, err := simulated(ctx, out, run)

@@ -36,6 +36,7 @@ func statusCommand(out *output.Printer, api *command.Client) *cobra.Command {
 			})
 		},
 	}
+
 	w.Flags(cmd)
 	return cmd
 }
@@ -50,12 +51,14 @@ func explain(ctx context.Context, c command.Fleet, only []string) (explainedFlee
 	if err != nil {
 		return explainedFleet{}, err
 	}
+
 	view := explainedFleet{newStatus(status, time.Now()), []explained{}}
 	for _, e := range edges {
 		if len(only) == 0 || e.GetId() == only[0] {
 			view.Edges = append(view.Edges, newExplained(e, view.Plan.Edges))
 		}
 	}
+
 	if len(only) > 0 && len(view.Edges) == 0 {
 		return view, fmt.Errorf("no edge %q reports to presence; skein top lists those that do", only[0])
 	}
@@ -111,12 +114,14 @@ func newExplained(e *fleetv1.Edge, shares []shareView) explained {
 		},
 		Moved: e.GetMoved(), Since: output.Ago(e.GetWeightAgeMs()) / 1000, HintsOf: e.GetPlanner(),
 	}
+
 	if i := slices.IndexFunc(shares, func(s shareView) bool { return s.Edge == e.GetId() }); i >= 0 {
 		view.Target = shares[i].Target
 		view.Moves = shares[i].Moves
 		view.Weight = shares[i].Weight
 		view.Reason = shares[i].Reason
 	}
+
 	if e.GetPolled() {
 		view.Polled = new(output.Ago(e.GetPollAgeMs()) / 1000)
 	}
@@ -156,6 +161,7 @@ func (s statusView) line() string {
 	default:
 		text += ": " + meaning(s.Phase)
 	}
+
 	parts := []string{text}
 	for _, g := range s.Plan.Gates {
 		parts = append(parts, fmt.Sprintf("waits for %s: %s", g.Name, g.Reason))
@@ -172,12 +178,14 @@ func (v explainedFleet) text(one bool) []any {
 	if v.Choice != nil {
 		fields = append(fields, [2]string{"chosen", v.Choice.String()})
 	}
+
 	for _, g := range v.Plan.Gates {
 		fields = append(fields, [2]string{"waits for", g.Name + ": " + g.Reason})
 	}
 	for _, warning := range v.Warnings {
 		fields = append(fields, [2]string{"warning", warning})
 	}
+
 	text := []any{fields, ""}
 	if one && len(v.Edges) == 1 {
 		return append(text, v.Edges[0])

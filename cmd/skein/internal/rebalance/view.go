@@ -106,6 +106,7 @@ func (o overridesView) String() string {
 	if len(o.Drains) > 0 {
 		parts = append(parts, "drain "+strings.Join(o.Drains, ", "))
 	}
+
 	if len(parts) == 0 {
 		return "none"
 	}
@@ -139,10 +140,12 @@ func (p planView) sum() string {
 	if p.Moves == 0 {
 		return "nothing, " + cmp.Or(p.Reason, "the fleet is balanced")
 	}
+
 	total := uint64(0)
 	for _, e := range p.Edges {
 		total += e.Connections
 	}
+
 	rate := perSecond(math.Round(p.Rate*10) / 10)
 	sum := fmt.Sprintf("%d of %s in about %s at %s", p.Moves, output.Counted(total, "connection"), p.Seconds, rate)
 	if !p.Needed {
