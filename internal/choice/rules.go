@@ -89,7 +89,8 @@ func (p pair) swapped() pair { return pair{p.waiting, p.chosen} }
 func apply(c *fleetv1.Choice, event Event, named pair, now time.Time) (*fleetv1.Choice, bool) {
 	rules := Rules()
 	at := slices.IndexFunc(rules, func(r Rule) bool {
-		return r.Event == event && (r.State == anyState || r.State == StateOf(c))
+		fitsState := r.State == anyState || r.State == StateOf(c)
+		return r.Event == event && fitsState
 	})
 	if at < 0 {
 		return c, false

@@ -90,7 +90,8 @@ func Waits(o *fleetv1.Overrides, group string) bool {
 // Includes reports whether an edge with the given group keeps the chosen group in service. An edge without a group does
 // that for blue: in the first deployment of a fleet, the running edges may learn their name after green has started.
 func Includes(chosen, group string) bool {
-	return group == chosen || group == "" && chosen == Blue
+	countsAsBlue := group == "" && chosen == Blue
+	return group == chosen || countsAsBlue
 }
 
 // Unused reports whether a group outside of a deployment has so few clients, compared with the largest group, that it

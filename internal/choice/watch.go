@@ -129,7 +129,8 @@ func upcoming(c *fleetv1.Choice, f Fleet) pending {
 	}
 
 	ready := f.ready()
-	chosenRuns := f.runs(c.GetChosen()) || Includes(c.GetChosen(), "") && f.runs("")
+	ungroupedStandIn := Includes(c.GetChosen(), "") && f.runs("")
+	chosenRuns := f.runs(c.GetChosen()) || ungroupedStandIn
 	switch {
 	case chosenRuns:
 		return pending{}
