@@ -141,7 +141,8 @@ func (b *Bridge) channel(group int) string {
 // Send queues an item about a group of topics. Items of a group keep their order. The item must
 // not change afterwards. Send does not block.
 func (b *Bridge) Send(group int, item *meshv1.SiteItem) {
-	if !b.sendQueue.add(group, item) {
+	queued := b.sendQueue.add(group, item)
+	if !queued {
 		b.counts.dropped.Add(1)
 		b.Warn(steps.LimitFinding(steps.SiteQueue, ""))
 	}
@@ -177,7 +178,8 @@ func (b *Bridge) Yield() { b.yield.Store(true) }
 // soon. While the other sites are unreachable, the result is true.
 func (b *Bridge) Receives(group int) bool {
 	g := &b.groups[group]
-	if !g.wanted.Swap(true) {
+	wasWanted := g.wanted.Swap(true)
+	if !wasWanted {
 		wait.Wake(b.wake)
 	}
 	return g.receives.Load() || b.Problem() != ""

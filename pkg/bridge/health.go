@@ -35,8 +35,11 @@ func (b *Bridge) setProblem(ctx context.Context, err error) {
 	problem := ""
 	if err == nil {
 		b.config.Log.InfoContext(ctx, "connected to the other sites", "site", b.config.Site)
-	} else if problem = redis.Explain(err).Error(); problem != b.Problem() {
-		b.config.Log.WarnContext(ctx, "other sites are unreachable, retrying", "error", problem)
+	} else {
+		problem = redis.Explain(err).Error()
+		if problem != b.Problem() {
+			b.config.Log.WarnContext(ctx, "other sites are unreachable, retrying", "error", problem)
+		}
 	}
 	b.health.mu.Lock()
 	defer b.health.mu.Unlock()
@@ -55,7 +58,8 @@ func (b *Bridge) Warn(f *adminv1.Finding) {
 	h := &b.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.warnings[f.GetCheck()].at) > warningTime {
+	isNew := time.Since(h.warnings[f.GetCheck()].at) > warningTime
+	if isNew {
 		b.config.Log.Warn("problem between sites", "problem", f.GetText(), "advice", f.GetAdvice())
 	}
 	if h.warnings == nil {

@@ -46,10 +46,11 @@ func (r *receiver) run(ctx context.Context, client rueidis.Client) error {
 		err := client.Receive(ctx, client.B().Ssubscribe().Channel(r.bridge.channel(r.group)).Build(), r.take)
 		g.receives.Store(false)
 		g.missed.Store(true)
+		moved := err != nil && client.Mode() == rueidis.ClientModeCluster && strings.HasPrefix(err.Error(), "MOVED")
 		switch {
 		case err == nil: // the server has ended the subscription
 			redirects = 0
-		case client.Mode() == rueidis.ClientModeCluster && strings.HasPrefix(err.Error(), "MOVED") && redirects < maxRedirects:
+		case moved && redirects < maxRedirects:
 			wait.Sleep(ctx, retryInterval)
 		default:
 			return fmt.Errorf("subscribe: %w", err)
@@ -64,7 +65,8 @@ func (r *receiver) subscribed(s rueidis.PubSubSubscription) {
 		return
 	}
 	g := &r.bridge.groups[r.group]
-	if g.missed.Swap(false) {
+	missed := g.missed.Swap(false)
+	if missed {
 		r.interrupted()
 	}
 	g.receives.Store(true)
@@ -79,8 +81,10 @@ func (r *receiver) interrupted() {
 
 // take handles one message.
 func (r *receiver) take(raw rueidis.PubSubMessage) {
-	b, m := r.bridge, &meshv1.SiteMessage{}
-	switch err := proto.Unmarshal([]byte(raw.Message), m); {
+	b := r.bridge
+	m := &meshv1.SiteMessage{}
+	err := proto.Unmarshal([]byte(raw.Message), m)
+	switch {
 	case m.GetFormat() != 0 && m.GetDatabase() != b.database:
 		b.Warn(otherDatabase(m, b.database))
 		return
@@ -89,9 +93,12 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 		r.interrupted()
 		return
 	}
-	if r.reporter != nil && m.GetStatus() != nil && r.reporter.ReceiveStatus(m) {
-		b.statusDue.Store(true)
-		wait.Wake(b.wake)
+	if r.reporter != nil && m.GetStatus() != nil {
+		respond := r.reporter.ReceiveStatus(m)
+		if respond {
+			b.statusDue.Store(true)
+			wait.Wake(b.wake)
+		}
 	}
 	if m.GetSite() == b.config.Site {
 		return
@@ -100,7 +107,8 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 	b.counts.receivedMessages.Add(uint64(len(m.GetItems())))
 	b.counts.receivedBytes.Add(uint64(len(raw.Message)))
 	b.counts.delayUs.Store(now.UnixMicro() - int64(m.GetSentUs())) //nolint:gosec // a time
-	if !r.follows(m, now) {
+	continuous := r.follows(m, now)
+	if !continuous {
 		r.interrupted()
 	}
 	r.to.Receive(m)

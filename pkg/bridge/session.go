@@ -74,7 +74,8 @@ func (b *Bridge) connect(ctx context.Context, to Receiver) error {
 	alive, fail := context.WithCancelCause(context.WithoutCancel(ctx))
 	s := &session{Bridge: b, client: client, to: to, fail: fail}
 	s.reporter, _ = to.(Reporter)
-	if err = s.open(alive); err == nil {
+	err = s.open(alive)
+	if err == nil {
 		b.setProblem(ctx, nil)
 		err = s.serve(alive, ctx.Done())
 	}
@@ -129,14 +130,17 @@ func (s *session) serve(ctx context.Context, stop <-chan struct{}) error {
 	s.statusDue.Store(true)
 	for {
 		s.subscribe(ctx)
-		if s.statusDue.Swap(false) {
+		statusDue := s.statusDue.Swap(false)
+		if statusDue {
 			if err := s.sendStatus(ctx, false); err != nil {
 				return err
 			}
 		}
-		if sent, err := s.sendBatch(ctx); err != nil {
+		sent, err := s.sendBatch(ctx)
+		if err != nil {
 			return err
-		} else if sent {
+		}
+		if sent {
 			wait.Wake(s.wake)
 		}
 		select {
@@ -158,16 +162,19 @@ func (s *session) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*publishTimeout)
 	defer cancel()
 	for {
-		if sent, err := s.sendBatch(ctx); err != nil {
+		sent, err := s.sendBatch(ctx)
+		if err != nil {
 			return err
-		} else if !sent {
+		}
+		if !sent {
 			return s.sendStatus(ctx, true)
 		}
 	}
 }
 
 func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
-	if s.yield.Swap(false) {
+	yield := s.yield.Swap(false)
+	if yield {
 		wait.Sleep(ctx, min(2*s.roundTrip+10*sendInterval, retryInterval))
 	}
 	if err := ctx.Err(); err != nil {
@@ -177,7 +184,8 @@ func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
 	if len(batch) == 0 {
 		return false, nil
 	}
-	if err = s.publish(ctx, batch...); err != nil {
+	err = s.publish(ctx, batch...)
+	if err != nil {
 		s.sendQueue.noteFailure(batch, time.Now())
 	}
 	return true, err
