@@ -106,6 +106,10 @@ type Bridge struct {
 }
 
 // group is the subscription of one group of topics.
+//
+// A group is unwanted at first, and stays wanted once it is. It receives from when Redis has confirmed its
+// subscription until that ends. If it has missed something, the next confirmation reports an interruption before
+// receives is set.
 type group struct {
 	wanted, receives atomic.Bool
 	missed           atomic.Bool // it was wanted, but not received
@@ -116,10 +120,12 @@ func New(c Config) (*Bridge, error) {
 	if c.Bridge == "" {
 		return nil, nil
 	}
+
 	server, options, err := redis.NewServer(c.Bridge, c.Log)
 	if err != nil {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
+
 	b := &Bridge{config: c, server: server, hosts: strings.Join(options.InitAddress, ", "), wake: make(chan struct{}, 1)}
 	b.sendQueue.load.Limit = maxQueued
 	b.database = uint32(options.SelectDB) //nolint:gosec // never negative

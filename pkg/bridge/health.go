@@ -41,6 +41,7 @@ func (b *Bridge) setProblem(ctx context.Context, err error) {
 			b.config.Log.WarnContext(ctx, "other sites are unreachable, retrying", "error", problem)
 		}
 	}
+
 	b.health.mu.Lock()
 	defer b.health.mu.Unlock()
 	b.health.problem = problem
@@ -58,10 +59,12 @@ func (b *Bridge) Warn(f *adminv1.Finding) {
 	h := &b.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	isNew := time.Since(h.warnings[f.GetCheck()].at) > warningTime
 	if isNew {
 		b.config.Log.Warn("problem between sites", "problem", f.GetText(), "advice", f.GetAdvice())
 	}
+
 	if h.warnings == nil {
 		h.warnings = map[string]warning{}
 	}
@@ -73,6 +76,7 @@ func (b *Bridge) Findings() (findings []*adminv1.Finding) {
 	h := &b.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.problem != "" {
 		findings = append(findings, checks.SiteCutOff.Finding(checks.Details{
 			Subject: b.hosts, Text: fmt.Sprintf("site %s is cut off from the other sites: %s: %s", b.config.Site, b.hosts, h.problem),
@@ -80,6 +84,7 @@ func (b *Bridge) Findings() (findings []*adminv1.Finding) {
 			Advice:  "Check the Redis server in the option bridge, and the network between. Clients that resume are notified when the sites are connected again.",
 		}))
 	}
+
 	for _, check := range slices.Sorted(maps.Keys(h.warnings)) {
 		if w := h.warnings[check]; time.Since(w.at) <= warningTime {
 			findings = append(findings, proto.CloneOf(w.finding))

@@ -21,6 +21,7 @@ func (b *Bridge) observe(meter metric.Meter) error {
 	interruptions := all.Counter("skein.site.interruptions", "", "times when messages of other sites may have been lost")
 	delay := all.Seconds("skein.site.delay", "time from another site to this one, by the clocks of both")
 	connected := all.Gauge("skein.site.connected", "", "1 while the other sites are reachable")
+
 	return all.Observe(func(o metric.Observer) {
 		c := &b.counts
 		metrics.Int(o, messages, c.sentMessages.Load(), "direction", "sent")

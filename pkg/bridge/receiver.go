@@ -42,10 +42,12 @@ type latest struct {
 func (r *receiver) run(ctx context.Context, client rueidis.Client) error {
 	g := &r.bridge.groups[r.group]
 	ctx = rueidis.WithOnSubscriptionHook(ctx, r.subscribed)
+
 	for redirects := 0; ; redirects++ {
 		err := client.Receive(ctx, client.B().Ssubscribe().Channel(r.bridge.channel(r.group)).Build(), r.take)
 		g.receives.Store(false)
 		g.missed.Store(true)
+
 		moved := err != nil && client.Mode() == rueidis.ClientModeCluster && strings.HasPrefix(err.Error(), "MOVED")
 		switch {
 		case err == nil: // the server has ended the subscription
@@ -64,11 +66,13 @@ func (r *receiver) subscribed(s rueidis.PubSubSubscription) {
 	if s.Kind != "ssubscribe" {
 		return
 	}
+
 	g := &r.bridge.groups[r.group]
 	missed := g.missed.Swap(false)
 	if missed {
 		r.interrupted()
 	}
+
 	g.receives.Store(true)
 	r.to.Subscribed(r.group)
 	wait.Wake(r.bridge.wake)
@@ -93,6 +97,7 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 		r.interrupted()
 		return
 	}
+
 	if r.reporter != nil && m.GetStatus() != nil {
 		respond := r.reporter.ReceiveStatus(m)
 		if respond {
@@ -100,13 +105,17 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 			wait.Wake(b.wake)
 		}
 	}
+
 	if m.GetSite() == b.config.Site {
 		return
 	}
+
 	now := time.Now()
 	b.counts.receivedMessages.Add(uint64(len(m.GetItems())))
 	b.counts.receivedBytes.Add(uint64(len(raw.Message)))
 	b.counts.delayUs.Store(now.UnixMicro() - int64(m.GetSentUs())) //nolint:gosec // a time
+
+	// A loss is reported first, because it may lie before the items of this message.
 	continuous := r.follows(m, now)
 	if !continuous {
 		r.interrupted()
@@ -119,10 +128,13 @@ func (r *receiver) follows(m *meshv1.SiteMessage, now time.Time) bool {
 	from := sender{m.GetSite(), m.GetSender()}
 	before, known := r.senders[from]
 	r.senders[from] = latest{m.GetNumber(), now}
+
 	if !known {
 		maps.DeleteFunc(r.senders, func(_ sender, l latest) bool { return now.Sub(l.at) > senderTime })
+		// There is no number to compare, so only the sender can reveal a loss.
 		return !m.GetLost() && !m.GetUncertain()
 	}
+
 	if len(m.GetItems()) > 0 {
 		before.number++
 	}

@@ -32,6 +32,7 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 		if err == nil {
 			break
 		}
+
 		b.setProblem(ctx, err)
 		b.sendQueue.noteFailure(nil, time.Now())
 		for i, interested := range to.Interests() {
@@ -39,6 +40,7 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 		}
 		wait.Sleep(ctx, retryInterval)
 	}
+
 	if n := b.sendQueue.len(); n > 0 {
 		b.config.Log.WarnContext(ctx, "stopping with messages that other sites have not received", "messages", n)
 	}
@@ -46,6 +48,9 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 }
 
 // session is one connection. Each failure ends it, so that the library hides no interruption.
+//
+// It opens, then serves, and finishes when the process stops. A group gets at most one receiver, and all receivers
+// have returned before the next session begins. Only the goroutine of [Bridge.Run] uses begun and roundTrip.
 type session struct {
 	*Bridge
 
@@ -66,19 +71,24 @@ func (b *Bridge) connect(ctx context.Context, to Receiver) error {
 	}
 	options.DisableRetry = true
 	options.PipelineMultiplex = -1 // one connection, so that a check covers publishes and subscriptions
+
 	client, err := redis.Connect(ctx, options, b.config.Dialer)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+
+	// The session outlasts ctx, so that it can still send what waits.
 	alive, fail := context.WithCancelCause(context.WithoutCancel(ctx))
 	s := &session{Bridge: b, client: client, to: to, fail: fail}
 	s.reporter, _ = to.(Reporter)
+
 	err = s.open(alive)
 	if err == nil {
 		b.setProblem(ctx, nil)
 		err = s.serve(alive, ctx.Done())
 	}
+
 	fail(err)
 	s.receivers.Wait()
 	if err != nil {
@@ -92,8 +102,10 @@ func (s *session) open(ctx context.Context) error {
 	if err := s.publish(ctx, s.sendQueue.status(nil)); err != nil {
 		return err
 	}
+
 	s.readInterests()
 	s.subscribe(ctx)
+
 	for i, begun := range s.begun {
 		for begun && !s.groups[i].receives.Load() {
 			select {
@@ -127,22 +139,26 @@ func (s *session) subscribe(ctx context.Context) {
 func (s *session) serve(ctx context.Context, stop <-chan struct{}) error {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
+
 	s.statusDue.Store(true)
 	for {
 		s.subscribe(ctx)
+
 		statusDue := s.statusDue.Swap(false)
 		if statusDue {
 			if err := s.sendStatus(ctx, false); err != nil {
 				return err
 			}
 		}
+
 		sent, err := s.sendBatch(ctx)
 		if err != nil {
 			return err
 		}
 		if sent {
-			wait.Wake(s.wake)
+			wait.Wake(s.wake) // more items may wait than fit into one batch
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -161,6 +177,7 @@ func (s *session) serve(ctx context.Context, stop <-chan struct{}) error {
 func (s *session) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*publishTimeout)
 	defer cancel()
+
 	for {
 		sent, err := s.sendBatch(ctx)
 		if err != nil {
@@ -180,10 +197,12 @@ func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
+
 	batch := s.sendQueue.takeBatch(time.Now())
 	if len(batch) == 0 {
 		return false, nil
 	}
+
 	err = s.publish(ctx, batch...)
 	if err != nil {
 		s.sendQueue.noteFailure(batch, time.Now())
@@ -199,6 +218,7 @@ func (s *session) sendStatus(ctx context.Context, last bool) error {
 			return err
 		}
 	}
+
 	if s.reporter != nil {
 		return s.publish(ctx, s.sendQueue.status(s.reporter.Status(last)))
 	}
@@ -208,6 +228,7 @@ func (s *session) sendStatus(ctx context.Context, last bool) error {
 func (s *session) publish(ctx context.Context, batch ...message) error {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
+
 	commands := make(rueidis.Commands, len(batch))
 	for i, m := range batch {
 		m.Site = s.config.Site
@@ -215,14 +236,17 @@ func (s *session) publish(ctx context.Context, batch ...message) error {
 		m.Format = format
 		m.Database = s.database
 		m.SentUs = uint64(time.Now().UnixMicro())
+
 		data, err := proto.Marshal(m.SiteMessage)
 		if err != nil {
 			return fmt.Errorf("encode a message for other sites: %w", err)
 		}
+
 		s.counts.sentMessages.Add(uint64(len(m.GetItems())))
 		s.counts.sentBytes.Add(uint64(len(data)))
 		commands[i] = s.client.B().Spublish().Channel(s.channel(m.group)).Message(rueidis.BinaryString(data)).Build()
 	}
+
 	began := time.Now()
 	if err := redis.DoAll(ctx, s.client, commands); err != nil {
 		return fmt.Errorf("publish: %w", err)
