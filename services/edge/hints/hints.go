@@ -181,7 +181,8 @@ func (h *Hints) follow(now time.Time) {
 	}
 	if hint != nil && !h.overrides.GetPaused() {
 		next.Weight = min(max(hint.GetWeight(), MinWeight), MaxWeight)
-		next.MovedUntil, next.Rate = hint.GetMovedUntil(), rate(hint.GetRate())
+		next.MovedUntil = hint.GetMovedUntil()
+		next.Rate = rate(hint.GetRate())
 	} else if choice.Waits(h.overrides, h.group) {
 		next.Weight = MinWeight // if the chosen group fails, equal weights still bring all clients here
 	}
