@@ -85,14 +85,17 @@ func New(edge string, incarnation uint64, now time.Time) *Hints {
 func (h *Hints) Take(from string, r *meshv1.ReportResponse, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.expire(now)
 	h.overrides = choice.Later(h.overrides, r.GetOverrides())
+
 	if hint := r.GetHint(); hint != nil && from != "" {
 		lasts := min(cmp.Or(time.Duration(r.GetLeaseMs())*time.Millisecond, defaultLease), maxLease)
 		h.given[from] = lease{hint, now.Add(lasts)}
 	} else {
 		delete(h.given, from)
 	}
+
 	h.follow(now)
 }
 
@@ -162,6 +165,7 @@ func (h *Hints) expire(now time.Time) {
 		if !found {
 			return
 		}
+
 		maps.DeleteFunc(h.given, func(_ string, l lease) bool { return !l.ends.After(first) })
 		h.follow(first)
 	}
@@ -175,10 +179,12 @@ func (h *Hints) follow(now time.Time) {
 			next.Planner = from
 		}
 	}
+
 	hint := h.given[next.Planner].hint
 	if hint != nil {
 		h.running = hint.Rebalancing
 	}
+
 	if hint != nil && !h.overrides.GetPaused() {
 		next.Weight = min(max(hint.GetWeight(), MinWeight), MaxWeight)
 		next.MovedUntil = hint.GetMovedUntil()
@@ -186,6 +192,7 @@ func (h *Hints) follow(now time.Time) {
 	} else if choice.Waits(h.overrides, h.group) {
 		next.Weight = MinWeight // if the chosen group fails, equal weights still bring all clients here
 	}
+
 	if next.Weight != h.advice.Weight && now.After(next.Since) {
 		next.Since = now
 	}
