@@ -163,9 +163,11 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	}
 	choice.Store(next, chosen)
 	if next.GetPaused() {
-		next.PausedBy, next.PausedSince = latest.GetPausedBy(), latest.GetPausedSince()
+		next.PausedBy = latest.GetPausedBy()
+		next.PausedSince = latest.GetPausedSince()
 		if !latest.GetPaused() {
-			next.PausedBy, next.PausedSince = next.GetAuthor(), next.GetChanged()
+			next.PausedBy = next.GetAuthor()
+			next.PausedSince = next.GetChanged()
 		}
 	}
 	return next, nil
@@ -178,7 +180,8 @@ func unchanged(next, latest *fleetv1.Overrides) bool {
 	next.Instance = latest.GetInstance()
 	next.Author = latest.GetAuthor()
 	next.Changed = latest.GetChanged()
-	next.PausedBy, next.PausedSince = latest.GetPausedBy(), latest.GetPausedSince()
+	next.PausedBy = latest.GetPausedBy()
+	next.PausedSince = latest.GetPausedSince()
 	if latest == nil {
 		latest = &fleetv1.Overrides{}
 	}
@@ -194,7 +197,9 @@ func current(drains []*fleetv1.Drain, edges []*fleetv1.Edge) []*fleetv1.Drain {
 	var kept []*fleetv1.Drain
 	for _, d := range drains {
 		incarnation, known := there[d.GetEdge()]
-		if known && incarnation > d.GetIncarnation() || !known && len(drains) > keptDrains {
+		restarted := known && incarnation > d.GetIncarnation()
+		surplus := !known && len(drains) > keptDrains
+		if restarted || surplus {
 			continue
 		}
 		kept = append(kept, d)
@@ -246,7 +251,8 @@ func (f fleet) drained(id string) bool {
 // rollout.
 func (f fleet) serves(e *fleetv1.Edge) bool {
 	r := f.overrides.GetRollout()
-	return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && !f.drained(e.GetId()) && (r == nil || e.GetGroup() != r.GetFrom())
+	replaced := r != nil && e.GetGroup() == r.GetFrom()
+	return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && !f.drained(e.GetId()) && !replaced
 }
 
 // Holds reports whether the overrides already contain the requested change.

@@ -49,8 +49,9 @@ func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
 		return e.GetGroup() == r.GetTo() && f.serves(e)
 	})
 
+	lacksTarget := !r.GetPaused() && !f.known(r.GetTo())
 	switch {
-	case repeated && (r.GetPaused() || f.known(r.GetTo())): // the emptied edges may have stopped already
+	case repeated && !lacksTarget: // the emptied edges may have stopped already
 	case !f.known(r.GetFrom()) && !r.GetAbort(): // an operator also aborts because the new edges have crashed
 		return wrong(Unknown, "no edge in group %q; start edges with this --group", r.GetFrom())
 	case !f.known(r.GetTo()):
