@@ -66,6 +66,7 @@ func Check(o *fleetv1.Overrides) error {
 	if proto.Size(o) == 0 {
 		return nil
 	}
+
 	if o.GetSeq() == 0 || o.GetSeq() > maxSeq {
 		return fmt.Errorf("overrides: seq %d is not between 1 and %d", o.GetSeq(), uint64(maxSeq))
 	}
@@ -78,6 +79,7 @@ func Check(o *fleetv1.Overrides) error {
 	if max(len(o.GetAuthor()), len(o.GetPausedBy())) > maxAuthor {
 		return fmt.Errorf("overrides: the author is longer than %d bytes", maxAuthor)
 	}
+
 	for _, d := range o.GetDrains() {
 		if err := cluster.CheckID(d.GetEdge()); err != nil {
 			return fmt.Errorf("overrides: drain: %w", err)
@@ -86,6 +88,7 @@ func Check(o *fleetv1.Overrides) error {
 			return fmt.Errorf("overrides: the drain of %s has no incarnation", d.GetEdge())
 		}
 	}
+
 	if ended := o.GetEndedRollout(); ended != nil {
 		if err := cmp.Or(checkRollout(ended.GetRollout()), cluster.CheckID(ended.GetGone())); err != nil {
 			return fmt.Errorf("overrides: ended rollout: %w", err)
@@ -96,6 +99,7 @@ func Check(o *fleetv1.Overrides) error {
 			return fmt.Errorf("overrides: choice: %w", err)
 		}
 	}
+
 	if o.GetRollout() == nil {
 		return nil
 	}
@@ -109,6 +113,7 @@ func checkRollout(r *fleetv1.Rollout) error {
 			return fmt.Errorf("rollout: %s must be the name of a group: %w", end[0], err)
 		}
 	}
+
 	switch rate := r.GetRate(); {
 	case r.GetFrom() == r.GetTo():
 		return fmt.Errorf("rollout: from and to are the same group, %q", r.GetFrom())
@@ -132,11 +137,13 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	if latest.GetSeq() >= maxSeq {
 		return nil, wrong(Refused, "no further change is possible: the maximum sequence number is reached")
 	}
+
 	next := &fleetv1.Overrides{
 		Seq: latest.GetSeq() + 1, Instance: by.Instance, Author: strings.ToValidUTF8(by.Author[:min(len(by.Author), maxAuthor)], ""), Changed: timestamppb.New(by.At),
 		Paused: latest.GetPaused(), Rollout: latest.GetRollout(), Drains: current(latest.GetDrains(), edges),
 		EndedRollout: latest.GetEndedRollout(), Choice: latest.GetChoice(),
 	}
+
 	chosen := choice.Stored(latest)
 	f := fleet{edges, next}
 	var err error
@@ -155,12 +162,14 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 	default:
 		err = wrong(Invalid, "the request contains no change")
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
 	case unchanged(next, latest): // the choice changes only together with the rollout
 		return latest, nil
 	}
+
 	choice.Store(next, chosen)
 	if next.GetPaused() {
 		next.PausedBy = latest.GetPausedBy()
@@ -182,6 +191,7 @@ func unchanged(next, latest *fleetv1.Overrides) bool {
 	next.Changed = latest.GetChanged()
 	next.PausedBy = latest.GetPausedBy()
 	next.PausedSince = latest.GetPausedSince()
+
 	if latest == nil {
 		latest = &fleetv1.Overrides{}
 	}
@@ -194,6 +204,7 @@ func current(drains []*fleetv1.Drain, edges []*fleetv1.Edge) []*fleetv1.Drain {
 	for _, e := range edges {
 		there[e.GetId()] = e.GetIncarnation()
 	}
+
 	var kept []*fleetv1.Drain
 	for _, d := range drains {
 		incarnation, known := there[d.GetEdge()]
@@ -218,14 +229,17 @@ func (f fleet) drain(id string) error {
 	if at < 0 {
 		return wrong(Unknown, "edge %q is unknown", id)
 	}
+
 	e := f.edges[at]
 	f.overrides.Drains = slices.DeleteFunc(f.overrides.GetDrains(), func(d *fleetv1.Drain) bool {
 		return d.GetEdge() == id && d.GetIncarnation() != e.GetIncarnation() // larger if the clock of the edge was ahead
 	})
+
 	served := f.serves(e)
 	if !f.drained(id) {
 		f.overrides.Drains = append(f.overrides.Drains, &fleetv1.Drain{Edge: id, Incarnation: e.GetIncarnation()})
 	}
+
 	switch {
 	case len(f.overrides.GetDrains()) > MaxDrains:
 		return wrong(Refused, "maximum of %d drained edges reached", MaxDrains)
