@@ -71,7 +71,8 @@ func (a *attendance) fleet(edges []*fleetv1.Edge, now time.Time) choice.Fleet {
 	current := now.Sub(a.listed) < load.Lease
 	for id, last := range a.heard {
 		_, attached := slices.BinarySearch(a.attached, id)
-		if (attached || !current) && !reports[id] && !last.draining {
+		mayRun := attached || !current
+		if mayRun && !reports[id] && !last.draining {
 			f.Silent = append(f.Silent, last.group)
 		}
 	}
@@ -95,7 +96,8 @@ type rollCall struct {
 func (r *rollCall) run(ctx context.Context) error {
 	for now := range wait.Ticks(ctx, balance.StepInterval) {
 		edges, _, _ := r.fleetState.read()
-		if !slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return e.GetGroup() != "" }) {
+		grouped := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return e.GetGroup() != "" })
+		if !grouped {
 			continue
 		}
 

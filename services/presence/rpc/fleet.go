@@ -40,7 +40,11 @@ func (s fleet) Watch(req *fleetv1.WatchRequest, stream grpc.ServerStreamingServe
 		if err := stream.Send(&fleetv1.WatchResponse{Fleet: now}); err != nil {
 			return err
 		}
-		if !wait.Sleep(ctx, interval) || !wait.For(ctx, changed) {
+		due := wait.Sleep(ctx, interval)
+		if due {
+			due = wait.For(ctx, changed)
+		}
+		if !due {
 			return ending(context.Cause(ctx))
 		}
 	}

@@ -80,8 +80,8 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer b.notify()
-	later := overrides.Compare(e.GetOverrides(), b.overrides)
-	if later == 0 {
+	order := overrides.Compare(e.GetOverrides(), b.overrides)
+	if order == 0 {
 		e.Overrides = b.overrides // one shared copy for all reports
 	}
 	if err := b.reports.Report(stream, e, time.Now()); err != nil {
@@ -95,7 +95,7 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	}
 	b.attendance.hear(e, time.Now())
 	b.rollout.hear(e, time.Now())
-	if later > 0 {
+	if order > 0 {
 		b.adopt(e.GetOverrides(), time.Now())
 	}
 	return nil
@@ -137,7 +137,8 @@ func (b *fleetState) setPlanner(id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.planner != id {
-		b.planner, b.hints = id, nil
+		b.planner = id
+		b.hints = nil
 		b.term++
 		b.renew()
 	}
@@ -182,7 +183,8 @@ func (b *fleetState) decide(term uint64, s balance.Sample, hints map[string]*mes
 		return
 	}
 	before := b.hints
-	b.hints, b.hinted = map[string]hint{}, s.At
+	b.hints = map[string]hint{}
+	b.hinted = s.At
 	for _, e := range s.Edges {
 		if h := hints[e.GetId()]; h != nil {
 			b.hints[e.GetId()] = hint{h, e.GetIncarnation()}
@@ -202,7 +204,8 @@ func (b *fleetState) response(stream uint64) *meshv1.ReportResponse {
 	r := &meshv1.ReportResponse{
 		LeaseMs: uint32(load.Lease / time.Millisecond), Elected: b.planner, Instance: b.self, Overrides: b.overrides,
 	}
-	now, id := time.Now(), b.responders[stream].edge
+	now := time.Now()
+	id := b.responders[stream].edge
 	h := b.hints[id]
 	if h.Hint == nil || now.Sub(b.hinted) >= hintLease {
 		return r

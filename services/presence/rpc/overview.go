@@ -56,7 +56,8 @@ func newOverviews(s *Service) *overviews {
 
 // run records the fleet every second, and when its members change, until ctx ends.
 func (o *overviews) run(ctx context.Context) error {
-	began, tick := time.Now(), time.NewTicker(overviewInterval)
+	began := time.Now()
+	tick := time.NewTicker(overviewInterval)
 	defer tick.Stop()
 	for {
 		changed := o.service.peers.changes()
@@ -65,11 +66,13 @@ func (o *overviews) run(ctx context.Context) error {
 			return nil
 		}
 		o.mu.Lock()
-		o.latest, o.rules = o.recorder.Step(sample), sample.Fleet.Rules
+		o.latest = o.recorder.Step(sample)
+		o.rules = sample.Fleet.Rules
 		close(o.changed)
 		o.changed = make(chan struct{})
 		o.mu.Unlock()
-		if !o.restored && time.Since(began) < restoreTime && o.service.trusted() {
+		mayRestore := !o.restored && time.Since(began) < restoreTime && o.service.trusted()
+		if mayRestore {
 			o.restore(ctx)
 		}
 		select {
@@ -121,7 +124,8 @@ func (o *overviews) plannerStatus(ctx context.Context) *fleetv1.Status {
 		latest = resp.GetStatus()
 	}
 	if latest != nil {
-		o.status, o.planned = latest, time.Now()
+		o.status = latest
+		o.planned = time.Now()
 	} else if time.Since(o.planned) > statusTime {
 		o.status = nil
 	}
@@ -136,7 +140,8 @@ func (o *overviews) plannerStatus(ctx context.Context) *fleetv1.Status {
 // call calls the other members, and sometimes the edges.
 func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 	s := o.service
-	self, others := s.fleetState.self, map[string]cluster.Member{}
+	self := s.fleetState.self
+	others := map[string]cluster.Member{}
 	for _, m := range members {
 		if m.ID != self && s.trusted() {
 			others[m.ID] = m

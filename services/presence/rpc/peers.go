@@ -78,7 +78,8 @@ func (p *peers) conn(m cluster.Member) (*grpc.ClientConn, error) {
 	conn := p.conns[m.Address]
 	if conn == nil {
 		var err error
-		if conn, err = p.dial(m.Address); err != nil {
+		conn, err = p.dial(m.Address)
+		if err != nil {
 			return nil, err
 		}
 		p.conns[m.Address] = conn

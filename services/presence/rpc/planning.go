@@ -82,7 +82,9 @@ func (p *planning) step(ctx context.Context, now time.Time) {
 	}
 	p.mu.Lock()
 	if p.planner == nil || p.term != term {
-		p.planner, p.term, p.status = p.newPlanner(), term, nil
+		p.planner = p.newPlanner()
+		p.term = term
+		p.status = nil
 	}
 	before := p.status
 	decision := p.planner.Step(sample)
@@ -105,7 +107,9 @@ func (p *planning) wake() {
 // last returns the planner and the status of its last step, if its term has not ended.
 // The caller holds mu.
 func (p *planning) last() (Planner, *fleetv1.Status, error) {
-	if term, leads := p.fleetState.leads(); !leads || p.planner == nil || p.term != term {
+	term, leads := p.fleetState.leads()
+	stepped := p.planner != nil && p.term == term
+	if !leads || !stepped {
 		return nil, nil, errJustElected
 	}
 	return p.planner, p.status, nil

@@ -51,7 +51,8 @@ func (s presenceServer) List(
 	case req.GetPageSize() > store.MaxPage:
 		return nil, status.Errorf(codes.InvalidArgument, "presence: page_size must be at most %d, got %d", store.MaxPage, req.GetPageSize())
 	}
-	resp, more := &presencev1.ListResponse{}, false
+	resp := &presencev1.ListResponse{}
+	more := false
 	s.store.do(func(l *store.Store, now time.Time) {
 		size := int(cmp.Or(req.GetPageSize(), store.DefaultPage))
 		resp.Presences, more, err = l.List(req.GetTopic(), req.GetPageToken(), size, now)
@@ -171,7 +172,8 @@ func (s presenceServer) onlineHere(req *presencev1.IsOnlineRequest) (found *pres
 		if c.Active() && c.Complete(now) != nil {
 			err = store.ErrNotSynced
 		}
-		found.Online, found.Occupied = append(found.Online, c.Present(req.GetKeys(), false)...), c.Present(req.GetTopics(), true)
+		found.Online = append(found.Online, c.Present(req.GetKeys(), false)...)
+		found.Occupied = c.Present(req.GetTopics(), true)
 	})
 	return found, notSynced(err)
 }
@@ -195,7 +197,8 @@ func (s presenceServer) queryAll(ctx context.Context, req *presencev1.IsOnlineRe
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			found.Online, found.Occupied = append(found.Online, resp.GetOnline()...), append(found.Occupied, resp.GetOccupied()...)
+			found.Online = append(found.Online, resp.GetOnline()...)
+			found.Occupied = append(found.Occupied, resp.GetOccupied()...)
 			return nil
 		})
 	}

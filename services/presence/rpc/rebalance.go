@@ -143,10 +143,11 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 	if err != nil {
 		return nil, refusal(err)
 	}
-	keep := time.NewTimer(confirmTimeout)
-	defer keep.Stop()
-	var arrived <-chan time.Time
-	for waited := false; ; {
+	confirmation := time.NewTimer(confirmTimeout)
+	defer confirmation.Stop()
+	var converged <-chan time.Time
+	waited := false
+	for {
 		edges, _, changed := s.fleetState.read()
 		if latest := s.fleetState.latest(); overrides.Compare(latest, given) > 0 {
 			if !overrides.Holds(req, latest) {
@@ -162,15 +163,15 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 			return nil, errNotKept
 		case len(s.peers.ready()) <= 1:
 			return &fleetv1.OverrideResponse{Overrides: given}, nil
-		case arrived == nil:
-			arrived = time.After(overrideConvergence)
+		case converged == nil:
+			converged = time.After(overrideConvergence)
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ending(context.Cause(ctx))
-		case <-keep.C:
+		case <-confirmation.C:
 			waited = true
-		case <-arrived:
+		case <-converged:
 			return &fleetv1.OverrideResponse{Overrides: given}, nil
 		case <-changed:
 		}

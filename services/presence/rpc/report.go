@@ -70,14 +70,16 @@ func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error 
 	}
 	edge := req.GetEdge()
 	err := check(edge)
-	if r.last != nil && (edge.GetId() != r.last.GetId() || edge.GetIncarnation() != r.last.GetIncarnation()) {
+	otherProcess := edge.GetId() != r.last.GetId() || edge.GetIncarnation() != r.last.GetIncarnation()
+	if r.last != nil && otherProcess {
 		err = errors.Join(err, errors.New("id and incarnation must not change within a stream"))
 	}
 	if err != nil {
 		r.metrics.refuse(ctx, refusedMalformed)
 		return status.Errorf(codes.InvalidArgument, "presence: %v", err)
 	}
-	switch err := r.fleetState.report(r.stream, edge); {
+	err = r.fleetState.report(r.stream, edge)
+	switch {
 	case errors.Is(err, load.ErrEarlierIncarnation):
 		r.metrics.refuse(ctx, refusedEarlierIncarnation)
 		return status.Error(codes.FailedPrecondition, "presence: another process with the same id started later")
@@ -102,7 +104,8 @@ func (r *reporter) ended(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.done = true
-	left := r.last.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && (err == nil || r.last.GetConnections() == 0)
+	finished := err == nil || r.last.GetConnections() == 0
+	left := r.last.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && finished
 	r.fleetState.ended(r.stream, r.last.GetId(), left)
 }
 

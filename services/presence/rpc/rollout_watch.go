@@ -185,7 +185,9 @@ func (g *watchedGroup) servedBy(e *fleetv1.Edge) bool {
 func (g *watchedGroup) continuedBy(e *fleetv1.Edge, now time.Time) bool {
 	member := g.members[e.GetId()] == e.GetIncarnation()
 
-	return g.servedBy(e) && (member || startOf(e, now).Before(g.served.Add(reportSlack)))
+	startedInTime := startOf(e, now).Before(g.served.Add(reportSlack))
+	withoutGap := member || startedInTime
+	return g.servedBy(e) && withoutGap
 }
 
 // startOf returns when an edge started, by the clock of this instance.

@@ -96,14 +96,17 @@ func New(d Deps) (*Service, error) {
 		node: d.Node, queues: defaultQueues(),
 	}
 	s.store.store.Tolerate(d.FailureTimeout)
-	if s.polled = d.Polled; s.polled == nil {
+	s.polled = d.Polled
+	if s.polled == nil {
 		s.polled = func() bool { return false }
 	}
-	if s.trusted = d.Trusted; s.trusted == nil {
+	s.trusted = d.Trusted
+	if s.trusted == nil {
 		s.trusted = func() bool { return true }
 	}
 	var err error
-	if s.metrics, err = newInstruments(d.Meter, s.fleetState); err != nil {
+	s.metrics, err = newInstruments(d.Meter, s.fleetState)
+	if err != nil {
 		return nil, fmt.Errorf("presence metrics: %w", err)
 	}
 	if d.Bridge != nil {
@@ -127,7 +130,8 @@ func New(d Deps) (*Service, error) {
 		d.Node.AddFindings(d.Bridge.Findings)
 		d.Node.AddCertificates(d.Bridge.Certificates)
 	}
-	s.planning, s.overviews = newPlanning(s.fleetState, d.NewPlanner, d.Log, s.metrics), newOverviews(s)
+	s.planning = newPlanning(s.fleetState, d.NewPlanner, d.Log, s.metrics)
+	s.overviews = newOverviews(s)
 	if err := errors.Join(observePresences(d.Meter, s.store), observePlanning(d.Meter, s.planning), observeRules(d.Meter, s.overviews)); err != nil {
 		return nil, fmt.Errorf("presence metrics: %w", err)
 	}
@@ -168,7 +172,8 @@ func (s *Service) MembersChanged() {
 // Interceptors returns the server options that the services need.
 func (s *Service) Interceptors() []grpc.ServerOption {
 	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		if !strings.HasPrefix(info.FullMethod, "/skein.presence.") && !strings.HasPrefix(info.FullMethod, "/skein.fleet.") { // such as health checks
+		ours := strings.HasPrefix(info.FullMethod, "/skein.presence.") || strings.HasPrefix(info.FullMethod, "/skein.fleet.")
+		if !ours { // such as health checks
 			return handler(ctx, req)
 		}
 		return s.calls.Unary(ctx, req, info, handler)
@@ -206,7 +211,8 @@ func (s *Service) endLeases(ctx context.Context) error {
 		next, changed := s.fleetState.expire(time.Now())
 		var lease <-chan time.Time
 		if !next.IsZero() { // later reports expire later
-			lease, changed = time.After(time.Until(next)), nil
+			lease = time.After(time.Until(next))
+			changed = nil
 		}
 		select {
 		case <-ctx.Done():

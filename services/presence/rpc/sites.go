@@ -53,7 +53,8 @@ func (s *sites) Open(topic string) {
 	}
 	s.topics[group][topic] = struct{}{}
 	s.mu.Unlock()
-	if s.bridge.Receives(group) { // otherwise Subscribed follows
+	receives := s.bridge.Receives(group)
+	if receives { // otherwise Subscribed follows
 		s.request(topic)
 	}
 }
@@ -141,7 +142,8 @@ func (s *sites) run(ctx context.Context) error {
 		for _, writer := range s.expired() {
 			s.store.do(func(l *store.Store, now time.Time) { l.RemoveWriter(writer, now) })
 		}
-		if !wait.For(ctx, ticker.C) {
+		ticked := wait.For(ctx, ticker.C)
+		if !ticked {
 			return nil
 		}
 	}

@@ -94,7 +94,7 @@ func (p *edgePort) Send(u *meshv1.TrackUpdate) { p.push(edgeMessage{update: u}) 
 func (p *edgePort) Store(m *meshv1.Occupancy) { p.push(edgeMessage{last: m}) }
 
 func (p *edgePort) push(s edgeMessage) {
-	if p.out.Push(s) != nil {
+	if err := p.out.Push(s); err != nil {
 		p.kick(errBehind)
 	}
 }
@@ -113,7 +113,8 @@ func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 	}
 	current := true
 	p.store.do(func(l *store.Store, now time.Time) {
-		if current = l.Current(p.edge, p); !current {
+		current = l.Current(p.edge, p)
+		if !current {
 			return
 		}
 		for _, step := range m.GetSteps() {
@@ -145,7 +146,8 @@ func (p *edgePort) attach(hello *meshv1.TrackHello) error {
 	var replaced store.Port
 	var err error
 	p.store.do(func(l *store.Store, now time.Time) {
-		if p.edge, replaced, err = l.Attach(hello, p, now); err == nil {
+		p.edge, replaced, err = l.Attach(hello, p, now)
+		if err == nil {
 			p.events.Do(func(c *census.Census, _ time.Time) { c.Attach(hello, p) }) // both must have the same current stream
 		}
 	})

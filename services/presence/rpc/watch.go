@@ -25,7 +25,7 @@ func newWatcher(queueBytes int) *watcher {
 
 // Send implements [store.Sink].
 func (w *watcher) Send(r *presencev1.WatchResponse) {
-	if w.out.Push(r) != nil {
+	if err := w.out.Push(r); err != nil {
 		wait.Wake(w.full)
 	}
 }
