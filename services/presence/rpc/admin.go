@@ -53,6 +53,7 @@ func (s admin) SetLogLevel(ctx context.Context, req *adminv1.SetLogLevelRequest)
 	if err := s.itself(req.GetNode()); err != nil {
 		return nil, err
 	}
+
 	level, err := s.node.SetLogLevel(ctx, req, meshrpc.Caller(ctx))
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())

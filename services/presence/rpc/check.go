@@ -39,11 +39,13 @@ func check(e *fleetv1.Edge) error {
 	case e.GetWeight() > maxWeight || e.GetCapacity() > maxCapacity:
 		return fmt.Errorf("weight must be at most %d and capacity at most %d, got %d and %d", maxWeight, maxCapacity, e.GetWeight(), e.GetCapacity())
 	}
+
 	for name, cores := range map[string]float64{"cpu": e.GetCpu(), "cpu_limit": e.GetCpuLimit()} {
 		if math.IsNaN(cores) || math.IsInf(cores, 0) || cores < 0 {
 			return fmt.Errorf("%s must be a number of cores, got %v", name, cores)
 		}
 	}
+
 	if n := len(e.GetUnreachableRouters()); n > maxRouters {
 		return fmt.Errorf("%d unreachable routers exceed the maximum of %d", n, maxRouters)
 	}
@@ -52,6 +54,7 @@ func check(e *fleetv1.Edge) error {
 			return fmt.Errorf("unreachable router: %w", err)
 		}
 	}
+
 	for name, id := range map[string]string{"group": e.GetGroup(), "revision": e.GetRevision(), "planner": e.GetPlanner()} {
 		if id == "" {
 			continue
@@ -60,6 +63,7 @@ func check(e *fleetv1.Edge) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	return errors.Join(cluster.CheckID(e.GetId()), overrides.Check(e.GetOverrides()), checkActivity(e.GetActivity()))
 }
 
@@ -71,6 +75,7 @@ func checkActivity(a *fleetv1.Activity) error {
 	if n := len(a.GetHandlers()); n > maxHandlers {
 		return fmt.Errorf("activity: %d handlers exceed the maximum of %d", n, maxHandlers)
 	}
+
 	delays := []float64{a.GetDeliveryP50Ms(), a.GetDeliveryP99Ms()}
 	for _, h := range a.GetHandlers() {
 		delays = append(delays, h.GetP99Ms())

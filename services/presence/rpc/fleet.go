@@ -34,12 +34,14 @@ func (s fleet) Watch(req *fleetv1.WatchRequest, stream grpc.ServerStreamingServe
 	ctx := stream.Context()
 	s.metrics.watchers.Add(ctx, 1)
 	defer s.metrics.watchers.Add(context.WithoutCancel(ctx), -1)
+
 	interval := intervalOf(req)
 	for {
 		now, changed := s.now()
 		if err := stream.Send(&fleetv1.WatchResponse{Fleet: now}); err != nil {
 			return err
 		}
+
 		due := wait.Sleep(ctx, interval)
 		if due {
 			due = wait.For(ctx, changed)

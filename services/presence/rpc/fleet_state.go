@@ -20,6 +20,9 @@ const hintLease = load.Lease
 
 // fleetState contains the load reports and the data for responses to edges. All streams
 // share it.
+//
+// Each change of the planner begins a term. The hints always belong to the current term: a new term clears them,
+// and those of a step that began in an earlier term are discarded.
 type fleetState struct {
 	// Static after construction.
 	self string // id of this instance
@@ -80,6 +83,7 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	defer b.notify()
+
 	order := overrides.Compare(e.GetOverrides(), b.overrides)
 	if order == 0 {
 		e.Overrides = b.overrides // one shared copy for all reports
@@ -87,12 +91,14 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	if err := b.reports.Report(stream, e, time.Now()); err != nil {
 		return err
 	}
+
 	if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
 		b.drained = time.Now()
 	}
 	if b.rollout.heard.IsZero() {
 		b.watch.Successor = e.Rebalancing != nil || e.GetPlanner() != ""
 	}
+
 	b.attendance.hear(e, time.Now())
 	b.rollout.hear(e, time.Now())
 	if order > 0 {
@@ -113,6 +119,7 @@ func (b *fleetState) list(ids []string, requested time.Time) {
 func (b *fleetState) ended(stream uint64, id string, left bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	delete(b.responders, stream)
 	if left {
 		b.reports.Leave(stream, id)
@@ -136,6 +143,7 @@ func (b *fleetState) expire(now time.Time) (time.Time, <-chan struct{}) {
 func (b *fleetState) setPlanner(id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.planner != id {
 		b.planner = id
 		b.hints = nil
@@ -179,9 +187,11 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 func (b *fleetState) decide(term uint64, s balance.Sample, hints map[string]*meshv1.Hint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if b.term != term {
 		return
 	}
+
 	before := b.hints
 	b.hints = map[string]hint{}
 	b.hinted = s.At
@@ -190,6 +200,7 @@ func (b *fleetState) decide(term uint64, s balance.Sample, hints map[string]*mes
 			b.hints[e.GetId()] = hint{h, e.GetIncarnation()}
 		}
 	}
+
 	for _, a := range b.responders {
 		if !proto.Equal(before[a.edge].Hint, b.hints[a.edge].Hint) {
 			_ = a.queue.Push(struct{}{}) // full: a response is already pending
@@ -201,9 +212,11 @@ func (b *fleetState) decide(term uint64, s balance.Sample, hints map[string]*mes
 func (b *fleetState) response(stream uint64) *meshv1.ReportResponse {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	r := &meshv1.ReportResponse{
 		LeaseMs: uint32(load.Lease / time.Millisecond), Elected: b.planner, Instance: b.self, Overrides: b.overrides,
 	}
+
 	now := time.Now()
 	id := b.responders[stream].edge
 	h := b.hints[id]

@@ -46,6 +46,7 @@ func newInstruments(meter metric.Meter, b *fleetState) (*instruments, error) {
 		metric.WithDescription("Presence streams closed because the client reads too slowly, by kind of client."))
 	moved, err4 := meter.Int64Counter("skein.rebalance.moves",
 		metric.WithDescription("Connections moved by the planner of this instance."))
+
 	all := metrics.New(meter)
 	edges := all.Gauge("skein.fleet.edges", "", "Edges with a valid lease.")
 	connections := all.Gauge("skein.fleet.connections", "", "Client connections of all edges with a valid lease.")
@@ -54,6 +55,7 @@ func newInstruments(meter metric.Meter, b *fleetState) (*instruments, error) {
 		metrics.Int(o, edges, len(reports))
 		metrics.Int(o, connections, load.Connections(reports))
 	})
+
 	return &instruments{refused, cuts, watchers, moved}, errors.Join(err1, err2, err3, err4, err5)
 }
 
@@ -66,6 +68,7 @@ func observeRules(meter metric.Meter, overviews *overviews) error {
 		overviews.mu.Lock()
 		rules := overviews.rules
 		overviews.mu.Unlock()
+
 		for _, c := range doctor.Compare(rules) {
 			key := ""
 			if len(c.Keys) > 0 {

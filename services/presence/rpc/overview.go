@@ -59,22 +59,27 @@ func (o *overviews) run(ctx context.Context) error {
 	began := time.Now()
 	tick := time.NewTicker(overviewInterval)
 	defer tick.Stop()
+
 	for {
+		// Taken before the sample, so that a change during its calls starts the next step at once.
 		changed := o.service.peers.changes()
 		sample := o.sample(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
+
 		o.mu.Lock()
 		o.latest = o.recorder.Step(sample)
 		o.rules = sample.Fleet.Rules
 		close(o.changed)
 		o.changed = make(chan struct{})
 		o.mu.Unlock()
+
 		mayRestore := !o.restored && time.Since(began) < restoreTime && o.service.trusted()
 		if mayRestore {
 			o.restore(ctx)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -95,18 +100,21 @@ func (o *overviews) read() (*fleetv1.Overview, <-chan struct{}) {
 func (o *overviews) sample(ctx context.Context) overview.Sample {
 	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
 	defer cancel()
+
 	s := o.service
 	members := s.members.Members()
 	var failed []cluster.Vanished
 	if w, ok := s.members.(cluster.Watcher); ok {
 		failed = w.Vanished()
 	}
+
 	vanished := s.fleetState.vanished(time.Now()) // before the calls, so that their findings name each of these edges
 	o.call(ctx, members)
 	edges, planner, _ := s.fleetState.read()
 	edges = slices.DeleteFunc(edges, func(e *fleetv1.Edge) bool {
 		return slices.ContainsFunc(vanished, func(v load.Vanished) bool { return v.ID == e.GetId() })
 	})
+
 	responses := doctor.Responses{
 		Members: memberpb.Public(memberpb.Encode(members)), Processes: o.processes, Status: o.plannerStatus(ctx),
 		Loads: map[string]*fleetv1.Fleet{s.fleetState.self: {Edges: edges, Elected: planner}},
@@ -123,12 +131,14 @@ func (o *overviews) plannerStatus(ctx context.Context) *fleetv1.Status {
 		resp, _ := planner.Status(o.service.peers.forward(ctx), &fleetv1.StatusRequest{}) // without a response, the last status is used
 		latest = resp.GetStatus()
 	}
+
 	if latest != nil {
 		o.status = latest
 		o.planned = time.Now()
 	} else if time.Since(o.planned) > statusTime {
 		o.status = nil
 	}
+
 	now := &fleetv1.Status{}
 	if o.status != nil {
 		now = proto.CloneOf(o.status)
@@ -147,18 +157,22 @@ func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 			others[m.ID] = m
 		}
 	}
+
 	all := doctor.CallMembers(ctx, others, s.peers.conn, overviewTimeout, func(err error) string { return meshrpc.Message(status.Convert(err)) })
 	for _, m := range members {
 		if _, called := others[m.ID]; !called {
 			all.Processes[m.ID] = doctor.Response{Unknown: true}
 		}
 	}
+
 	own, _ := admin{Service: s}.ListMembers(ctx, nil) // never fails
 	all.Processes[self] = doctor.Response{Members: own, Node: s.node.Describe(), Clock: doctor.Clock{Known: true}}
 	delete(all.Edges, self) // an edge may have the same id
+	// Edges are called less often, so their last responses are kept.
 	for id := range all.Edges {
 		all.Processes[id] = o.processes[id]
 	}
+
 	if time.Since(o.called) >= edgeInterval {
 		o.called = time.Now()
 		all.CallEdges(ctx)
@@ -170,6 +184,7 @@ func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 func (o *overviews) restore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
 	defer cancel()
+
 	for _, m := range o.service.peers.ready() {
 		if m.ID == o.service.fleetState.self {
 			continue
@@ -178,6 +193,7 @@ func (o *overviews) restore(ctx context.Context) {
 		if err != nil {
 			continue // another instance, or the next second
 		}
+
 		o.mu.Lock()
 		o.recorder.Restore(now, timeline)
 		o.mu.Unlock()
@@ -192,11 +208,13 @@ func (o *overviews) history(ctx context.Context, m cluster.Member) (*fleetv1.Ove
 	if err != nil {
 		return nil, nil, err
 	}
+
 	client := fleetv1.NewOverviewServiceClient(conn)
 	timeline, err := client.GetTimeline(ctx, &fleetv1.GetTimelineRequest{})
 	if err != nil {
 		return nil, nil, err
 	}
+
 	watch, err := client.WatchOverview(ctx, &fleetv1.WatchOverviewRequest{})
 	if err != nil {
 		return nil, nil, err
@@ -221,6 +239,7 @@ func (s overviewServer) WatchOverview(_ *fleetv1.WatchOverviewRequest, stream gr
 				return err
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return ending(context.Cause(ctx))
@@ -233,6 +252,7 @@ func (s overviewServer) WatchOverview(_ *fleetv1.WatchOverviewRequest, stream gr
 func (s overviewServer) GetTimeline(context.Context, *fleetv1.GetTimelineRequest) (*fleetv1.GetTimelineResponse, error) {
 	s.overviews.mu.Lock()
 	defer s.overviews.mu.Unlock()
+
 	if s.overviews.latest == nil {
 		return nil, status.Error(codes.Unavailable, "presence: this instance has just started; try again in a second")
 	}

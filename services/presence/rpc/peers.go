@@ -75,6 +75,7 @@ func (p *peers) forward(ctx context.Context) context.Context {
 func (p *peers) conn(m cluster.Member) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	conn := p.conns[m.Address]
 	if conn == nil {
 		var err error
@@ -108,12 +109,14 @@ func (p *peers) membersChanged() {
 func (p *peers) forget(which func(address string) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for address, conn := range p.conns {
 		if which(address) {
 			_ = conn.Close() // nothing waits to be sent
 			delete(p.conns, address)
 		}
 	}
+
 	close(p.changed)
 	p.changed = make(chan struct{})
 }

@@ -80,12 +80,14 @@ func (p *planning) step(ctx context.Context, now time.Time) {
 		p.wake()
 		return
 	}
+
 	p.mu.Lock()
 	if p.planner == nil || p.term != term {
 		p.planner = p.newPlanner()
 		p.term = term
 		p.status = nil
 	}
+
 	before := p.status
 	decision := p.planner.Step(sample)
 	p.status = decision.Status
@@ -93,6 +95,7 @@ func (p *planning) step(ctx context.Context, now time.Time) {
 	history := p.planner.History()
 	p.wake()
 	p.mu.Unlock()
+
 	p.fleetState.decide(term, sample, decision.Hints)
 	p.metrics.moves(ctx, before, decision.Status, history)
 	p.logChanges(ctx, before, decision.Status, history)
@@ -127,6 +130,7 @@ func (p *planning) now() (*fleetv1.Status, error) {
 func (p *planning) history() ([]*fleetv1.Record, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	planner, _, err := p.last()
 	if err != nil {
 		return nil, err
@@ -138,10 +142,12 @@ func (p *planning) history() ([]*fleetv1.Record, error) {
 func (p *planning) afterDrain(edge string) (*fleetv1.Plan, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	planner, _, err := p.last()
 	if err != nil {
 		return nil, err
 	}
+
 	sample, _, _ := p.fleetState.sample(time.Now())
 	request := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}}
 	if _, err := overrides.Next(request, sample.Overrides, sample.Edges, overrides.Change{}); err != nil {
@@ -162,6 +168,7 @@ func (p *planning) apply(ctx context.Context) (*fleetv1.Status, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	select {
 	case <-ctx.Done():
 		return nil, ending(context.Cause(ctx))
@@ -176,9 +183,11 @@ func (p *planning) logChanges(ctx context.Context, before, now *fleetv1.Status, 
 		p.log.InfoContext(ctx, "rebalance ended", "plan", r.GetNumber(), "outcome", r.GetOutcome(),
 			"predicted", r.GetPredicted(), "moved", r.GetMoved(), "took", r.GetEnded().AsTime().Sub(r.GetBegan().AsTime()).String())
 	}
+
 	if r := now.GetCurrent(); r != nil && r.GetNumber() != before.GetCurrent().GetNumber() {
 		p.log.InfoContext(ctx, "rebalance started", "plan", r.GetNumber(), "reason", r.GetReason(), "moves", r.GetPredicted())
 	}
+
 	if names(before) != names(now) {
 		var reasons []string
 		for _, g := range now.GetGates() {
@@ -194,6 +203,7 @@ func ended(before, now *fleetv1.Status, history []*fleetv1.Record) *fleetv1.Reco
 	if number == 0 || number == now.GetCurrent().GetNumber() {
 		return nil
 	}
+
 	i := slices.IndexFunc(history, func(r *fleetv1.Record) bool { return r.GetNumber() == number })
 	if i < 0 {
 		return nil

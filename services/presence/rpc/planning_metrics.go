@@ -35,6 +35,7 @@ func (m *instruments) moves(ctx context.Context, before, now *fleetv1.Status, hi
 			m.moved.Add(ctx, int64(r.GetMoved()-since)) //nolint:gosec // a number of connections
 		}
 	}
+
 	if r := ended(before, now, history); r != nil {
 		made(r, counted)
 	}
@@ -53,11 +54,13 @@ func observePlanning(meter metric.Meter, p *planning) error {
 	phase := all.Gauge("skein.rebalance.phase", "", "1 for the current phase of the planner, 0 for all others.")
 	gate := all.Gauge("skein.rebalance.gate", "", "1 for each gate that stops moves now, 0 for all others.")
 	weight := all.Gauge("skein.rebalance.weight", "%", "Weight that each edge reports to load balancers.")
+
 	return all.Observe(func(o metric.Observer) {
 		status, err := p.now()
 		if err != nil {
 			return // another instance plans
 		}
+
 		metrics.Int(o, planned, status.GetPlan().GetMoves())
 		for value, name := range phases() {
 			metrics.Bool(o, phase, status.GetPhase() == value, "phase", name)

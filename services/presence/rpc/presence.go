@@ -51,6 +51,7 @@ func (s presenceServer) List(
 	case req.GetPageSize() > store.MaxPage:
 		return nil, status.Errorf(codes.InvalidArgument, "presence: page_size must be at most %d, got %d", store.MaxPage, req.GetPageSize())
 	}
+
 	resp := &presencev1.ListResponse{}
 	more := false
 	s.store.do(func(l *store.Store, now time.Time) {
@@ -71,6 +72,7 @@ func (s presenceServer) Count(
 	if len(topics) == 0 || len(topics) > maxCounted {
 		return nil, status.Errorf(codes.InvalidArgument, "presence: topics must be 1 to %d, got %d", maxCounted, len(topics))
 	}
+
 	var here []int                       // indexes of the topics that this instance owns
 	others := map[cluster.Member][]int{} // the same by owner
 	for i, topic := range topics {
@@ -83,6 +85,7 @@ func (s presenceServer) Count(
 			here = append(here, i)
 		}
 	}
+
 	counts := make([]*presencev1.TopicCount, len(topics))
 	err := s.countHere(topics, here, counts)
 	for m, indexes := range others {
@@ -118,6 +121,7 @@ func (s presenceServer) countAt(ctx context.Context, m cluster.Member, topics []
 	if err != nil {
 		return err
 	}
+
 	req := &presencev1.CountRequest{}
 	for _, i := range indexes {
 		req.Topics = append(req.Topics, topics[i])
@@ -129,6 +133,7 @@ func (s presenceServer) countAt(ctx context.Context, m cluster.Member, topics []
 	case len(resp.GetCounts()) != len(indexes):
 		return status.Errorf(codes.Internal, "presence: %s counted %d of %d topics", m.ID, len(resp.GetCounts()), len(indexes))
 	}
+
 	for n, i := range indexes {
 		counts[i] = resp.GetCounts()[n]
 	}
@@ -145,6 +150,7 @@ func (s presenceServer) IsOnline(
 	if len(req.GetTopics()) > maxKeys {
 		return nil, status.Errorf(codes.InvalidArgument, "presence: at most %d topics, got %d", maxKeys, len(req.GetTopics()))
 	}
+
 	found, err := s.onlineHere(req)
 	if err == nil && !meshrpc.Forwarded(ctx) {
 		err = s.queryAll(ctx, req, found)
@@ -168,6 +174,7 @@ func among(requested, found []string) []string {
 func (s presenceServer) onlineHere(req *presencev1.IsOnlineRequest) (found *presencev1.IsOnlineResponse, err error) {
 	found = &presencev1.IsOnlineResponse{}
 	s.store.do(func(l *store.Store, now time.Time) { found.Online, err = l.Online(req.GetKeys(), now) })
+
 	s.events.Do(func(c *census.Census, now time.Time) {
 		if c.Active() && c.Complete(now) != nil {
 			err = store.ErrNotSynced
@@ -195,6 +202,7 @@ func (s presenceServer) queryAll(ctx context.Context, req *presencev1.IsOnlineRe
 			if err != nil {
 				return unreachable(m, err)
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			found.Online = append(found.Online, resp.GetOnline()...)
@@ -210,6 +218,7 @@ func (s presenceServer) ownerOf(ctx context.Context, topic string) (presencev1.P
 	if err := channel.ValidateTopic(topic); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "presence: %v", err)
 	}
+
 	if meshrpc.Forwarded(ctx) {
 		return nil, nil
 	}
@@ -249,6 +258,7 @@ func (s presenceServer) Watch(
 	case owner != nil:
 		return grpccall.Forwarded(ctx, relay(s.peers.forward(ctx), owner, req, stream))
 	}
+
 	w := newWatcher(s.queues.backend)
 	var subscription *store.Subscription
 	s.store.do(func(l *store.Store, now time.Time) { subscription = l.Subscribe(req.GetTopic(), w, now) })

@@ -44,9 +44,11 @@ func (r *presenceStore) do(f func(l *store.Store, now time.Time)) {
 	defer r.mu.Unlock()
 	r.watch.Begin()
 	defer r.watch.End()
+
 	now := time.Now()
 	r.store.Awake(now)
 	f(r.store, now)
+
 	if r.store.Waits() {
 		wait.Wake(r.waits)
 	}
@@ -73,6 +75,7 @@ func (r *presenceStore) tick(ctx context.Context) {
 		more := r.store.Tick(now)
 		r.watch.End()
 		r.mu.Unlock()
+
 		if !more {
 			return
 		}

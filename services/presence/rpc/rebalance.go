@@ -33,6 +33,7 @@ func (s rebalance) Plan(ctx context.Context, req *fleetv1.PlanRequest) (*fleetv1
 	case elected != nil:
 		return elected.Plan(s.peers.forward(ctx), req)
 	}
+
 	now, err := s.planning.now()
 	if err != nil {
 		return nil, err
@@ -55,6 +56,7 @@ func (s rebalance) Apply(ctx context.Context, req *fleetv1.ApplyRequest) (*fleet
 	case s.fleetState.latest().GetPaused():
 		return nil, status.Error(codes.FailedPrecondition, "presence: rebalancing is paused; resume it first with: skein rebalance resume")
 	}
+
 	now, err := s.planning.apply(ctx)
 	if err != nil {
 		return nil, err
@@ -72,10 +74,12 @@ func (s rebalance) Status(ctx context.Context, req *fleetv1.StatusRequest) (*fle
 	case elected != nil:
 		return elected.Status(s.peers.forward(ctx), req)
 	}
+
 	now, err := s.planning.now()
 	if err != nil {
 		return nil, err
 	}
+
 	now = proto.CloneOf(now)
 	now.Planner, now.Overrides = s.fleetState.self, s.fleetState.shownOverrides()
 	return &fleetv1.StatusResponse{Status: now}, nil
@@ -93,6 +97,7 @@ func (s rebalance) History(ctx context.Context, req *fleetv1.HistoryRequest) (*f
 	case elected != nil:
 		return elected.History(s.peers.forward(ctx), req)
 	}
+
 	records, err := s.planning.history()
 	if err != nil {
 		return nil, err
@@ -111,11 +116,13 @@ func (s rebalance) elected(ctx context.Context) (fleetv1.RebalanceServiceClient,
 	case meshrpc.Forwarded(ctx):
 		return nil, status.Errorf(codes.Unavailable, "presence: %s is not the planner, %s is; try again in a few seconds", s.fleetState.self, id)
 	}
+
 	ready := s.peers.ready()
 	i := slices.IndexFunc(ready, func(m cluster.Member) bool { return m.ID == id })
 	if i < 0 {
 		return nil, status.Errorf(codes.Unavailable, "presence: the planner %s is not ready; try again in a few seconds", id)
 	}
+
 	conn, err := s.peers.conn(ready[i])
 	if err != nil {
 		return nil, unreachable(ready[i], err)
@@ -143,6 +150,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 	if err != nil {
 		return nil, refusal(err)
 	}
+
 	confirmation := time.NewTimer(confirmTimeout)
 	defer confirmation.Stop()
 	var converged <-chan time.Time
@@ -156,6 +164,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 			}
 			given = latest
 		}
+
 		kept := overrides.Kept(given, edges)
 		switch { // edges with an older version store no overrides
 		case kept < len(edges) && !waited:
@@ -166,6 +175,7 @@ func (s rebalance) Override(ctx context.Context, req *fleetv1.OverrideRequest) (
 		case converged == nil:
 			converged = time.After(overrideConvergence)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ending(context.Cause(ctx))
@@ -184,6 +194,7 @@ func refusal(err error) error {
 	if !errors.As(err, &refused) {
 		return err
 	}
+
 	code := codes.InvalidArgument
 	switch refused.Kind {
 	case overrides.Invalid:

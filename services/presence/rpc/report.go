@@ -31,6 +31,7 @@ func (s reports) Report(stream grpc.BidiStreamingServer[meshv1.ReportRequest, me
 		stream:     s.fleetState.open(),
 		responders: queue.New(1, func(struct{}) int { return 1 }),
 	}
+
 	err := pump.Stream[struct{}, meshv1.ReportResponse, meshv1.ReportRequest]{
 		Queue:     r.responders,
 		Size:      func(struct{}) int { return 0 },
@@ -38,6 +39,7 @@ func (s reports) Report(stream grpc.BidiStreamingServer[meshv1.ReportRequest, me
 		Heartbeat: func() *meshv1.ReportResponse { return r.response() },
 		Handle:    func(req *meshv1.ReportRequest) error { return r.handle(ctx, req) },
 	}.Server(ctx, stream)
+
 	r.ended(err)
 	return ending(err)
 }
@@ -65,9 +67,11 @@ func (r *reporter) response() *meshv1.ReportResponse {
 func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.done {
 		return io.EOF
 	}
+
 	edge := req.GetEdge()
 	err := check(edge)
 	otherProcess := edge.GetId() != r.last.GetId() || edge.GetIncarnation() != r.last.GetIncarnation()
@@ -78,6 +82,7 @@ func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error 
 		r.metrics.refuse(ctx, refusedMalformed)
 		return status.Errorf(codes.InvalidArgument, "presence: %v", err)
 	}
+
 	err = r.fleetState.report(r.stream, edge)
 	switch {
 	case errors.Is(err, load.ErrEarlierIncarnation):
@@ -90,6 +95,7 @@ func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error 
 		r.metrics.refuse(ctx, refusedFull)
 		return status.Errorf(codes.ResourceExhausted, "presence: maximum of %d edges reached", load.MaxEdges)
 	}
+
 	if r.last == nil {
 		r.fleetState.addResponder(r.stream, edge.GetId(), r.responders)
 	}
@@ -103,6 +109,7 @@ func (r *reporter) handle(ctx context.Context, req *meshv1.ReportRequest) error 
 func (r *reporter) ended(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.done = true
 	finished := err == nil || r.last.GetConnections() == 0
 	left := r.last.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && finished

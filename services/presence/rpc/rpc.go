@@ -96,6 +96,7 @@ func New(d Deps) (*Service, error) {
 		node: d.Node, queues: defaultQueues(),
 	}
 	s.store.store.Tolerate(d.FailureTimeout)
+
 	s.polled = d.Polled
 	if s.polled == nil {
 		s.polled = func() bool { return false }
@@ -104,15 +105,18 @@ func New(d Deps) (*Service, error) {
 	if s.trusted == nil {
 		s.trusted = func() bool { return true }
 	}
+
 	var err error
 	s.metrics, err = newInstruments(d.Meter, s.fleetState)
 	if err != nil {
 		return nil, fmt.Errorf("presence metrics: %w", err)
 	}
+
 	if d.Bridge != nil {
 		s.sites = newSites(d.Bridge, s.store)
 		s.store.store.Connect(s.sites)
 	}
+
 	s.events, err = events.New(events.Deps{
 		Self: d.Members.Self(), Members: d.Members.Members, Conn: s.peers.conn, Log: d.Log, Meter: d.Meter, Alone: d.Solo != nil,
 	})
@@ -122,6 +126,7 @@ func New(d Deps) (*Service, error) {
 	if d.Solo != nil {
 		d.Solo.FlushEvents = s.events.Flush
 	}
+
 	d.Node.AddFindings(s.events.Findings)
 	d.Node.AddFindings(s.vanishedEdges)
 	s.limits = steps.NewRecent(d.Log)
@@ -130,6 +135,7 @@ func New(d Deps) (*Service, error) {
 		d.Node.AddFindings(d.Bridge.Findings)
 		d.Node.AddCertificates(d.Bridge.Certificates)
 	}
+
 	s.planning = newPlanning(s.fleetState, d.NewPlanner, d.Log, s.metrics)
 	s.overviews = newOverviews(s)
 	if err := errors.Join(observePresences(d.Meter, s.store), observePlanning(d.Meter, s.planning), observeRules(d.Meter, s.overviews)); err != nil {
@@ -196,6 +202,7 @@ func (s *Service) SetReplaced(yes bool) {
 func (s *Service) Run(ctx context.Context) error {
 	defer s.peers.forget(func(string) bool { return true })
 	defer s.calls.Refuse(errStopping)
+
 	components := []lifecycle.Component{lifecycle.Func(s.endLeases), lifecycle.Func(s.store.run), lifecycle.Func(s.planning.run), lifecycle.Func(s.overviews.run), s.events}
 	components = append(components, lifecycle.Func(s.watchLimits), lifecycle.Func((&rollCall{Service: s}).run))
 	if s.sites != nil {
@@ -214,6 +221,7 @@ func (s *Service) endLeases(ctx context.Context) error {
 			lease = time.After(time.Until(next))
 			changed = nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil

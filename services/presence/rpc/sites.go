@@ -53,6 +53,7 @@ func (s *sites) Open(topic string) {
 	}
 	s.topics[group][topic] = struct{}{}
 	s.mu.Unlock()
+
 	receives := s.bridge.Receives(group)
 	if receives { // otherwise Subscribed follows
 		s.request(topic)
@@ -65,6 +66,7 @@ func (s *sites) request(topic string) { s.Send(&meshv1.SitePresences{Topic: topi
 func (s *sites) Close(topic string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	group := ring.Group(topic)
 	delete(s.topics[group], topic)
 	if len(s.topics[group]) == 0 {
@@ -89,6 +91,7 @@ func (s *sites) Receive(m *meshv1.SiteMessage) {
 	if len(m.GetItems()) == 0 {
 		return
 	}
+
 	s.store.do(func(l *store.Store, now time.Time) {
 		for _, item := range m.GetItems() {
 			if p := item.GetPresences(); p.GetReleased() {
@@ -125,6 +128,7 @@ func (s *sites) Interrupted(group int) {
 		if len(topics) == 0 {
 			return
 		}
+
 		writer := s.provisionalWriter(now)
 		for topic := range topics { // changes only while the store is locked
 			l.Doubt(topic, "", writer)
@@ -137,11 +141,13 @@ func (s *sites) Interrupted(group int) {
 func (s *sites) run(ctx context.Context) error {
 	ticker := time.NewTicker(siteInterval)
 	defer ticker.Stop()
+
 	for {
 		s.bridge.Send(aliveGroup, &meshv1.SiteItem{})
 		for _, writer := range s.expired() {
 			s.store.do(func(l *store.Store, now time.Time) { l.RemoveWriter(writer, now) })
 		}
+
 		ticked := wait.For(ctx, ticker.C)
 		if !ticked {
 			return nil
@@ -152,6 +158,7 @@ func (s *sites) run(ctx context.Context) error {
 func (s *sites) expired() (writers []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
 	for writer, end := range s.leases {
 		if now.After(end) {

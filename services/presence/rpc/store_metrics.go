@@ -16,6 +16,7 @@ func observePresences(meter metric.Meter, r *presenceStore) error {
 	synced := all.Counter("skein.presence.synced", "", "Topics that have been synced with all edges.")
 	syncTime := all.Counter("skein.presence.sync_time", "ms", "Total time until these topics were synced.")
 	refusals := all.Counter("skein.presence.presences.refused", "", "Rejected presences of edges, by reason.")
+
 	return all.Observe(func(o metric.Observer) {
 		s := r.stats()
 		metrics.Int(o, presences, s.Presences)

@@ -57,6 +57,7 @@ func (s trackingServer) Track(
 	ctx := stream.Context()
 	ctx, kick := context.WithCancelCause(ctx)
 	defer kick(nil)
+
 	p := &edgePort{store: s.store, events: s.events, kick: kick, out: queue.New(s.queues.edge, edgeMessage.cost)}
 	err := pump.Stream[edgeMessage, meshv1.TrackResponse, meshv1.TrackRequest]{
 		First:     &meshv1.TrackResponse{Instance: s.members.Self().ID},
@@ -66,6 +67,7 @@ func (s trackingServer) Track(
 		Heartbeat: func() *meshv1.TrackResponse { return &meshv1.TrackResponse{} },
 		Handle:    p.handle,
 	}.Server(ctx, stream)
+
 	p.ended()
 	if errors.Is(err, errBehind) {
 		s.metrics.cutOff(ctx, cutEdge)
@@ -74,6 +76,9 @@ func (s trackingServer) Track(
 }
 
 // edgePort is the stream of one edge. It implements [store.Port] and [census.Port].
+//
+// It waits for the hello while edge is nil, is attached after it, and is over when the stream has ended. A message
+// changes the store only while the stream is not over, and is the current one of its edge.
 type edgePort struct {
 	// Static after construction.
 	store  *presenceStore
@@ -103,6 +108,7 @@ func (p *edgePort) push(s edgeMessage) {
 func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.over {
 		return io.EOF
 	}
@@ -111,6 +117,7 @@ func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 			return err
 		}
 	}
+
 	current := true
 	p.store.do(func(l *store.Store, now time.Time) {
 		current = l.Current(p.edge, p)
@@ -131,11 +138,13 @@ func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 	if !current {
 		return errLaterStream
 	}
+
 	p.events.Do(func(c *census.Census, now time.Time) {
 		for _, step := range m.GetSteps() {
 			c.Step(p, step, now)
 		}
 	})
+
 	if m.GetSeq() > 0 {
 		p.push(edgeMessage{taken: m.GetSeq()})
 	}
@@ -151,9 +160,11 @@ func (p *edgePort) attach(hello *meshv1.TrackHello) error {
 			p.events.Do(func(c *census.Census, _ time.Time) { c.Attach(hello, p) }) // both must have the same current stream
 		}
 	})
+
 	if earlier, ok := replaced.(*edgePort); ok {
 		earlier.kick(errLaterStream)
 	}
+
 	switch {
 	case errors.Is(err, store.ErrNoEdge):
 		return status.Errorf(codes.InvalidArgument, "presence: the first message must be a hello: %v", err)
@@ -169,6 +180,7 @@ func (p *edgePort) attach(hello *meshv1.TrackHello) error {
 func (p *edgePort) ended() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.over = true
 	if p.edge != nil {
 		p.store.do(func(l *store.Store, now time.Time) { l.Detach(p.edge, p, now) })

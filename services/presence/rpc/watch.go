@@ -41,6 +41,7 @@ func (s presenceServer) send(
 		if _, moved := s.peers.owner(topic); moved {
 			return errMoved
 		}
+
 		select {
 		case <-ctx.Done():
 			return ending(context.Cause(ctx))
@@ -68,6 +69,7 @@ func relay(
 	if err != nil {
 		return err
 	}
+
 	for {
 		r, err := from.Recv()
 		if err != nil {
