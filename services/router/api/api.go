@@ -126,8 +126,12 @@ func (s *Server) leave() {
 
 // checkLate returns the error for a call after [Server.Refuse], unless late accepts it.
 func (s *Server) checkLate(ctx context.Context, late *solo.Late, messages ...*routerv1.PublishRequest) error {
-	if late != nil && late.Accepts(ctx, !slices.ContainsFunc(messages, s.endsWithProcess)) {
-		return nil
+	if late != nil {
+		allOutlastProcess := !slices.ContainsFunc(messages, s.endsWithProcess)
+		accepted := late.Accepts(ctx, allOutlastProcess)
+		if accepted {
+			return nil
+		}
 	}
 	return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
 }
@@ -135,7 +139,8 @@ func (s *Server) checkLate(ctx context.Context, late *solo.Late, messages ...*ro
 // endsWithProcess reports whether the next process will not have a message. It needs [Config.Late].
 func (s *Server) endsWithProcess(m *routerv1.PublishRequest) bool {
 	p, invalid := s.prepare(m)
-	return !s.config.Late.Store || invalid != nil || !s.histories.Has(m.GetTopic()) || p.GetBroadcast().GetSkipHistory()
+	stored := s.config.Late.Store && invalid == nil && s.histories.Has(m.GetTopic()) && !p.GetBroadcast().GetSkipHistory()
+	return !stored
 }
 
 // result receives the outcome of one publish. It implements [exchange.Origin].
@@ -226,8 +231,11 @@ func (s *Server) publishAll(
 		case d := <-done:
 			if known := errs[d.outcome]; known != nil {
 				results[d.index] = &routerv1.PublishResult{Error: known}
-			} else if results[d.index] = resultOf(d.outcome); results[d.index].GetError() != nil {
-				errs[d.outcome] = results[d.index].GetError()
+			} else {
+				results[d.index] = resultOf(d.outcome)
+				if failed := results[d.index].GetError(); failed != nil {
+					errs[d.outcome] = failed
+				}
 			}
 			results[d.index].Warning = s.warning(messages[d.index], inTime)
 		case <-ctx.Done():

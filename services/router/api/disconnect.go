@@ -38,7 +38,8 @@ func (s *Server) Disconnect(ctx context.Context, req *routerv1.DisconnectRequest
 	default:
 		bad = badField("user", "is missing: set user or connection_id")
 	}
-	if bad = append(bad, validateReason(req.GetReason())...); len(bad) > 0 {
+	bad = append(bad, validateReason(req.GetReason())...)
+	if len(bad) > 0 {
 		return nil, bad.err()
 	}
 	ended, err := s.disconnect(ctx, what)
@@ -50,7 +51,8 @@ func (s *Server) Disconnect(ctx context.Context, req *routerv1.DisconnectRequest
 
 // CloseChannels implements skein.router.v1.
 func (s *Server) CloseChannels(ctx context.Context, req *routerv1.CloseChannelsRequest) (*routerv1.CloseChannelsResponse, error) {
-	what, bad := &meshv1.Disconnect{Topic: req.GetTopic(), Reason: req.GetReason()}, problems(nil)
+	what := &meshv1.Disconnect{Topic: req.GetTopic(), Reason: req.GetReason()}
+	var bad problems
 	switch t := req.GetTarget().(type) {
 	case *routerv1.CloseChannelsRequest_User:
 		what.User, bad = t.User, validateUser(t.User)
@@ -63,7 +65,8 @@ func (s *Server) CloseChannels(ctx context.Context, req *routerv1.CloseChannelsR
 	default:
 		bad = badField("user", "is missing: set user, connection_id or all_users")
 	}
-	if bad = slices.Concat(validateTopic(req.GetTopic(), "topic"), bad, validateReason(req.GetReason())); len(bad) > 0 {
+	bad = slices.Concat(validateTopic(req.GetTopic(), "topic"), bad, validateReason(req.GetReason()))
+	if len(bad) > 0 {
 		return nil, bad.err()
 	}
 	ended, err := s.disconnect(ctx, what)
@@ -153,7 +156,8 @@ type unresponsiveEdge struct {
 // callEdges calls all edges at the same time and adds up their responses.
 func (s *Server) callEdges(ctx context.Context, edges []string, what *meshv1.Disconnect) (sum closed, failed []unresponsiveEdge) {
 	var calls sync.WaitGroup
-	responses, errs := make([]*meshv1.Disconnected, len(edges)), make([]error, len(edges))
+	responses := make([]*meshv1.Disconnected, len(edges))
+	errs := make([]error, len(edges))
 	for i, edge := range edges {
 		calls.Go(func() {
 			// Each edge has its own call, because a call belongs to one stream.

@@ -49,14 +49,20 @@ func newFeed(topic string) *feed {
 // needsHead reports whether the backend has sent an empty cursor.
 func (f *feed) needsHead() bool { return f.resumes && f.cursor.Epoch == 0 }
 
+// hasPosition reports whether the feed is placed, or has begun with a message.
+func (f *feed) hasPosition() bool { return f.placed || f.first.Epoch != 0 }
+
 // place takes a head from before the confirmation. The caller holds the mutex of the subscriber.
 func (f *feed) place(head channel.Position) {
+	cursorDiffers := f.cursor.Epoch != 0 && f.cursor != head
+	beginsWithDelivery := !f.resumes && f.queued.Epoch != 0
 	switch {
-	case f.cursor.Epoch != 0 && f.cursor != head: // resume reads what lies between them
-	case !f.resumes && f.queued.Epoch != 0: // that delivery precedes the confirmation too, and need not be skipped
+	case cursorDiffers: // resume reads what lies between them
+	case beginsWithDelivery: // that delivery precedes the confirmation too, and need not be skipped
 		f.placed = true
 	default:
-		f.placed, f.follower = true, follow.New(head, f)
+		f.placed = true
+		f.follower = follow.New(head, f)
 	}
 }
 
@@ -70,7 +76,10 @@ func (f *feed) Deliver(b *meshv1.Broadcast) {
 // Lost implements [follow.Sink].
 func (f *feed) Lost(missed bool) {
 	f.replaced = true
-	f.lost = f.lost || missed || f.resumes || f.possibleLoss
+	mayLackMessages := missed || f.possibleLoss
+	if mayLackMessages || f.resumes {
+		f.lost = true
+	}
 }
 
 // Stray implements [follow.Sink].
@@ -80,9 +89,10 @@ func (f *feed) Stray(b *meshv1.Broadcast) {
 }
 
 func (f *feed) add(e entry) {
-	if !f.placed && f.first.Epoch == 0 && !e.Announcement {
+	if !f.hasPosition() && !e.Announcement {
 		f.first = e.At
 	}
+	overtakenByFirst := e.At.Epoch == f.first.Epoch && e.At.Offset < f.first.Offset
 	switch {
 	case e.Announcement:
 		f.announced(e)
@@ -90,7 +100,7 @@ func (f *feed) add(e entry) {
 		f.Deliver(e.Message)
 	case e.At.Epoch == 0: // its owner keeps no history
 		f.Stray(e.Message)
-	case e.At.Epoch == f.first.Epoch && e.At.Offset < f.first.Offset:
+	case overtakenByFirst:
 		f.Deliver(e.Message) // between sites, overtaking is too frequent to end the subscription
 	default:
 		f.follower.Add(e)
@@ -104,8 +114,11 @@ func (f *feed) announced(e entry) {
 	switch {
 	case e.At.Epoch == 0:
 		f.possibleLoss = f.named
-		f.lost = f.lost || f.possibleLoss && (!f.placed || f.replaced)
-	case f.placed || f.first.Epoch != 0:
+		repairable := f.placed && !f.replaced
+		if f.possibleLoss && !repairable {
+			f.lost = true
+		}
+	case f.hasPosition():
 		f.follower.Add(e)
 	}
 }
@@ -121,7 +134,8 @@ func (s *Server) readFeed(ctx context.Context, f *feed, after channel.Position) 
 
 // resume reports whether f continues after its cursor, and sends what the backend has missed.
 func (s *Server) resume(stream handover.Stream, f *feed) error {
-	after, recovered := f.follower.Last(), true
+	after := f.follower.Last()
+	recovered := true
 	if !f.placed {
 		page, err := s.readFeed(stream.Context(), f, f.cursor)
 		if err != nil {
@@ -131,7 +145,8 @@ func (s *Server) resume(stream handover.Stream, f *feed) error {
 		if !recovered {
 			after = page.head
 		}
-		f.placed, f.follower = true, follow.New(after, f)
+		f.placed = true
+		f.follower = follow.New(after, f)
 		f.follower.EndRead(page.entries, page.head)
 	}
 	if s.resumes != nil && !f.needsHead() {
@@ -165,7 +180,8 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 		page, err := s.readFeed(stream.Context(), f, after)
 		if status.Code(err) == codes.FailedPrecondition { // a new owner keeps no history
 			return errInterrupted
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		if err := f.skipErased(stream, page.erased); err != nil {
@@ -179,7 +195,8 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 // subscription, which costs it the messages of all topics.
 func (f *feed) skipErased(stream handover.Stream, erased channel.Position) error {
 	last := f.follower.Last()
-	if last.Epoch != erased.Epoch || last.Offset >= erased.Offset {
+	missesErased := last.Epoch == erased.Epoch && last.Offset < erased.Offset
+	if !missesErased {
 		return nil
 	}
 

@@ -69,7 +69,8 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 	}
 	for _, e := range page.entries[:min(len(page.entries), int(size))] {
 		resp.Messages = append(resp.Messages, message(e.Message))
-		resp.Cursor, resp.More = e.At.String(), e.At != page.head
+		resp.Cursor = e.At.String()
+		resp.More = e.At != page.head
 	}
 	return resp, nil
 }
@@ -96,7 +97,8 @@ func (s *Server) read(ctx context.Context, topic string, since channel.Position,
 	p.erased = channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetErasedOffset()}
 	var first channel.Position
 	for _, b := range resp.GetMessages() {
-		p.entries, first = append(p.entries, entryOf(b)), cmp.Or(first, positionOf(b))
+		p.entries = append(p.entries, entryOf(b))
+		first = cmp.Or(first, positionOf(b))
 	}
 	p.recovered = follow.Recovered(since, first, p.head)
 	return p, nil

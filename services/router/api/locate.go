@@ -50,10 +50,10 @@ func (s *source) locate(ctx context.Context) error {
 	readers := int64(min(len(feeds), maxReaders))
 	anyRequired := slices.ContainsFunc(feeds, (*feed).needsHead)
 	if anyRequired {
-		if permits.Acquire(requiredCtx, readers) != nil {
+		if err := permits.Acquire(requiredCtx, readers); err != nil {
 			return errCrowded
 		}
-	} else if permits.Acquire(optionalCtx, readers) != nil {
+	} else if err := permits.Acquire(optionalCtx, readers); err != nil {
 		return nil // the subscription begins without its optional heads
 	}
 

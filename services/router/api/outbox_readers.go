@@ -97,7 +97,8 @@ func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 	defer o.mu.Unlock()
 	o.latest = time.Now()
 	if problem := req.GetSpanProblem(); problem != "" {
-		o.spans, o.spanProblem = time.Now(), fmt.Sprintf("%.600s", strings.Join(strings.Fields(problem), " "))
+		o.spans = time.Now()
+		o.spanProblem = fmt.Sprintf("%.600s", strings.Join(strings.Fields(problem), " "))
 	}
 	if req.GetAlteredFunction() != "" {
 		o.altered = time.Now()
@@ -108,7 +109,8 @@ func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 		o.waiting = time.Now()
 	}
 	if roles := req.GetPublicRoles(); len(roles) > 0 {
-		o.public, o.roles = time.Now(), fmt.Sprintf("%.64q", strings.Join(roles, ", "))
+		o.public = time.Now()
+		o.roles = fmt.Sprintf("%.64q", strings.Join(roles, ", "))
 	}
 }
 

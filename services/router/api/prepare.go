@@ -33,7 +33,8 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 
 // classify marks b with the [topicrules.Retention], and reports whether its topic has a history.
 func (s *Server) classify(b *meshv1.Broadcast, r topicrules.RetentionRequest) (hasHistory bool) {
-	r.Namespace, r.HasHistory = s.namespaceOf(b.GetTopic()), s.histories.Has(b.GetTopic())
+	r.Namespace = s.namespaceOf(b.GetTopic())
+	r.HasHistory = s.histories.Has(b.GetTopic())
 	d := topicrules.Retain(channel.Broadcast{
 		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY,
 	}, r)

@@ -67,7 +67,8 @@ func (s *Server) describe(ctx context.Context, span trace.Span, topic, event str
 
 // traceInvalid records an invalid message of a batch, whose call succeeds.
 func (s *Server) traceInvalid(ctx context.Context, m *routerv1.PublishRequest, invalid *status.Status) {
-	if _, span := s.tracer.Begin(traceOf(ctx, m), m.GetTopic(), "router publish", trace.SpanKindProducer); span != nil {
+	_, span := s.tracer.Begin(traceOf(ctx, m), m.GetTopic(), "router publish", trace.SpanKindProducer)
+	if span != nil {
 		s.describe(ctx, span, m.GetTopic(), m.GetEvent(), publisher{key: m.GetIdempotencyKey()})
 		tracing.Fail(span, invalid.Code().String(), invalid.Message())
 		span.End()

@@ -103,8 +103,10 @@ func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
 		if err == nil {
 			continue
 		}
-		first, failures = cmp.Or(first, err), failures+1
-		if failures == maxUnreadable || time.Since(began) >= optionalTime/2 {
+		first = cmp.Or(first, err)
+		failures = failures + 1
+		storeSeemsDown := failures == maxUnreadable || time.Since(began) >= optionalTime/2
+		if storeSeemsDown {
 			break
 		}
 	}

@@ -99,7 +99,8 @@ func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 	for i, t := range req.GetTopics() {
 		f := cmp.Or(feeds[t.GetPattern()], newFeed(t.GetPattern()))
 		if !strings.HasSuffix(f.topic, "*") {
-			f.named, feeds[f.topic] = true, f
+			f.named = true
+			feeds[f.topic] = f
 		}
 		if t.Since == nil {
 			continue
@@ -110,7 +111,8 @@ func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 			invalid = badField(field, "requires one topic with a history as pattern, got %q", t.GetPattern())
 		}
 		bad = append(bad, invalid...)
-		f.resumes, f.cursor = true, at
+		f.resumes = true
+		f.cursor = at
 	}
 	return slices.Collect(maps.Values(feeds)), bad
 }
@@ -160,7 +162,9 @@ func distinct(filters []exchange.Filter) []exchange.Filter {
 	kept := filters[:0]
 	for _, f := range filters {
 		if n := len(kept); n > 0 {
-			if last := kept[n-1]; f == last || last.Prefix && strings.HasPrefix(f.Name, last.Name) {
+			last := kept[n-1]
+			underPrefix := last.Prefix && strings.HasPrefix(f.Name, last.Name)
+			if f == last || underPrefix {
 				continue
 			}
 		}

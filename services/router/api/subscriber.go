@@ -103,8 +103,9 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 		f = newFeed(b.GetTopic())
 		s.feeds[f.topic] = f
 	}
+	continues := s.push(delivery{entryOf(b), f})
 	// The exchange counts false as a full queue, so a subscriber that has ended for another reason returns true.
-	return s.push(delivery{entryOf(b), f}) || !errors.Is(s.reason, errSlow)
+	return continues || !errors.Is(s.reason, errSlow)
 }
 
 // Announce implements [fanout.Follower]. Without a feed, it is unknown which messages of the
@@ -112,19 +113,24 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 func (s *subscriber) Announce(topic string, at channel.Position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch f := s.feeds[topic]; {
+	f := s.feeds[topic]
+	possibleLoss := at.Epoch == 0
+	switch {
 	case s.pending > 0: // nothing has been promised yet
-	case f == nil && at.Epoch == 0: // messages may be missing, and no feed knows where to continue
+	case f == nil && possibleLoss: // messages may be missing, and no feed knows where to continue
 		s.end(errInterrupted)
-	case f != nil && (at.Epoch == 0 || at != f.queued): // the feed reads what it has missed from the history
+	case f == nil:
+	case possibleLoss || at != f.queued: // the feed reads what it has missed from the history
 		s.push(delivery{entry{At: at, Announcement: true}, f})
 	}
 }
 
 // push queues a delivery, and reports whether the subscription continues. The caller holds mu.
 func (s *subscriber) push(d delivery) bool {
-	if s.reason == nil && s.out.Push(d) != nil {
-		s.end(errSlow)
+	if s.reason == nil {
+		if err := s.out.Push(d); err != nil {
+			s.end(errSlow)
+		}
 	}
 	if d.feed != nil {
 		d.feed.queued = d.At
@@ -150,7 +156,8 @@ func (s *subscriber) end(reason error) {
 func (s *subscriber) Established() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pending--; s.pending == 0 {
+	s.pending--
+	if s.pending == 0 {
 		close(s.established)
 	}
 }
