@@ -41,6 +41,9 @@ type Config struct {
 }
 
 // Server implements RouterService. All methods may be called concurrently.
+//
+// It accepts publishes until [Server.Refuse], which is final. From then on, inFlight only falls, because the calls
+// that [Config.Late] still accepts are not counted.
 type Server struct {
 	routerv1.UnimplementedRouterServiceServer
 
@@ -65,6 +68,7 @@ func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetr
 	s.resumes, _ = histories.(fanout.ResumeCounter)
 	s.locating = semaphore.NewWeighted(maxLocating)
 	s.warnings = &openWarnings{counts: map[string]int{}}
+
 	if c.Sessions != nil {
 		c.Sessions.Open = s.open
 	}
@@ -155,14 +159,17 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	if invalid != nil {
 		return nil, invalid.Err()
 	}
+
 	inTime := s.enter()
 	if inTime {
 		defer s.leave()
 	} else if err := s.checkLate(ctx, s.config.Late, req); err != nil {
 		return nil, err
 	}
+
 	done := make(result, 1)
 	s.publishRequest(ctx, req, done, p)
+
 	select {
 	case o := <-done:
 		if err := explain(o).Err(); err != nil {
@@ -205,12 +212,14 @@ func (s *Server) publishAll(
 	if len(messages) > MaxBatch {
 		return nil, badField("messages", "must be at most %d, got %d", MaxBatch, len(messages)).err()
 	}
+
 	inTime := s.enter()
 	if inTime {
 		defer s.leave()
 	} else if err := s.checkLate(ctx, late, messages...); err != nil {
 		return nil, err
 	}
+
 	results := make([]*routerv1.PublishResult, len(messages))
 	done := make(numbered, len(messages))
 	waiting := 0
@@ -221,10 +230,12 @@ func (s *Server) publishAll(
 			results[i] = &routerv1.PublishResult{Error: publishError(invalid)}
 			continue
 		}
+
 		waiting++
 		p.Seq = uint64(i)
 		s.publishRequest(ctx, m, done, p)
 	}
+
 	errs := map[exchange.Outcome]*routerv1.PublishError{} // shared, so that a rejection costs less than a publish
 	for ; waiting > 0; waiting-- {
 		select {

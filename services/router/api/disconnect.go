@@ -38,10 +38,12 @@ func (s *Server) Disconnect(ctx context.Context, req *routerv1.DisconnectRequest
 	default:
 		bad = badField("user", "is missing: set user or connection_id")
 	}
+
 	bad = append(bad, validateReason(req.GetReason())...)
 	if len(bad) > 0 {
 		return nil, bad.err()
 	}
+
 	ended, err := s.disconnect(ctx, what)
 	if err != nil {
 		return nil, err
@@ -65,18 +67,22 @@ func (s *Server) CloseChannels(ctx context.Context, req *routerv1.CloseChannelsR
 	default:
 		bad = badField("user", "is missing: set user, connection_id or all_users")
 	}
+
 	bad = slices.Concat(validateTopic(req.GetTopic(), "topic"), bad, validateReason(req.GetReason()))
 	if len(bad) > 0 {
 		return nil, bad.err()
 	}
+
 	ended, err := s.disconnect(ctx, what)
 	if err != nil {
 		return nil, err
 	}
+
 	resp := &routerv1.CloseChannelsResponse{Channels: ended.channels, Edges: ended.edges}
 	if !strings.HasSuffix(req.GetTopic(), "*") {
 		return resp, nil
 	}
+
 	if len(ended.exact) > 0 {
 		return nil, status.Errorf(codes.FailedPrecondition, "%d of %d edges are too old to close channels by prefix; name each topic, or update them: %s",
 			len(ended.exact), ended.edges, strings.Join(ended.exact, ", "))
@@ -128,6 +134,7 @@ func (s *Server) disconnect(ctx context.Context, what *meshv1.Disconnect) (close
 			edges = append(edges, e.Hello.GetId())
 		}
 	}
+
 	calling, cancel := attach.Within(ctx)
 	defer cancel()
 	sum, failed := s.callEdges(calling, edges, what)
@@ -139,6 +146,7 @@ func (s *Server) disconnect(ctx context.Context, what *meshv1.Disconnect) (close
 	case errors.Is(ctx.Err(), context.Canceled):
 		return sum, status.FromContextError(ctx.Err()).Err()
 	}
+
 	reasons := make([]string, 0, len(failed))
 	for _, e := range failed {
 		reasons = append(reasons, fmt.Sprintf("%s (%v)", e.edge, e.err))
@@ -166,6 +174,7 @@ func (s *Server) callEdges(ctx context.Context, edges []string, what *meshv1.Dis
 		})
 	}
 	calls.Wait()
+
 	for i, edge := range edges {
 		switch {
 		case errs[i] != nil:

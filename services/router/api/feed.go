@@ -21,6 +21,16 @@ func entryOf(b *meshv1.Broadcast) entry {
 
 // feed follows the history of one topic for a subscription, as an edge does for its clients. It
 // implements [follow.Sink].
+//
+// A feed is in one of four states:
+//
+//   - It has no position at first, and ignores announced heads.
+//   - It has begun with a message, and keeps its position in the field first. It can read what is missing after
+//     that message, but cannot tell whether anything is missing before it.
+//   - It is placed if it began early enough, as at a cursor or at a head from before the confirmation. A read can
+//     then repair every gap that the history still covers.
+//   - It is lost after a gap that no read can repair. That is final, and ready takes no more messages. The backend
+//     receives those before the gap, and then the subscription ends.
 type feed struct {
 	// Static while the subscription runs.
 	topic   string
@@ -76,6 +86,9 @@ func (f *feed) Deliver(b *meshv1.Broadcast) {
 // Lost implements [follow.Sink].
 func (f *feed) Lost(missed bool) {
 	f.replaced = true
+
+	// A backend with a cursor must learn of a new history even if it has missed nothing, because its cursor belongs to
+	// the old one.
 	mayLackMessages := missed || f.possibleLoss
 	if mayLackMessages || f.resumes {
 		f.lost = true
@@ -92,6 +105,7 @@ func (f *feed) add(e entry) {
 	if !f.hasPosition() && !e.Announcement {
 		f.first = e.At
 	}
+
 	overtakenByFirst := e.At.Epoch == f.first.Epoch && e.At.Offset < f.first.Offset
 	switch {
 	case e.Announcement:
@@ -141,17 +155,21 @@ func (s *Server) resume(stream handover.Stream, f *feed) error {
 		if err != nil {
 			return err
 		}
+
 		after, recovered = f.cursor, page.recovered
 		if !recovered {
 			after = page.head
 		}
+
 		f.placed = true
 		f.follower = follow.New(after, f)
 		f.follower.EndRead(page.entries, page.head)
 	}
+
 	if s.resumes != nil && !f.needsHead() {
 		s.resumes.Resumed(recovered)
 	}
+
 	err := stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{
 		Topic: f.topic, Recovered: recovered, Cursor: after.String(),
 	}}})
@@ -170,13 +188,16 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 			}
 		}
 		f.ready = nil
+
 		if f.lost {
 			return errInterrupted
 		}
+
 		after, missing := f.follower.BeginRead()
 		if !missing {
 			return nil
 		}
+
 		page, err := s.readFeed(stream.Context(), f, after)
 		if status.Code(err) == codes.FailedPrecondition { // a new owner keeps no history
 			return errInterrupted
@@ -184,6 +205,7 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 		if err != nil {
 			return err
 		}
+
 		if err := f.skipErased(stream, page.erased); err != nil {
 			return err
 		}

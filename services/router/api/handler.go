@@ -20,6 +20,7 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
 	}
+
 	s.publish(ctx, handlerOrigin{keys.Stored, done}, p, publisher{key: keys.Idempotency, connection: keys.Sender})
 }
 
@@ -35,6 +36,7 @@ func (h handlerOrigin) Done(_ uint64, o exchange.Outcome) {
 		h.done("", err)
 		return
 	}
+
 	if h.stored != nil {
 		h.stored.Note(o.Position)
 	}

@@ -58,15 +58,18 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 	if bad != nil {
 		return nil, bad.err()
 	}
+
 	size := cmp.Or(req.GetPageSize(), defaultPageSize)
 	page, err := s.read(ctx, req.GetTopic(), since, size)
 	if err != nil {
 		return nil, err
 	}
+
 	resp := &routerv1.HistoryResponse{Recovered: page.recovered, Cursor: page.head.String()}
 	if !page.recovered { // the caller has to reload, and continues after the cursor
 		return resp, nil
 	}
+
 	for _, e := range page.entries[:min(len(page.entries), int(size))] {
 		resp.Messages = append(resp.Messages, message(e.Message))
 		resp.Cursor = e.At.String()
@@ -89,12 +92,15 @@ func (s *Server) read(ctx context.Context, topic string, since channel.Position,
 	if since.Epoch == 0 {
 		req.Latest = latest
 	}
+
 	resp, err := s.histories.Read(ctx, req)
 	if err != nil {
 		return page{}, err
 	}
+
 	p := page{head: channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}}
 	p.erased = channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetErasedOffset()}
+
 	var first channel.Position
 	for _, b := range resp.GetMessages() {
 		p.entries = append(p.entries, entryOf(b))

@@ -39,6 +39,7 @@ func (p problems) status() *status.Status {
 	for _, v := range p {
 		reasons = append(reasons, v.GetField()+": "+v.GetDescription())
 	}
+
 	s := status.New(codes.InvalidArgument, strings.Join(reasons, "; "))
 	if detailed, err := s.WithDetails(&errdetails.BadRequest{FieldViolations: p}); err == nil {
 		s = detailed
@@ -59,11 +60,13 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 	if n := len(m.GetLatestKey()); n > maxKey {
 		bad = append(bad, badField("latest_key", "must be at most %d bytes, got %d", maxKey, n)...)
 	}
+
 	b := &meshv1.Broadcast{Topic: m.GetTopic(), Event: m.GetEvent(), Except: except, Encoding: meshv1.Encoding_ENCODING_JSON}
 	size := len(m.GetPayload().GetJson()) + len(m.GetPayload().GetBinary())
 	if size > limits.Payload {
 		return nil, append(bad, badField("payload", "must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size)...)
 	}
+
 	switch payload := m.GetPayload().GetKind().(type) {
 	case *payloadv1.Payload_Binary:
 		b.Payload, b.Encoding = payload.Binary, meshv1.Encoding_ENCODING_BINARY
@@ -79,6 +82,7 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 	default:
 		b.Payload = []byte(emptyObject)
 	}
+
 	if len(bad) > 0 {
 		return nil, bad
 	}
@@ -152,6 +156,7 @@ func message(b *meshv1.Broadcast) *routerv1.Message {
 	if b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY {
 		payload.Kind = &payloadv1.Payload_Binary{Binary: b.GetPayload()}
 	}
+
 	m := &routerv1.Message{Topic: b.GetTopic(), Event: b.GetEvent(), Payload: payload, Cursor: cursorOf(positionOf(b))}
 	if us := b.GetPublishedUs(); us > 0 {
 		m.Published = timestamppb.New(time.UnixMicro(int64(us))) //nolint:gosec // a time

@@ -29,6 +29,7 @@ func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrder
 	if call := trace.SpanFromContext(ctx); call.SpanContext().IsSampled() || call.IsRecording() {
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	}
+
 	chains := map[string]uint64{}
 	results, err := o.server.publishAll(ctx, req.GetMessages(), nil, func(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
 		p, invalid := o.server.prepare(m)
@@ -39,6 +40,7 @@ func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrder
 		if invalid != nil {
 			return nil, invalid
 		}
+
 		if chains[m.GetTopic()] == 0 {
 			chains[m.GetTopic()] = rand.Uint64() | 1 //nolint:gosec // only routers see it
 		}

@@ -73,6 +73,7 @@ func RegisterOutboxReaders(
 	if bridged && o.membership.Self().ID != devRouter {
 		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + fleet))}
 	}
+
 	routerv1.RegisterOutboxReaderServiceServer(server, o)
 	return OutboxReaders{o}
 }
@@ -81,6 +82,7 @@ func RegisterOutboxReaders(
 // unrelated fleets often have the same options.
 func (o *outboxReaders) CheckIn(_ context.Context, req *routerv1.CheckInRequest) (*routerv1.CheckInResponse, error) {
 	o.record(req)
+
 	self := o.membership.Self()
 	resp := &routerv1.CheckInResponse{Development: self.ID == devRouter}
 	resp.Fleet = append(resp.Fleet, o.sites...)
@@ -95,6 +97,7 @@ func (o *outboxReaders) CheckIn(_ context.Context, req *routerv1.CheckInRequest)
 func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	o.latest = time.Now()
 	if problem := req.GetSpanProblem(); problem != "" {
 		o.spans = time.Now()
@@ -117,6 +120,7 @@ func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
 func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if time.Since(o.waiting) < checkInLifetime {
 		found = append(found, checks.OutboxWaiting.Finding(checks.Details{
 			Subject: "outbox", Text: "the outbox waits, because another Skein reads its table",
@@ -124,6 +128,7 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 			Advice:  "Give each its own database, or stop the other one. This one then takes over by itself; only skein dev needs a restart.",
 		}))
 	}
+
 	if time.Since(o.public) < checkInLifetime {
 		found = append(found, checks.OutboxPublic.Finding(checks.Details{
 			Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
@@ -131,12 +136,14 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 			Advice:  "Run REVOKE ALL ON skein_outbox FROM these roles, and grant rights only to your backend and to Skein.",
 		}))
 	}
+
 	if time.Since(o.spans) < checkInLifetime {
 		found = append(found, checks.SpansLost.Finding(checks.Details{
 			Subject: "outbox", Text: "at a reader of the outbox, " + o.spanProblem, Meaning: checks.SpansLostMeaning,
 			Advice: "Check the collector, and the endpoint of skein outbox. The reader's log suggests a fix.",
 		}))
 	}
+
 	if time.Since(o.altered) < checkInLifetime {
 		found = append(found, alteredFunction(o.function, o.functionUsed))
 	}

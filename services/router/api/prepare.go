@@ -17,6 +17,7 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	if bad != nil {
 		return nil, bad.status()
 	}
+
 	key := []byte(m.GetIdempotencyKey())
 	hasHistory := s.classify(b, topicrules.RetentionRequest{Skip: m.GetSkipHistory(), LatestKey: m.GetLatestKey()})
 	switch {
@@ -72,6 +73,7 @@ func exclusion(m *routerv1.PublishRequest) (*meshv1.Connection, problems) {
 	case id == "":
 		return &meshv1.Connection{User: user}, nil
 	}
+
 	except, bad := connectionOf(id)
 	if bad != nil {
 		return nil, badField("exclude_connection_id", "%s", bad[0].GetDescription())

@@ -43,6 +43,7 @@ func (s *Server) publish(ctx context.Context, origin exchange.Origin, m *meshv1.
 		s.describe(ctx, span, b.GetTopic(), b.GetEvent(), from)
 		origin = traced{origin, span}
 	}
+
 	b.Trace = telemetry.Bytes(ctx)
 	b.PublishedUs = uint64(max(time.Now().UnixMicro(), 0))
 	s.exchange.Publish(exchange.FromBackend, origin, m)
@@ -52,6 +53,7 @@ func (s *Server) describe(ctx context.Context, span trace.Span, topic, event str
 	if name, ok := strings.CutPrefix(apikey.Caller(ctx), "key "); ok { // not a certificate
 		tracing.Text(span, tracing.APIKey, name)
 	}
+
 	tracing.Text(span, tracing.Event, event)
 	tracing.Text(span, tracing.Connection, from.connection)
 	if utf8.ValidString(from.key) { // the others are digests of the key in the span of the push
@@ -60,6 +62,7 @@ func (s *Server) describe(ctx context.Context, span trace.Span, topic, event str
 	if ns := s.namespaceOf(topic); ns != nil {
 		tracing.Text(span, tracing.Namespace, ns.Topics)
 	}
+
 	if from.call.IsSampled() {
 		span.AddLink(trace.Link{SpanContext: from.call})
 	}
@@ -99,6 +102,7 @@ func (t traced) Done(seq uint64, o exchange.Outcome) {
 	if o.Repeated {
 		t.span.SetAttributes(tracing.Repeated.Bool(true))
 	}
+
 	tracing.Position(t.span, tracing.MessageID, o.Position)
 	t.span.End()
 	t.Origin.Done(seq, o)

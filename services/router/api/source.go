@@ -31,11 +31,13 @@ func (s *Server) open(req *routerv1.SubscribeRequest, atCut bool) (handover.Sour
 	if err != nil {
 		return nil, err
 	}
+
 	src := &source{subscriber: newSubscriber(s.config.QueueBytes, len(filters), named), server: s}
 	src.gate.Shut = atCut
 	if !atCut {
 		src.named = named
 	}
+
 	for _, f := range filters {
 		handle, err := s.exchange.Subscribe(f, src.subscriber)
 		if err != nil {
@@ -57,6 +59,7 @@ func (s *source) Establish(ctx context.Context) error {
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer time.AfterFunc(establishTime, cancel).Stop()
+
 	var err error
 	select {
 	case <-limited.Done():
@@ -67,6 +70,7 @@ func (s *source) Establish(ctx context.Context) error {
 	case <-s.ended:
 		err = s.reason
 	}
+
 	if ctx.Err() != nil {
 		return ended(ctx)
 	}
@@ -84,6 +88,7 @@ func (s *source) Run(out handover.Stream, last <-chan struct{}) error {
 			others = append(others, f)
 		}
 	}
+
 	if err := s.resumeAll(out, append(empty, others...)); err != nil {
 		return err
 	}
@@ -103,6 +108,7 @@ func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
 		if err == nil {
 			continue
 		}
+
 		first = cmp.Or(first, err)
 		failures = failures + 1
 		storeSeemsDown := failures == maxUnreadable || time.Since(began) >= optionalTime/2
@@ -118,6 +124,7 @@ func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
 func (s *source) Positions() []*meshv1.TopicPosition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	positions := make([]*meshv1.TopicPosition, 0, len(s.feeds))
 	for topic, f := range s.feeds {
 		last := f.follower.Last()
@@ -135,12 +142,14 @@ func (s *source) Positions() []*meshv1.TopicPosition {
 func (s *source) Continue(positions []*meshv1.TopicPosition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for _, p := range positions {
 		f := s.feeds[p.GetTopic()]
 		if f == nil {
 			f = newFeed(p.GetTopic())
 			s.feeds[f.topic] = f
 		}
+
 		f.placed = f.resumes || p.GetStartEpoch() == 0
 		if !f.placed {
 			f.first = channel.Position{Epoch: p.GetStartEpoch(), Offset: p.GetStartOffset()}

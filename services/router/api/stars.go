@@ -52,6 +52,7 @@ type openWarnings struct {
 func (w *openWarnings) add(warning string, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.counts[warning] += n
 	if w.counts[warning] == 0 {
 		delete(w.counts, warning)
@@ -62,6 +63,7 @@ func (w *openWarnings) add(warning string, n int) {
 func (s *Server) Findings() (all []*adminv1.Finding) {
 	s.warnings.mu.Lock()
 	defer s.warnings.mu.Unlock()
+
 	warnings := slices.Sorted(maps.Keys(s.warnings.counts))
 	for _, warning := range warnings[:min(len(warnings), maxStarFindings)] {
 		all = append(all, checks.DoubtfulPattern.Finding(checks.Details{

@@ -31,6 +31,7 @@ func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.Route
 		s.warnings.add(warning, 1)
 		defer s.warnings.add(warning, -1)
 	}
+
 	err := s.subscribe(req, to)
 	if errors.Is(err, errInterrupted) && s.stopping() { // the other routers disconnect from one that has left
 		return status.Errorf(codes.Unavailable, "router %s is leaving: subscribe again", s.config.ID)
@@ -45,14 +46,17 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 		}
 		return s.config.Sessions.Subscribe(req, stream)
 	}
+
 	source, err := s.open(req, false)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
+
 	if err := source.Establish(stream.Context()); err != nil {
 		return err
 	}
+
 	err = stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{
 		Subscribed: &routerv1.Subscribed{Router: s.config.ID},
 	}})
@@ -81,11 +85,13 @@ func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*fe
 	if len(req.GetTopics()) > maxPatterns {
 		return nil, nil, bad.err()
 	}
+
 	named, invalid := s.feedsOf(req)
 	bad = append(bad, invalid...)
 	if token := req.GetResumeToken(); !handover.IsToken(token) {
 		bad = append(bad, badField("resume_token", "must be empty or the resume_token of a response, got %.100q", token)...)
 	}
+
 	if bad != nil {
 		return nil, nil, bad.err()
 	}
@@ -105,6 +111,7 @@ func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 		if t.Since == nil {
 			continue
 		}
+
 		field := fmt.Sprintf("topics[%d].since", i)
 		at, invalid := parseCursor(t.GetSince(), field)
 		if !f.named || !s.histories.Has(f.topic) {
@@ -132,6 +139,7 @@ func filtersOf(req *routerv1.SubscribeRequest) ([]exchange.Filter, problems) {
 	if n := len(topics); n == 0 || n > maxPatterns {
 		return nil, badField("topics", "must be 1 to %d, got %d; the pattern * matches all topics", maxPatterns, n)
 	}
+
 	var bad problems
 	filters := make([]exchange.Filter, 0, len(topics))
 	for i, t := range topics {
@@ -159,6 +167,7 @@ func distinct(filters []exchange.Filter) []exchange.Filter {
 		}
 		return cmp.Compare(a.Name, b.Name)
 	})
+
 	kept := filters[:0]
 	for _, f := range filters {
 		if n := len(kept); n > 0 {
@@ -187,6 +196,7 @@ func (s *Server) run(sub *subscriber, stream handover.Stream, last <-chan struct
 			more = false
 		case <-sub.out.Ready():
 		}
+
 		batch = sub.out.Take(batch)
 		for _, d := range batch {
 			var err error
@@ -201,6 +211,8 @@ func (s *Server) run(sub *subscriber, stream handover.Stream, last <-chan struct
 			}
 		}
 	}
+
+	// The select may have chosen last although the subscriber has ended too.
 	sub.mu.Lock()
 	defer sub.mu.Unlock()
 	return sub.reason

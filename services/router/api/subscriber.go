@@ -81,6 +81,7 @@ func (s *subscriber) Gate() *fanout.Gate { return &s.gate }
 func (s *subscriber) Discard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.out.Take(nil)
 	for _, f := range s.feeds {
 		f.queued = channel.Position{}
@@ -92,9 +93,11 @@ func (s *subscriber) Discard() {
 func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.pending > 0 { // lost broadcasts are reported only after Established
 		return true
 	}
+
 	f := s.feeds[b.GetTopic()]
 	if f == nil && b.GetEpoch() != 0 {
 		if len(s.feeds) >= maxFeeds {
@@ -103,6 +106,7 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 		f = newFeed(b.GetTopic())
 		s.feeds[f.topic] = f
 	}
+
 	continues := s.push(delivery{entryOf(b), f})
 	// The exchange counts false as a full queue, so a subscriber that has ended for another reason returns true.
 	return continues || !errors.Is(s.reason, errSlow)
@@ -113,6 +117,7 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 func (s *subscriber) Announce(topic string, at channel.Position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	f := s.feeds[topic]
 	possibleLoss := at.Epoch == 0
 	switch {
@@ -132,6 +137,7 @@ func (s *subscriber) push(d delivery) bool {
 			s.end(errSlow)
 		}
 	}
+
 	if d.feed != nil {
 		d.feed.queued = d.At
 	}
