@@ -94,7 +94,11 @@ func (l *Log) find(key string) uint64 {
 		return offset
 	}
 	offset := l.keys[bare]
-	if i := offset - l.offset(0); i < uint64(len(l.entries)) && (l.entries[i].key == key || l.entries[i].key == bare) {
+	i := offset - l.offset(0)
+	if i >= uint64(len(l.entries)) {
+		return 0
+	}
+	if stored := l.entries[i].key; stored == key || stored == bare {
 		return offset
 	}
 	return 0
@@ -154,14 +158,21 @@ func Size(b *meshv1.Broadcast) int {
 func (l *Log) Trim(now time.Time) bool {
 	for l.aging < len(l.entries) {
 		e := &l.entries[l.aging]
-		if len(l.entries)-l.aging <= l.limits.Size && l.bytes <= int(l.limits.Bytes) && now.Sub(e.at) < l.limits.TTL {
+		withinLimits := len(l.entries)-l.aging <= l.limits.Size && l.bytes <= int(l.limits.Bytes)
+		if withinLimits && now.Sub(e.at) < l.limits.TTL {
 			break
 		}
 		l.expire(now)
 	}
-	for l.head < l.aging && (l.entries[l.head].key == "" || now.Sub(l.entries[l.head].at) >= KeyTime) {
-		if key := l.entries[l.head].key; key != "" {
-			l.keyBytes -= l.entries[l.head].keyBytes()
+	for l.head < l.aging {
+		e := &l.entries[l.head]
+		keyNeeded := e.key != "" && now.Sub(e.at) < KeyTime
+		if keyNeeded {
+			break
+		}
+
+		if key := e.key; key != "" {
+			l.keyBytes -= e.keyBytes()
 			if l.keys[key] == 0 {
 				key, _ = pushkey.Cut(key)
 			}
@@ -218,7 +229,9 @@ func (l *Log) expire(now time.Time) {
 // compact releases the memory of removed entries. A map never shrinks, so it is replaced, too.
 func (l *Log) compact() {
 	l.entries = append([]entry(nil), l.entries[l.head:]...)
-	l.first, l.aging, l.head = l.first-l.head, l.aging-l.head, 0
+	l.first -= l.head
+	l.aging -= l.head
+	l.head = 0
 	keys := l.keys
 	l.keys = nil
 	if len(keys) > 0 {
@@ -253,7 +266,8 @@ func (l *Log) After(p channel.Position) (list []*meshv1.Broadcast, complete bool
 func (l *Log) Latest(n int) []*meshv1.Broadcast {
 	from, bytes := len(l.entries), 0
 	for from > l.first && len(l.entries)-from < n {
-		if bytes += Size(l.entries[from-1].broadcast); bytes > MaxRead && from < len(l.entries) {
+		bytes += Size(l.entries[from-1].broadcast)
+		if bytes > MaxRead && from < len(l.entries) {
 			break
 		}
 		from--

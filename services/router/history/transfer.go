@@ -20,9 +20,11 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 	part := func() *meshv1.HistoryPart {
 		return &meshv1.HistoryPart{Topic: topic, Epoch: l.last.Epoch, Offset: l.last.Offset, ErasedOffset: l.erased}
 	}
-	parts, bytes := []*meshv1.HistoryPart{part()}, 0
+	parts := []*meshv1.HistoryPart{part()}
+	bytes := 0
 	for i := l.head; i < len(l.entries); i++ {
-		e, p := l.entries[i], parts[len(parts)-1]
+		e := l.entries[i]
+		p := parts[len(parts)-1]
 		if bytes >= maxPartBytes || len(p.GetEntries()) == maxPartEntries {
 			p, bytes = part(), 0
 			parts = append(parts, p)
@@ -33,7 +35,8 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(key), Content: []byte(content),
 			AgeMs: uint64(max(now.Sub(e.at), 0).Milliseconds()), //nolint:gosec // not negative
 		}
-		if l.aging <= i && i < l.first {
+		erased := l.aging <= i && i < l.first
+		if erased {
 			sent.ErasedAgeMs = new(sent.GetAgeMs())
 			sent.AgeMs = 0 // otherwise an earlier release would forget the key at once
 		}
