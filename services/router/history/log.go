@@ -25,6 +25,10 @@ const (
 )
 
 // Log is the history of one topic. It must not be used concurrently.
+//
+// The entries have consecutive offsets up to last. Each one has its broadcast at first, may be erased, then expires
+// and keeps only its key for [KeyTime], and is finally removed. They do so in their order, so head <= aging <=
+// first <= len(entries).
 type Log struct {
 	limits namespace.History
 	last   channel.Position // of the latest broadcast
@@ -93,6 +97,7 @@ func (l *Log) find(key string) uint64 {
 	if offset := l.keys[key]; offset != 0 || content == "" {
 		return offset
 	}
+
 	offset := l.keys[bare]
 	i := offset - l.offset(0)
 	if i >= uint64(len(l.entries)) {
@@ -110,10 +115,12 @@ func (l *Log) Append(b *meshv1.Broadcast, key string, now time.Time) (*meshv1.Br
 	if offset := l.find(key); offset != 0 {
 		return nil, channel.Position{Epoch: l.last.Epoch, Offset: offset}
 	}
+
 	l.last.Offset++
 	stamped := Stamp(b, l.last)
 	l.add(entry{stamped, key, now})
 	l.used = now
+
 	l.Trim(now)
 	return stamped, l.last
 }
@@ -140,6 +147,7 @@ func (l *Log) add(e entry) {
 		l.keys[listed] = l.last.Offset
 		l.keyBytes += e.keyBytes()
 	}
+
 	l.bytes += Size(e.broadcast)
 	l.entries = append(l.entries, e)
 }
@@ -164,6 +172,7 @@ func (l *Log) Trim(now time.Time) bool {
 		}
 		l.expire(now)
 	}
+
 	for l.head < l.aging {
 		e := &l.entries[l.head]
 		keyNeeded := e.key != "" && now.Sub(e.at) < KeyTime
@@ -173,14 +182,16 @@ func (l *Log) Trim(now time.Time) bool {
 
 		if key := e.key; key != "" {
 			l.keyBytes -= e.keyBytes()
-			if l.keys[key] == 0 {
+			if l.keys[key] == 0 { // it is listed without its content, see find
 				key, _ = pushkey.Cut(key)
 			}
 			delete(l.keys, key)
 		}
+
 		l.entries[l.head] = entry{}
 		l.head++
 	}
+
 	if l.head > len(l.entries)/2 { // each entry is moved at most once on average
 		l.compact()
 	}
@@ -193,9 +204,11 @@ func (l *Log) Evict(bytes int, now time.Time) (removed uint64) {
 	for bytes > 0 && l.aging < l.first {
 		l.expire(now)
 	}
+
 	for keep := max(l.bytes-bytes, 0); l.bytes > keep; removed++ {
 		l.expire(now)
 	}
+
 	l.Trim(now)
 	return removed
 }
@@ -208,6 +221,7 @@ func (l *Log) Clear(now time.Time) {
 		e.broadcast = nil
 		l.erasedKeyBytes += e.keyBytes()
 	}
+
 	l.bytes = 0
 	l.erased = l.last.Offset
 	l.Trim(now)
@@ -232,6 +246,7 @@ func (l *Log) compact() {
 	l.first -= l.head
 	l.aging -= l.head
 	l.head = 0
+
 	keys := l.keys
 	l.keys = nil
 	if len(keys) > 0 {
@@ -255,6 +270,7 @@ func (l *Log) After(p channel.Position) (list []*meshv1.Broadcast, complete bool
 		missed := min(l.last.Offset-p.Offset, uint64(len(l.entries)-l.first)) //nolint:gosec // never negative
 		list = l.read(len(l.entries) - int(missed))                           //nolint:gosec // at most the length
 	}
+
 	if len(list) > 0 {
 		first = channel.Position{Epoch: list[0].GetEpoch(), Offset: list[0].GetOffset()}
 	}
@@ -267,7 +283,7 @@ func (l *Log) Latest(n int) []*meshv1.Broadcast {
 	from, bytes := len(l.entries), 0
 	for from > l.first && len(l.entries)-from < n {
 		bytes += Size(l.entries[from-1].broadcast)
-		if bytes > MaxRead && from < len(l.entries) {
+		if bytes > MaxRead && from < len(l.entries) { // the latest one is returned, however large it is
 			break
 		}
 		from--

@@ -20,6 +20,7 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 	part := func() *meshv1.HistoryPart {
 		return &meshv1.HistoryPart{Topic: topic, Epoch: l.last.Epoch, Offset: l.last.Offset, ErasedOffset: l.erased}
 	}
+
 	parts := []*meshv1.HistoryPart{part()}
 	bytes := 0
 	for i := l.head; i < len(l.entries); i++ {
@@ -30,6 +31,7 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 			parts = append(parts, p)
 		}
 		bytes += Size(e.broadcast)
+
 		key, content := pushkey.Cut(e.key)
 		sent := &meshv1.HistoryEntry{
 			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(key), Content: []byte(content),
@@ -42,6 +44,7 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 		}
 		p.Entries = append(p.Entries, sent)
 	}
+
 	parts[len(parts)-1].Last = true
 	return parts
 }
@@ -51,6 +54,7 @@ func Receive(l *Log, p *meshv1.HistoryPart, limits namespace.History, now time.T
 	if l == nil || l.last.Epoch != p.GetEpoch() {
 		l = &Log{limits: limits, last: channel.Position{Epoch: p.GetEpoch()}, used: now}
 	}
+
 	for _, e := range p.GetEntries() {
 		l.last.Offset = e.GetOffset()
 		ageMs := max(e.GetAgeMs(), e.GetErasedAgeMs())
@@ -67,6 +71,7 @@ func Receive(l *Log, p *meshv1.HistoryPart, limits namespace.History, now time.T
 			l.aging++
 		}
 	}
+
 	l.last.Offset = p.GetOffset()
 	l.erased = p.GetErasedOffset()
 	return l
