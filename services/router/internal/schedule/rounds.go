@@ -103,8 +103,12 @@ func (l *limit) watch() {
 	case queuedInSurge || queuedByMoves:
 		l.reduce(measuring, max(r.workers()/queuedStretch, float64(l.load)/4))
 	case queuedAtLimit || longWait:
-		// This is half of the load that the calls in flight have met.
-		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4)
+		// A check halves the load that the calls in flight have met. If it has grown during the round, they have
+		// met less than the current one.
+		current := float64(l.load)
+		earlier := min(r.load.value, current)
+		loadMet := (earlier + current) / 2
+		l.reduce(checking, loadMet/2)
 	}
 }
 
