@@ -48,7 +48,12 @@ func (s *Sites) AwaitPublishes(ctx context.Context, topic string) error {
 		if err == nil {
 			break
 		}
-		if !worthWaiting || !wait.Sleep(ctx, backoff.Next()) {
+		if !worthWaiting {
+			return err
+		}
+
+		slept := wait.Sleep(ctx, backoff.Next())
+		if !slept {
 			return err
 		}
 	}
@@ -85,8 +90,9 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 		}
 	}
 
+	needsBridge := late != nil || known == nil
 	switch {
-	case problem != "" && (late != nil || known == nil):
+	case problem != "" && needsBridge:
 		return false, fmt.Errorf("the bridge is down, so the messages may still cross it later: %s", problem)
 	case late != nil:
 		slices.Sort(late)

@@ -93,9 +93,10 @@ func (g *group) expire(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for topic, list := range g.kept {
-		for ; len(list) > 0 && now.Sub(list[0].at) > keepTime; list = list[1:] {
+		for len(list) > 0 && now.Sub(list[0].at) > keepTime {
 			g.bytes.Add(-size(list[0].publish))
 			list[0] = kept{}
+			list = list[1:]
 		}
 		g.kept[topic] = list
 		if len(list) == 0 {

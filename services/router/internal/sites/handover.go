@@ -85,14 +85,18 @@ func (s *Sites) receive(p *meshv1.Publish, in *meshv1.SiteMessage) {
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
 	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
-	if needed && !g.positions.admit(p, in, time.Now()) {
-		s.Refused(ring.Group(topic))
-		return
+	if needed {
+		inOrder := g.positions.admit(p, in, time.Now())
+		if !inOrder {
+			s.Refused(ring.Group(topic))
+			return
+		}
 	}
 	if needed && s.c.Store == nil {
 		g.keep(p, time.Now())
 	}
-	if s.catchUp(g, topic) {
+	responsible := s.catchUp(g, topic)
+	if responsible {
 		s.c.Router.Order(p)
 	} else if needed && s.stored.separate.Load() {
 		g.keep(p, time.Now())

@@ -52,6 +52,7 @@ func (o *positions) admit(p *meshv1.Publish, in *meshv1.SiteMessage, now time.Ti
 		return false
 	}
 	next.published = max(next.published, latest.published)
-	o.recent[from], p.SiteOrder = next, next.order
+	o.recent[from] = next
+	p.SiteOrder = next.order
 	return true
 }

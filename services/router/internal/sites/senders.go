@@ -53,13 +53,16 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 	if s.status != nil && s.silence < statusDelay {
 		s.punctual = now
 	}
-	s.status, s.received, s.unresponsive = status, now, false
+	s.status = status
+	s.received = now
+	s.unresponsive = false
 	s.silence = 0
 	for n, other := range all {
 		if n.site != from.site {
 			continue
 		}
-		if other.gone = !slices.Contains(status.GetRouters(), n.process); other.gone && other.unresponsive {
+		other.gone = !slices.Contains(status.GetRouters(), n.process)
+		if other.gone && other.unresponsive {
 			delete(all, n)
 			gap = true
 		}

@@ -172,7 +172,8 @@ func (s *Sites) Run(ctx context.Context) error {
 		refused := 0
 		for i := range s.groups {
 			g := &s.groups[i]
-			if g.refused.Swap(false) {
+			wasRefused := g.refused.Swap(false)
+			if wasRefused {
 				refused++
 				s.Interrupted(i)
 			}

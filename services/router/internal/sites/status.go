@@ -36,8 +36,11 @@ func (s *Sites) routers() (processes []string) {
 // ReceiveStatus handles the status of a router of any site. It returns true for a new router,
 // which waits for a response.
 func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
-	from, status, now := name{m.GetSite(), m.GetSender()}, m.GetStatus(), time.Now()
-	foreign := from.site == s.self.site && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
+	from := name{m.GetSite(), m.GetSender()}
+	status := m.GetStatus()
+	now := time.Now()
+	sameSite := from.site == s.self.site
+	foreign := sameSite && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
 	s.mu.Lock()
 	before := s.senders.status(from)
 	gap := s.senders.receive(from, status, now)
@@ -47,13 +50,15 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	known := now.Sub(s.senders[from].first)
 	if from == s.self {
 		s.reached = time.UnixMicro(int64(m.GetSentUs())) //nolint:gosec // a time
-	} else if from.site != s.self.site {
+	} else if !sameSite {
 		s.stored.compare(from.site, s.senders.stores(from.site), s.storeIdentity())
 	}
 	s.mu.Unlock()
 	if gap {
 		s.lostSenders(from.site)
 	}
+	isPeer := sameSite && from != s.self
+	hasInvalidated := before != nil && status.GetInvalidations() != before.GetInvalidations()
 	switch {
 	case foreign && known > meetTime:
 		s.c.Bridge.Warn(checks.SiteNameReused.Finding(checks.Details{
@@ -62,7 +67,7 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 			Meaning: "Routers with the same site name ignore each other's messages on the bridge.",
 			Advice:  "Give each site its own name in the option site. If the routers belong to one site, check the option join and the network between them.",
 		}))
-	case from.site == s.self.site && from != s.self && before != nil && status.GetInvalidations() != before.GetInvalidations():
+	case isPeer && hasInvalidated:
 		for group := range ring.Groups {
 			s.c.Router.SiteInterrupted(group)
 		}
@@ -116,14 +121,16 @@ func (s *Sites) Locate(routers []ring.Member) (remote, connected bool) {
 	remote = s.senders.status(s.self) == nil || own.unresponsive || time.Since(own.first) < meetTime
 	for from, other := range s.senders {
 		is := func(r ring.Member) bool {
-			return from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation}) ||
-				r.Incarnation == 0 && strings.HasPrefix(from.process, r.ID+"/")
+			sameProcess := from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation})
+			anyIncarnation := r.Incarnation == 0 && strings.HasPrefix(from.process, r.ID+"/")
+			return sameProcess || anyIncarnation
 		}
 		if slices.ContainsFunc(routers, is) {
 			if from.site == s.self.site {
 				return false, false
 			}
-			remote, connected = true, connected || !other.unresponsive
+			remote = true
+			connected = connected || !other.unresponsive
 		}
 	}
 	return remote, connected
@@ -139,7 +146,8 @@ func (s *Sites) WithOtherRules() (sites []string) {
 	defer s.mu.Unlock()
 	for from, other := range s.senders {
 		rules := other.status.GetRules()
-		if from.site != s.self.site && !other.unresponsive && rules != "" && rules != own {
+		runsElsewhere := from.site != s.self.site && !other.unresponsive
+		if runsElsewhere && rules != "" && rules != own {
 			sites = append(sites, from.site)
 		}
 	}
