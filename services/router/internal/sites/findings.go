@@ -17,6 +17,7 @@ func (s *Sites) Findings() (all []*adminv1.Finding) {
 			Advice:  "If another site is running, give all sites the same bridge and the same redis-fleet.",
 		}))
 	}
+
 	for _, site := range s.WithOtherRules() {
 		all = append(all, checks.UnevenOptions.Finding(checks.Details{
 			Subject: "namespaces of " + site,

@@ -43,10 +43,12 @@ func size(p *meshv1.Publish) int64 {
 func (g *group) keep(p *meshv1.Publish, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if g.bytes.Load()+size(p) > maxKept {
 		g.gap = now
 		return
 	}
+
 	if g.kept == nil {
 		g.kept = map[string][]kept{}
 	}
@@ -75,6 +77,7 @@ func (g *group) recent(topic string, now time.Time) (list []*meshv1.Publish, com
 func (g *group) take(topic string) (list []*meshv1.Publish) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	for _, k := range g.kept[topic] {
 		list = append(list, k.publish)
 		g.bytes.Add(-size(k.publish))
@@ -92,12 +95,14 @@ func (g *group) topics() []string {
 func (g *group) expire(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	for topic, list := range g.kept {
 		for len(list) > 0 && now.Sub(list[0].at) > keepTime {
 			g.bytes.Add(-size(list[0].publish))
 			list[0] = kept{}
 			list = list[1:]
 		}
+
 		g.kept[topic] = list
 		if len(list) == 0 {
 			delete(g.kept, topic)

@@ -22,6 +22,7 @@ func (s *Sites) Ready() bool {
 			owners = append(owners, name{s.self.site, Process(m)})
 		}
 	}
+
 	if len(owners) == 0 { // nothing was received while the site had no router
 		s.stored.first.Do(s.stored.noteGapInAllGroups)
 	}
@@ -33,9 +34,11 @@ func (s *Sites) Ready() bool {
 func (s *Sites) overlaps(owners []name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.senders.status(s.self) == nil { // the bridge sends it after all subscriptions
 		return false
 	}
+
 	switch waited := time.Since(s.subscribed[0]); {
 	case waited >= meetTime:
 		return true
@@ -55,6 +58,7 @@ func (s *Sites) current() bool {
 	if s.c.Bridge.Problem() != "" {
 		return false
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.reached) < meetTime
@@ -66,6 +70,7 @@ func (s *Sites) Leave() {
 	if s.current() {
 		return
 	}
+
 	for group := range ring.Groups {
 		s.c.Router.SiteInterrupted(group)
 	}
@@ -84,6 +89,7 @@ func (s *Sites) receive(p *meshv1.Publish, in *meshv1.SiteMessage) {
 	g := &s.groups[ring.Group(topic)]
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
+
 	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
 	if needed {
 		inOrder := g.positions.admit(p, in, time.Now())
@@ -95,6 +101,7 @@ func (s *Sites) receive(p *meshv1.Publish, in *meshv1.SiteMessage) {
 	if needed && s.c.Store == nil {
 		g.keep(p, time.Now())
 	}
+
 	responsible := s.catchUp(g, topic)
 	if responsible {
 		s.c.Router.Order(p)
@@ -108,6 +115,7 @@ func (s *Sites) orderSkipped(g *group) {
 	if s.c.Store == nil {
 		return
 	}
+
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
 	for _, topic := range g.topics() {

@@ -42,15 +42,18 @@ func (o *positions) admit(p *meshv1.Publish, in *meshv1.SiteMessage, now time.Ti
 	if now.Sub(o.since) > orderTime {
 		*o = positions{map[source]arrival{}, o.recent, now}
 	}
+
 	from := source{p.GetSite(), b.GetTopic()}
 	latest, ok := o.recent[from]
 	if !ok {
 		latest = o.earlier[from]
 	}
+
 	next := arrival{channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}, in.GetSender(), b.GetPublishedUs(), max(in.GetSentUs(), latest.order+1)}
 	if latest.follows(next) {
 		return false
 	}
+
 	next.published = max(next.published, latest.published)
 	o.recent[from] = next
 	p.SiteOrder = next.order

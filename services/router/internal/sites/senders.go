@@ -40,6 +40,7 @@ type sender struct {
 func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) (gap bool) {
 	s := all[from]
 	gap = s != nil && s.unresponsive
+
 	if all.status(from) == nil {
 		// This router may take over histories that still wait for these senders.
 		for _, other := range status.GetSenders() {
@@ -50,6 +51,7 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 		s = &sender{first: now}
 		all[from] = s
 	}
+
 	if s.status != nil && s.silence < statusDelay {
 		s.punctual = now
 	}
@@ -57,6 +59,7 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 	s.received = now
 	s.unresponsive = false
 	s.silence = 0
+
 	for n, other := range all {
 		if n.site != from.site {
 			continue
@@ -114,6 +117,7 @@ func (all senders) expire(now time.Time) (gaps []string) {
 		if s.unresponsive || now.Sub(s.received) < statusTimeout {
 			continue
 		}
+
 		s.unresponsive = true
 		if s.gone || s.status.GetEnded() {
 			delete(all, n)

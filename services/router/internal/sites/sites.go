@@ -101,6 +101,7 @@ func (s *Sites) Send(group int, p *meshv1.Publish) {
 	if len(p.GetKey()) == 0 {
 		p.Key = []byte(s.self.site + "/" + s.self.process + "/" + strconv.FormatUint(s.keys.Add(1), 10))
 	}
+
 	s.c.Bridge.Send(group, &meshv1.SiteItem{Item: &meshv1.SiteItem_Publish{Publish: p}})
 }
 
@@ -128,6 +129,7 @@ func (s *Sites) Subscribed(group int) {
 		s.senders.restart(now)
 	}
 	s.mu.Unlock()
+
 	if first && s.c.Members.Self().State != cluster.StateJoining {
 		s.Interrupted(group)
 	}
@@ -145,6 +147,7 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 			s.receive(p, m)
 		}
 	}
+
 	for _, f := range m.GetFences() {
 		s.receiveFence(f, m)
 	}
@@ -169,6 +172,7 @@ func (s *Sites) Run(ctx context.Context) error {
 	for range wait.Ticks(ctx, tickInterval) {
 		now := time.Now()
 		s.expireSenders(now)
+
 		refused := 0
 		for i := range s.groups {
 			g := &s.groups[i]
@@ -180,6 +184,7 @@ func (s *Sites) Run(ctx context.Context) error {
 			s.orderSkipped(g)
 			g.expire(now)
 		}
+
 		if refused > 0 {
 			s.c.Log.WarnContext(ctx, "messages of another site came out of order or could not be stored, clients may have to reload", "topic_groups", refused)
 		}

@@ -18,6 +18,7 @@ func (s *Sites) Status(last bool) *meshv1.SiteStatus {
 		Routers: s.routers(), Ended: last && !s.stored.pending(), Store: s.storeIdentity(), Invalidations: s.stored.invalidations.Load(),
 		Rules: s.c.Rules(), ReturnsFences: true,
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status.Senders = s.senders.open()
@@ -40,13 +41,16 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	status := m.GetStatus()
 	now := time.Now()
 	sameSite := from.site == s.self.site
-	foreign := sameSite && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
+	foreign := sameSite && !slices.Contains(s.routers(), from.process) &&
+		!slices.Contains(status.GetRouters(), s.self.process)
+
 	s.mu.Lock()
 	before := s.senders.status(from)
 	gap := s.senders.receive(from, status, now)
 	if gap {
 		s.stored.noteGapInAllGroups() // before compare can forget the store of the sender
 	}
+
 	known := now.Sub(s.senders[from].first)
 	if from == s.self {
 		s.reached = time.UnixMicro(int64(m.GetSentUs())) //nolint:gosec // a time
@@ -54,9 +58,11 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 		s.stored.compare(from.site, s.senders.stores(from.site), s.storeIdentity())
 	}
 	s.mu.Unlock()
+
 	if gap {
 		s.lostSenders(from.site)
 	}
+
 	isPeer := sameSite && from != s.self
 	hasInvalidated := before != nil && status.GetInvalidations() != before.GetInvalidations()
 	switch {
@@ -86,6 +92,7 @@ func (s *Sites) expireSenders(now time.Time) {
 		s.stored.noteGapInAllGroups() // before compare can forget their stores
 	}
 	s.mu.Unlock()
+
 	s.lostSenders(sites...)
 }
 
@@ -104,11 +111,13 @@ func (s *Sites) lostSenders(sites ...string) {
 func (s *Sites) Alone() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for from, other := range s.senders {
 		if from.site != s.self.site && !other.unresponsive {
 			return false
 		}
 	}
+
 	own := s.senders[s.self]
 	return own != nil && own.status != nil && !own.unresponsive && time.Since(own.first) > statusTimeout
 }
@@ -117,8 +126,10 @@ func (s *Sites) Alone() bool {
 func (s *Sites) Locate(routers []ring.Member) (remote, connected bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	own := s.senders[s.self]
 	remote = s.senders.status(s.self) == nil || own.unresponsive || time.Since(own.first) < meetTime
+
 	for from, other := range s.senders {
 		is := func(r ring.Member) bool {
 			sameProcess := from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation})
@@ -144,6 +155,7 @@ func (s *Sites) WithOtherRules() (sites []string) {
 	own := s.c.Rules()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for from, other := range s.senders {
 		rules := other.status.GetRules()
 		runsElsewhere := from.site != s.self.site && !other.unresponsive
@@ -151,6 +163,7 @@ func (s *Sites) WithOtherRules() (sites []string) {
 			sites = append(sites, from.site)
 		}
 	}
+
 	slices.Sort(sites)
 	return slices.Compact(sites)
 }

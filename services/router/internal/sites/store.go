@@ -84,6 +84,7 @@ func (s *stored) compare(site string, stores []string, own string) {
 	case slices.Contains(stores, own) && !s.pending():
 		delete(s.others, site)
 	}
+
 	s.separate.Store(len(s.others) > 0)
 }
 
@@ -93,16 +94,20 @@ func (s *Sites) invalidate(ctx context.Context) {
 	if !s.stored.pending() || time.Since(s.stored.failed) < retryTime {
 		return
 	}
+
+	// A gap that is noticed during the call must stay pending, so only these counts become written.
 	var gaps [ring.Groups]uint64
 	for group := range gaps {
 		gaps[group] = s.stored.gaps[group].Load()
 	}
 	due := func(group int) bool { return gaps[group] != s.stored.written[group].Load() }
+
 	if err := s.c.Store.Invalidate(ctx, func(topic string) bool { return due(ring.Group(topic)) }); err != nil {
 		s.stored.failed = time.Now()
 		s.c.Log.WarnContext(ctx, "cannot invalidate histories that may lack messages of other sites, retrying", "err", err)
 		return
 	}
+
 	s.stored.invalidations.Add(1)
 	for group := range gaps {
 		if due(group) {
