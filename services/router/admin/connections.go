@@ -26,6 +26,11 @@ func (s *Server) ListConnections(ctx context.Context, req *adminv1.ListConnectio
 
 	size := cmp.Or(req.GetPageSize(), defaultPage)
 	what := &meshv1.Inspect{User: req.GetUser(), Topic: req.GetTopic(), MinQueueBytes: req.GetMinQueueBytes(), Limit: size, After: after}
+	byQueue := req.GetMinQueueBytes() > 0
+	if !byQueue {
+		what.Limit = min(size+1, maxPage) // a further connection shows that there is another page
+	}
+
 	var responses []inspected
 	if edge := req.GetEdge(); edge != "" {
 		found, err := s.inspect(ctx, edge, what)
@@ -36,7 +41,7 @@ func (s *Server) ListConnections(ctx context.Context, req *adminv1.ListConnectio
 	} else {
 		responses = s.inspectAll(ctx, what)
 	}
-	return gather(responses, req.GetMinQueueBytes() > 0, int(size)), nil
+	return gather(responses, byQueue, int(size)), nil
 }
 
 // validate checks a request. It returns the last connection of the previous page, or nil
@@ -89,6 +94,12 @@ type inspected struct {
 	err   error // a status
 }
 
+// mayBeCutOff reports whether the edge has returned as many connections as it can, and has further matches. These may
+// also belong to earlier pages, and the next page is then empty.
+func (i inspected) mayBeCutOff() bool {
+	return i.err == nil && len(i.found.GetConnections()) >= maxPage && i.found.GetMatched() > maxPage
+}
+
 func (s *Server) inspect(ctx context.Context, edge string, what *meshv1.Inspect) (*meshv1.Inspected, error) {
 	response, err := s.callEdge(ctx, edge, &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Inspect{Inspect: what}})
 	return response.GetInspected(), err
@@ -136,7 +147,8 @@ func gather(responses []inspected, byQueue bool, size int) *adminv1.ListConnecti
 		return cmp.Compare(a.GetEdge(), b.GetEdge())
 	})
 
-	if len(resp.GetConnections()) > size {
+	more := len(resp.GetConnections()) > size || slices.ContainsFunc(responses, inspected.mayBeCutOff)
+	if more {
 		resp.Connections = resp.GetConnections()[:size]
 		if !byQueue {
 			resp.NextPageToken = resp.GetConnections()[size-1].GetConnectionId()
