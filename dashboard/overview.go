@@ -39,7 +39,7 @@ type overview struct {
 	mu       sync.Mutex // guards the fields below
 	current  fields
 	received time.Time     // of current
-	stale    *stale        // nil if current is up to date
+	stale    *stale        // nil if current is up to date; immutable, because replies are encoded without mu
 	checked  time.Time     // the last success or failure
 	changed  chan struct{} // closed with the next one; nil if nothing waits
 	complete int           // number of further events that contain all fields
@@ -76,14 +76,15 @@ func (o *overview) update(next fields) (changed fields, removed []string) {
 func (o *overview) fail(err error) stale {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.stale == nil {
-		o.stale = &stale{Since: o.received}
-		if o.received.IsZero() {
-			o.stale.Since = time.Now()
-		}
+
+	since := o.received
+	if o.stale != nil {
+		since = o.stale.Since
+	} else if since.IsZero() {
+		since = time.Now()
 	}
 
-	o.stale.Reason = reason(err)
+	o.stale = &stale{Since: since, Reason: reason(err)}
 	o.notify()
 	return *o.stale
 }
