@@ -236,6 +236,10 @@ func (d *deliveries) leave(subscriber, topic int, now time.Time) {
 
 // deliver records that a subscriber received a message.
 func (d *deliveries) deliver(subscriber, publisher, topic int, n uint64, now time.Time) {
+	if publisher < 0 || publisher >= d.publishers { // the payload names it, and this run has not sent that message
+		return
+	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

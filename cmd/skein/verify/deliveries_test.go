@@ -188,3 +188,23 @@ func TestOwnMessagesOnlyCountIfTheyArrive(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageOfAnUnknownPublisherIsIgnored(t *testing.T) {
+	const topics = 2
+	now := time.Now()
+	d := newDeliveries(topics, 1, 1, false)
+	for topic := range topics {
+		d.join(0, topic, false, now)
+		d.acknowledge(0, topic, d.send(0, topic))
+	}
+
+	for topic := range topics {
+		for _, publisher := range []int{1, -1, 1000} {
+			d.deliver(0, publisher, topic, 0, now)
+		}
+	}
+
+	if got := d.result(0, strconv.Itoa, strconv.Itoa); got.Lost != topics {
+		t.Errorf("got %+v, want one lost message in each topic", got)
+	}
+}
