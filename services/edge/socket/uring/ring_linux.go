@@ -141,13 +141,24 @@ func (r *Ring) probe() error {
 		_ = unix.Close(pair[1]) // likewise
 	}()
 
+	return r.sendByte(pair[0])
+}
+
+func (r *Ring) sendByte(fd int) error {
 	sent := 0
-	r.Send(pair[0], []byte{1}, 0)
-	err = r.Submit(func(_ int, n int, failed error) { sent, err = n, failed })
-	if err == nil && sent != 1 {
-		err = errors.New("io_uring: test message was not sent")
+	var failure error
+	r.Send(fd, []byte{1}, 0)
+	err := r.Submit(func(_ int, n int, failed error) { sent, failure = n, failed })
+
+	switch {
+	case err != nil:
+		return err
+	case failure != nil:
+		return fmt.Errorf("io_uring: test message was not sent: %w", failure)
+	case sent != 1:
+		return errors.New("io_uring: test message was not sent")
 	}
-	return err
+	return nil
 }
 
 // Full reports whether Submit must be called before the next send.
