@@ -175,7 +175,7 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 		}
 		batch = append(batch, encoded)
 		indexes = append(indexes, i)
-		bytes = bytes + size
+		bytes += size
 	}
 
 	if len(batch) > 0 {

@@ -110,7 +110,7 @@ func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
 		}
 
 		first = cmp.Or(first, err)
-		failures = failures + 1
+		failures++
 		storeSeemsDown := failures == maxUnreadable || time.Since(began) >= optionalTime/2
 		if storeSeemsDown {
 			break
