@@ -130,7 +130,7 @@ func (s *site) publishRow(r row, again bool) (at channel.Position, published boo
 	ctx, cancel := context.WithTimeout(w.ctx, 5*time.Second)
 	defer cancel()
 
-	n := w.checker.Publish(checker.Message{Topic: r.topic, Source: s.size.site})
+	n := w.checker.Publish(checker.Message{Topic: r.topic, Source: s.size.site, Repeats: again && s.size.bridged})
 	payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: fmt.Sprintf(`{"n":%d}`, n)}}
 	m := &routerv1.PublishRequest{Topic: r.topic, Event: "numbered", Payload: payload, IdempotencyKey: r.key}
 	request := &routerv1.PublishInOrderRequest{Messages: []*routerv1.PublishRequest{m}}

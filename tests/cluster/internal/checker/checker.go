@@ -46,6 +46,9 @@ type Message struct {
 	Binary bool
 	// Sender names the client that repeats the message until it has a reply; empty for none.
 	Sender string
+	// Repeats is set if it has the idempotency key of an acknowledged message, and there are several histories. Each
+	// forgets that key at its own time, so one can publish the repetition while another recognizes it.
+	Repeats bool
 }
 
 type message struct {

@@ -20,6 +20,8 @@ func observe(t *testing.T, script string) *Checker {
 		switch words[0] {
 		case "publish", "binary":
 			c.Publish(Message{Topic: "room", Source: words[1], Binary: words[0] == "binary"})
+		case "repeat":
+			c.Publish(Message{Topic: "room", Repeats: true})
 		case "send":
 			c.Publish(Message{Topic: "room", Sender: words[1]})
 		case "reject":
@@ -56,6 +58,9 @@ func TestDecisions(t *testing.T) {
 		{"delivery", "load s:1:0, publish, ack 0 s:1:1, receive 0 s:1:1", ""},
 		{"subscription that never begins", "publish", "no subscription"},
 		{"message before the subscription", "publish, ack 0 s:1:1, load s:1:1", ""},
+		{"repetition in another history", "load s:1:0, publish, ack 0, receive 0, repeat, witness 1 s:2:9", ""},
+		{"repetition in this one", "load s:1:0, publish, ack 0, receive 0, repeat, witness 1 s:1:9", "silent loss"},
+		{"repetition of a lost message", "load s:1:0, publish, ack 0, repeat, witness 1 s:2:9", "silent loss"},
 		{"failed publish", "load, publish", ""},
 		{"failed publish that another client received", "load, publish, witness 0", "silent loss"},
 		{"last message lost", "load, publish, ack 0", "silent loss"},

@@ -157,7 +157,9 @@ func (s *Subscriber) missing() []int {
 			continue
 		}
 		// A slow publish can begin before a notice, and enter the history after it.
-		if m.published > s.loaded || slices.ContainsFunc(m.positions, func(at channel.Position) bool { return follows(at, s.first) }) {
+		inHistory := slices.ContainsFunc(m.positions, func(at channel.Position) bool { return follows(at, s.first) })
+		isNew := m.published > s.loaded && !m.Repeats
+		if isNew || inHistory {
 			numbers = append(numbers, m.number)
 		}
 	}
