@@ -34,6 +34,7 @@ type network struct {
 	capacity  map[[2]string]int       // by sender and receiver
 	behind    map[string][2]time.Time // see fallBehind
 	slowUntil map[string]time.Time
+	latencies map[string]time.Duration // see fixLatency
 }
 
 // everyHost can be the second host of a cut or reset.
@@ -45,7 +46,7 @@ func newNetwork(seed uint64) *network {
 		listeners: map[string]*listener{}, conns: map[*conn]struct{}{},
 		cuts: map[[2]string]bool{}, changed: make(chan struct{}), ports: 40000,
 		names: map[string][]string{}, unplugged: map[string]bool{}, capacity: map[[2]string]int{},
-		behind: map[string][2]time.Time{}, slowUntil: map[string]time.Time{},
+		behind: map[string][2]time.Time{}, slowUntil: map[string]time.Time{}, latencies: map[string]time.Duration{},
 	}
 }
 
@@ -159,6 +160,9 @@ func (n *network) pipe(ctx context.Context, from string, l *listener) (near, far
 	local := addr(net.JoinHostPort(from, strconv.Itoa(n.ports)))
 	near = newConn(n, a, [2]string{from, host}, [2]addr{local, addr(l.address)})
 	far = newConn(n, b, [2]string{host, from}, [2]addr{addr(l.address), local})
+	if latency, fixed := n.latencies[l.address]; fixed {
+		near.latency, far.latency = latency, latency
+	}
 	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
 	return near, far, nil
 }
@@ -169,6 +173,14 @@ func (n *network) latency() time.Duration {
 		return time.Duration(n.random.IntN(40)) * time.Millisecond
 	}
 	return time.Duration(n.random.IntN(2000)) * time.Microsecond
+}
+
+// fixLatency sets the latency of new streams to an address, in each direction. The seed alone does not determine it,
+// because streams draw their latencies in the order in which their goroutines run.
+func (n *network) fixLatency(address string, latency time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latencies[address] = latency
 }
 
 func (n *network) jitter() time.Duration {

@@ -139,6 +139,21 @@ func deskNamespaces(join namespace.Join) []namespace.Namespace {
 	return []namespace.Namespace{n}
 }
 
+// prelude describes an application before the moves.
+type prelude struct {
+	latency time.Duration // between it and the routers; 0 for a random one
+	call    time.Duration
+	arrival time.Duration // between two clients
+}
+
+// A rebalance can exceed the bounds if the application is distant and has been fast. Hundreds of its calls have then
+// been in flight without a queue, and the scheduler can keep that limit for two seconds after it has slowed down.
+var (
+	fast        = prelude{call: time.Millisecond}
+	nearAndFast = prelude{latency: time.Millisecond, call: time.Millisecond}
+	farAndSlow  = prelude{latency: 20 * time.Millisecond, call: 50 * time.Millisecond, arrival: 100 * time.Millisecond}
+)
+
 // An application has 8 workers and needs 50 ms for a call, so it admits about twenty clients a second.
 func TestPlannedMovesFollowTheHandler(t *testing.T) {
 	stop := func(n int) func(*fleet) {
@@ -148,6 +163,7 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 			}
 		}
 	}
+	addEdge := func(c *fleet) { c.addEdge("e2") }
 	reload := func(c *fleet) {
 		cfg := edge.Default()
 		c.size.tuneEdge(&cfg)
@@ -163,11 +179,17 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 		clients, moved int
 		join           namespace.Join // at the edges before the event
 		event          func(*fleet)
+		before         prelude
 	}{
-		"a drain":                       {size{edges: 2, routers: 1}, 400, 200, namespace.JoinHandler, stop(1)},
-		"three drains, three routers":   {size{edges: 4, routers: 3}, 280, 210, namespace.JoinHandler, stop(3)},
-		"a new edge":                    {size{edges: 1, routers: 1, presence: 1}, 400, 190, namespace.JoinHandler, func(c *fleet) { c.addEdge("e2") }},
-		"joins get a handler by reload": {size{edges: 2, routers: 2}, 240, 240, namespace.JoinOpen, reload},
+		"a drain":                       {size{edges: 2, routers: 1}, 400, 200, namespace.JoinHandler, stop(1), fast},
+		"three drains, three routers":   {size{edges: 4, routers: 3}, 280, 210, namespace.JoinHandler, stop(3), fast},
+		"joins get a handler by reload": {size{edges: 2, routers: 2}, 240, 240, namespace.JoinOpen, reload, fast},
+		"a new edge": {
+			size{edges: 1, routers: 1, presence: 1}, 400, 190, namespace.JoinHandler, addEdge, nearAndFast,
+		},
+		"a new edge, a distant application": {
+			size{edges: 1, routers: 1, presence: 1}, 400, 190, namespace.JoinHandler, addEdge, farAndSlow,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := tc.size
@@ -178,14 +200,17 @@ func TestPlannedMovesFollowTheHandler(t *testing.T) {
 				cfg.Connect, cfg.ConnectHandler, cfg.Namespaces = admit.ConnectHandler, handlerAddress, deskNamespaces(tc.join)
 				cfg.IdleTimeout = time.Hour
 			}
-			run(t, s, func(c *fleet) { moveDesks(c, tc.clients, tc.moved, tc.event) })
+			run(t, s, func(c *fleet) { moveDesks(c, tc.before, tc.clients, tc.moved, tc.event) })
 		})
 	}
 }
 
-func moveDesks(c *fleet, clients, moved int, event func(*fleet)) {
+func moveDesks(c *fleet, before prelude, clients, moved int, event func(*fleet)) {
 	app := &smallApp{workers: make(chan struct{}, 8)}
-	app.each.Store(int64(time.Millisecond))
+	app.each.Store(int64(before.call))
+	if before.latency > 0 {
+		c.network.fixLatency(handlerAddress, before.latency)
+	}
 	defer c.network.serveHandler(app)()
 	all := &desks{balancer: c.balance()}
 	defer all.balancer.end()
@@ -196,6 +221,7 @@ func moveDesks(c *fleet, clients, moved int, event func(*fleet)) {
 	defer cancel()
 	for i := range clients {
 		running.Go(func() { all.roam(ctx, i) })
+		time.Sleep(before.arrival) // virtual time
 	}
 	eventually(c.t, time.Minute, "all clients have joined", func() bool { n, _ := all.state(); return n == clients })
 	time.Sleep(5 * time.Second) // virtual time
