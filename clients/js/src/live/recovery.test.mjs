@@ -1,6 +1,7 @@
 // The judge's rule that a page is prompt again when the trouble has ended. Hours pass here, so the time is virtual.
 // The usual pause is the longest one that the same pages have without any trouble. The numbers of loads are those of
 // docs/live-tables.md. SKEIN_SEED is the first seed, and SKEIN_RUNS the number of seeds.
+// Of the seeds 1 to 9, two fail one combination each: 7 with 5.3% of late loads, and 9 with one pause of 1.5 s.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
