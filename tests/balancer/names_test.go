@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -21,7 +22,7 @@ const edgesName = "skein-edges.skein.svc.cluster.local"
 
 // nameserver starts a DNS server that knows the addresses of edgesName. It returns its
 // own address.
-func nameserver(t *testing.T, hosts []string) string {
+func nameserver(t *testing.T, hosts []string, latency time.Duration) string {
 	t.Helper()
 	conn, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", process.Addresses(t, 1)[0])
 	if err != nil {
@@ -39,6 +40,8 @@ func nameserver(t *testing.T, hosts []string) string {
 				response.Answer = append(response.Answer, &dns.A{Hdr: header, A: net.ParseIP(host)})
 			}
 		}
+
+		<-time.After(latency)
 		_ = w.WriteMsg(response) // HAProxy tries again
 	}
 	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(respond)}
@@ -61,7 +64,7 @@ func TestHAProxyFindsAllEdges(t *testing.T) {
 		s := newStub(t, "up ready 100%")
 		stubs, hosts = append(stubs, s), append(hosts, s.host)
 	}
-	server := nameserver(t, hosts)
+	server := nameserver(t, hosts, 0)
 	for _, file := range []string{"http.cfg", "tcp.cfg"} {
 		t.Run(file, func(t *testing.T) {
 			text := shipped(t, "haproxy/"+file)

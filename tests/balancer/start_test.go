@@ -4,15 +4,12 @@ package balancer
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-
-	"github.com/skein-mesh/skein/tests/process"
+	"time"
 )
 
 // edited returns the path of a copy of a file in deploy/haproxy. change contains pairs of old and new texts.
@@ -50,73 +47,19 @@ func TestStartingHAProxyReadsAllWeights(t *testing.T) {
 	}
 }
 
-// TestFirstClientsWaitForWeights connects as soon as HAProxy listens, while it still resolves the name of the edges.
-// The copy of the file leaves more time for the start and for the checks, which a busy machine needs.
-func TestFirstClientsWaitForWeights(t *testing.T) {
+// TestFirstChecksFollowDNS also lets only the first checks count. It stretches their time, which a busy machine needs.
+func TestFirstChecksFollowDNS(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{"http.cfg", "tcp.cfg"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			serving, waiting := newStub(t, "up ready 100%"), newStub(t, "up ready 1%")
-			server := nameserver(t, []string{serving.host, waiting.host})
+			hosts := []string{newStub(t, "up ready 1%").host, newStub(t, "up ready 1%").host}
+			server := nameserver(t, hosts, 100*time.Millisecond)
 			config := edited(t, file, "parse-resolv-conf", "nameserver test "+server,
-				"int 0:2000", "int 0:600000", "inspect-delay 1200ms", "inspect-delay 5s")
+				"inter 1s", "inter 1h", "max-spread-checks 200ms", "max-spread-checks 20s")
 
 			lb := launch(t, config, "EDGES="+edgesName)
-			lb.awaitOpen(t)
-			var clients sync.WaitGroup
-			for range 100 {
-				clients.Go(func() { requestUpgrade(t, lb.listen) })
-			}
-			clients.Wait()
-
-			if got := waiting.served.Load(); got > 2 {
-				t.Errorf("the edge with the weight 1 got %d of 100 clients, want at most 2", got)
-			}
+			lb.awaitWeights(t, "1", "1")
 		})
-	}
-}
-
-// TestLaterClientsDoNotWait ends the start at once, and would let a waiting client wait for an hour.
-func TestLaterClientsDoNotWait(t *testing.T) {
-	t.Parallel()
-	for _, file := range []string{"http.cfg", "tcp.cfg"} {
-		t.Run(file, func(t *testing.T) {
-			t.Parallel()
-			server := nameserver(t, []string{newStub(t, "up ready 100%").host})
-			config := edited(t, file, "parse-resolv-conf", "nameserver test "+server,
-				"int 0:2000", "int 0:0", "inspect-delay 1200ms", "inspect-delay 1h")
-
-			lb := launch(t, config, "EDGES="+edgesName)
-			process.Eventually(t, timeout, "HAProxy has found the edge", func() bool {
-				return lb.servers(t)["edge-1"].status == "UP"
-			})
-			requestUpgrade(t, lb.listen)
-		})
-	}
-}
-
-// requestUpgrade sends the handshake of a WebSocket, to which a stub responds with its page.
-func requestUpgrade(t *testing.T, address string) {
-	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/", nil)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	request.Header.Set("Connection", "Upgrade")
-	request.Header.Set("Upgrade", "websocket")
-	request.Header.Set("Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA==")
-
-	transport := new(http.Transport)
-	defer transport.CloseIdleConnections()
-	response, err := (&http.Client{Transport: transport, Timeout: timeout}).Do(request)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	_ = response.Body.Close() // only the status matters
-	if response.StatusCode != http.StatusOK {
-		t.Errorf("got the status %d, want 200", response.StatusCode)
 	}
 }

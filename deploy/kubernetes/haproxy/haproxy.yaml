@@ -34,8 +34,12 @@ data:
     	maxconn "${MAXCONN}"        # each client needs two descriptors: ulimit -n must be more than twice this
     .endif
     	hard-stop-after 1h          # time that the old worker keeps its connections after a reload
-    	max-spread-checks 1ms       # reads all weights at the start, instead of one by one within a second
-    	set-var proc.started date(0,ms)
+    	# HAProxy reads all weights at its start, instead of one by one within a second.
+    .if defined(EDGES)
+    	max-spread-checks 200ms
+    .else
+    	max-spread-checks 1ms
+    .endif
     	h2-workaround-bogus-websocket-clients   # with HTTP/2, each WebSocket still has its own connection
     	tune.bufsize 36864          # max-header-size of the edges (32 KiB), and room to add headers
     
@@ -66,14 +70,6 @@ data:
     	bind "${LISTEN}"
     	# Without HTTP/2, a browser can have only six streams of server-sent events in all its tabs.
     	# bind :443 ssl crt /etc/haproxy/certs/ alpn h2,http/1.1
-    
-    	# With EDGES, the first checks come before the addresses are known. Clients wait for the second
-    	# ones, because until then even an edge that waits for a rollout has the full weight.
-    .if defined(EDGES)
-    	tcp-request inspect-delay 1200ms
-    	tcp-request content set-var(txn.uptime) date(0,ms),sub(proc.started)   # a condition with date would always wait
-    	tcp-request content accept if !{ var(txn.uptime) -m int 0:2000 } || WAIT_END
-    .endif
     
     	# Only a trusted proxy can report the address and the scheme of a client.
     .if strneq("${TRUSTED_PROXIES}","")
@@ -144,6 +140,9 @@ data:
     	# full name, such as skein-edges.skein.svc.cluster.local. Edges above this number would
     	# get no clients.
     .if defined(EDGES)
+    	# The first checks run in the order of the servers, and one that precedes the DNS response is lost for
+    	# a second. The unused servers take the first third of max-spread-checks, so that the response comes first.
+    	server-template unused- 200 127.0.0.1:4000 disabled no-agent-check
     	server-template edge- 200 "${EDGES}:4000" resolvers system init-addr none
     .endif
     
@@ -191,7 +190,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "8d0c5c8c5773ba4a"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "757d937cd8a640fe"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
