@@ -72,13 +72,13 @@ edgeGroups: {green: {image: {tag: b}, replicas: 2, settings: {capacity: 80}}}
 func TestOnlyAutoscalersSetTheNumberOfEdges(t *testing.T) {
 	t.Parallel()
 	for groups, want := range map[string]string{
-		"{green: {enabled: false}}":                      "skein-edge 3-20",
-		"{blue: {enabled: false}, green: {}}":            "skein-edge-green 3-20",
-		"{blue: {enabled: false}, green: {replicas: 4}}": "skein-edge-green 3-20",
-		"{blue: {replicas: 4}, green: {replicas: 5}}":    "skein-edge 4-20, skein-edge-green 5-20",
-		"{green: {replicas: 5}}":                         "skein-edge 5-20, skein-edge-green 5-20",
-		"{blue: {replicas: 15}, green: {replicas: 5}}":   "skein-edge 15-20, skein-edge-green 5-20",
-		"{blue: {replicas: 30}, green: {}}":              "skein-edge 30-30, skein-edge-green 30-30",
+		"{green: {enabled: false}}":                          "skein-edge 3-20",
+		"{blue: {enabled: false}, green: {}}":                "skein-edge-green 3-20",
+		"{blue: {enabled: false}, green: {minReplicas: 4}}":  "skein-edge-green 3-20",
+		"{blue: {minReplicas: 4}, green: {minReplicas: 5}}":  "skein-edge 4-20, skein-edge-green 5-20",
+		"{green: {minReplicas: 5}}":                          "skein-edge 5-20, skein-edge-green 5-20",
+		"{blue: {minReplicas: 15}, green: {minReplicas: 5}}": "skein-edge 15-20, skein-edge-green 5-20",
+		"{blue: {minReplicas: 30}, green: {}}":               "skein-edge 30-30, skein-edge-green 30-30",
 	} {
 		f := render(t, "autoscaling: {enabled: true}\nedgeGroups: "+groups)
 
@@ -86,6 +86,11 @@ func TestOnlyAutoscalersSetTheNumberOfEdges(t *testing.T) {
 		for _, scaler := range of[*autoscalingv2.HorizontalPodAutoscaler](f.objects) {
 			spec := scaler.Spec
 			target := spec.ScaleTargetRef.Name
+			alone := !strings.Contains(want, ",")
+			if alone && scaler.Name != "skein-edge" {
+				t.Errorf("%s: the only autoscaler is %s, want skein-edge", groups, scaler.Name)
+			}
+
 			ranges = append(ranges, fmt.Sprintf("%s %d-%d", target, *spec.MinReplicas, spec.MaxReplicas))
 			if replicas := f.deployments[target].Spec.Replicas; replicas != nil {
 				t.Errorf("%s: %s has %d replicas, want no such field", groups, target, *replicas)

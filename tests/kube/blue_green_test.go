@@ -207,3 +207,19 @@ func TestOldReplicasRemoveNoEdge(t *testing.T) {
 		o.take("repeat the upgrade", o.apply)
 	})
 }
+
+// TestReplicasAreExact reduces a waiting group, whose autoscaler would keep its edges.
+func TestReplicasAreExact(t *testing.T) {
+	c := startCluster(t)
+	c.reportPodsReady(t)
+	c.copyCharts(t)
+
+	o := newOperator(t, c, 0, installers[1], origins[0])
+	o.groups["blue"] = groupValues{Enabled: true, Replicas: fixedEdges} // only a rendered chart rejects this
+	o.install()
+	o.start()
+
+	o.groups["green"] = groupValues{Enabled: true, Image: o.groups["green"].Image, Replicas: 1}
+	o.take("reduce green", o.apply)
+	o.await("green has one edge", func() bool { return o.ready("green") == 1 })
+}

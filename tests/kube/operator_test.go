@@ -171,8 +171,6 @@ func (o *operator) upgradeBesideGreen() {
 	}
 
 	upgrade := func() {
-		o.handOver("blue")
-		o.handOver("green")
 		o.chart = current
 		o.apply()
 	}
@@ -185,6 +183,25 @@ func (o *operator) upgradeBesideGreen() {
 		o.take("roll back to the released chart", o.rollBack)
 	}
 	o.take("upgrade the chart again", upgrade)
+
+	if o.rendered && o.autoscaling {
+		o.take("end the exact numbers", o.endExactNumbers)
+	}
+}
+
+// endExactNumbers tries to remove a group with the values of the released manual, and follows the chart's advice.
+func (o *operator) endExactNumbers() {
+	o.groups[o.other] = groupValues{}
+	out, err := o.helmCommand("template").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "rename replicas to minReplicas") {
+		o.t.Fatalf("got %v, want a refusal to remove the field replicas\n%s", err, out)
+	}
+
+	for name := range deploymentOf {
+		o.handOver(name)
+		o.groups[name] = groupValues{Enabled: true, MinReplicas: o.edges}
+	}
+	o.apply()
 }
 
 func (o *operator) takeRandomStep() {
@@ -206,6 +223,7 @@ func (o *operator) takeRandomStep() {
 		{"move the clients", o.standby == started, o.move},
 		{"move the clients, and remove the old group", o.standby == started, func() { o.move(); o.remove() }},
 		{"give both groups another edge", o.standby == started && o.autoscaling && canGrow, o.resize},
+		{"give both an exact number", o.standby == started && o.autoscaling && canGrow && withHelm, o.resizeExactly},
 		{"remove the other group", !alone, o.remove},
 		{"repeat the upgrade", o.standby != failed, o.apply},
 		{"break the routers, with an automatic rollback", o.standby != failed && withHelm, o.breakRouters},
@@ -229,7 +247,7 @@ func (o *operator) take(name string, step func()) {
 			continue
 		}
 
-		held := cmp.Or(o.groups[o.serving].Replicas, o.edges) // a forgotten number is still the minimum
+		held := cmp.Or(o.groups[o.serving].MinReplicas, o.edges) // a forgotten number is still the minimum
 		mayShrink := o.standby == started && int(*spec.MinReplicas) < held
 		if mayShrink || int(spec.MaxReplicas) < o.edges {
 			o.t.Fatalf("%s may have %d to %d edges, want %d", o.serving, *spec.MinReplicas, spec.MaxReplicas, o.edges)
@@ -260,7 +278,7 @@ func (o *operator) grow() {
 func (o *operator) enableOther(tag string) {
 	group := groupValues{Enabled: true, Image: map[string]string{"tag": tag}}
 	if o.rendered && o.autoscaling {
-		group.Replicas = o.edges
+		group.MinReplicas = o.edges
 	}
 	o.groups[o.other] = group
 }
@@ -343,10 +361,16 @@ func (o *operator) removeServing() {
 // move stands for a rollout or its abort, which change nothing in Kubernetes.
 func (o *operator) move() { o.serving, o.other = o.other, o.serving }
 
-func (o *operator) resize() {
+func (o *operator) resize() { o.addEdge(groupValues{Enabled: true, MinReplicas: o.edges + 1}) }
+
+func (o *operator) resizeExactly() { o.addEdge(groupValues{Enabled: true, Replicas: o.edges + 1}) }
+
+// addEdge gives both groups values that ask for one more edge.
+func (o *operator) addEdge(values groupValues) {
 	o.edges++
 	for name := range deploymentOf {
-		o.groups[name] = groupValues{Enabled: true, Image: o.groups[name].Image, Replicas: o.edges}
+		values.Image = o.groups[name].Image
+		o.groups[name] = values
 	}
 
 	o.apply()
@@ -356,8 +380,8 @@ func (o *operator) resize() {
 // advice matches the command in an error of the chart.
 var advice = regexp.MustCompile(`run '(kubectl [^']+)'`)
 
-// remove disables the other group, and may forget to drop the number of the serving one. With Helm, a further
-// upgrade drops it, because the chart would reject the next deployment.
+// remove disables the other group, and may forget to drop the number of the serving one. A further upgrade
+// drops an exact number, because the chart would reject the next deployment.
 func (o *operator) remove() {
 	unnumbered := groupValues{Enabled: true, Image: o.groups[o.serving].Image}
 	if o.random.IntN(2) == 0 {
@@ -365,7 +389,7 @@ func (o *operator) remove() {
 	}
 	o.disableOther()
 
-	if o.groups[o.serving].Replicas > 0 && !o.rendered {
+	if o.groups[o.serving].Replicas > 0 {
 		o.groups[o.serving] = unnumbered
 		o.apply()
 	}

@@ -45,9 +45,10 @@ var deploymentOf = map[string]string{"blue": "skein-edge", "green": "skein-edge-
 
 // groupValues is an entry of edgeGroups.
 type groupValues struct {
-	Enabled  bool              `json:"enabled"`
-	Image    map[string]string `json:"image,omitempty"`
-	Replicas int               `json:"replicas,omitempty"`
+	Enabled     bool              `json:"enabled"`
+	Image       map[string]string `json:"image,omitempty"`
+	Replicas    int               `json:"replicas,omitempty"`
+	MinReplicas int               `json:"minReplicas,omitempty"`
 }
 
 // release is an installation of the chart in its own namespace, with the values for its next upgrade.

@@ -49,7 +49,8 @@ edge:
 #   green:
 #     enabled: true       # false removes the group
 #     image: {tag: next}
-#     replicas: 3         # with autoscaling, the minimum while both groups run
+#     replicas: 3         # with autoscaling, it applies only while both groups run
+#     minReplicas: 3      # with autoscaling, the minimum while both run; use it if a tool only renders the chart
 #     settings: {}        # in addition to edge.settings
 edgeGroups: {}
 

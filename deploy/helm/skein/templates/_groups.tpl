@@ -25,6 +25,7 @@ Blue is the Deployment that every fleet has, so starting green replaces no pod.
       {{- $_ := set $edge "settings" $settings }}
       {{- $_ := set $edge "suffix" $suffix }}
       {{- $_ := set $edge "groupReplicas" $own.replicas }}
+      {{- $_ := set $edge "groupMinReplicas" $own.minReplicas }}
       {{- if dig "image" "tag" "" $own }}{{ $_ := set $edge "image" $own.image }}{{ end }}
 
       {{- $values := set (omit $root.Values "edge") "edge" $edge }}
@@ -103,7 +104,7 @@ the running Deployment of the group.
 
 {{- if and $deployed $failedSince (ge $deployment.metadata.creationTimestamp $failedSince) }}
   {{- $name := $deployment.metadata.name }}
-  {{- $objects := printf "deployment/%s hpa/%s" $name $name }}
+  {{- $objects := printf "deployment/%s hpa/skein-edge-green" $name }}{{/* either group adds this autoscaler */}}
   {{- range $deployment.spec.template.spec.volumes }}
     {{- if eq .name "skein-settings" }}{{ $objects = print $objects " configmap/" .configMap.name }}{{ end }}
   {{- end }}

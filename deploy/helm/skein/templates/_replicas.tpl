@@ -4,17 +4,21 @@ skein.groups, and the name of the group's Deployment.
 */}}
 
 {{/*
-The field replicas of the Deployment, or nothing. With autoscaling, the chart never adds this field:
+The field replicas of the Deployment, or nothing. With autoscaling, the chart avoids this field:
 a rollback would restore an old number, and removing the field again leaves one edge.
 
 If an earlier manifest has set the field, the chart must repeat it for the same reason. Removing it
-is safe only if Helm applies on the server, and the autoscaler has written the field.
+is safe only if Helm applies on the server, and the autoscaler has written the field. Without
+access to the cluster, the only sign of such a manifest is the value replicas of a group.
 */}}
 {{- define "skein.edge.replicas" -}}
 {{- $contexts := first . }}{{ $name := last . }}{{ $group := get $contexts $name }}
 {{- $given := $group.Values.edge.groupReplicas }}
 {{- if not $group.Values.autoscaling.enabled }}
   {{- $given | default $group.Values.edge.replicas }}
+{{- else if and $given (include "skein.onlyRendered" $group) }}
+  {{- include "skein.edge.checkRendered" . }}
+  {{- $given }}
 {{- else }}{{ with lookup "apps/v1" "Deployment" $group.Release.Namespace $name }}
   {{- $removed := dig "annotations" "skein-mesh.io/replicas" "" .metadata }}
   {{- $applied := false }}{{ $scaled := false }}
@@ -23,22 +27,45 @@ is safe only if Helm applies on the server, and the autoscaler has written the f
     {{- $scaled = or $scaled (eq (get . "subresource") "scale") }}
   {{- end }}
   {{- if not (or $removed (and $applied $scaled)) }}
-    {{- max .spec.replicas (and (gt (len $contexts) 1) $given | default 0) }}
+    {{- and (gt (len $contexts) 1) $given | default .spec.replicas }}
   {{- end }}
 {{- end }}{{ end }}
+{{- end }}
+
+{{/* Is empty if the chart can read the cluster, where even an empty list has fields. The argument is a context. */}}
+{{- define "skein.onlyRendered" -}}
+{{- if not (lookup "apps/v1" "Deployment" .Release.Namespace "") }}true{{ end }}
+{{- end }}
+
+{{/*
+Fails if a rendered chart would return a group from its exact number to the autoscaler. No manifest can
+do that: one without the field leaves one edge, and one with it undoes the autoscaler's work at each apply.
+*/}}
+{{- define "skein.edge.checkRendered" -}}
+{{- $contexts := first . }}{{ $exact := 0 }}
+{{- range $contexts }}
+  {{- if .Values.edge.groupReplicas }}{{ $exact = add1 $exact }}{{ end }}
+{{- end }}
+
+{{- if lt $exact 2 }}
+  {{- $problem := "with autoscaling, replicas for only one group in edgeGroups can leave a group with one edge" }}
+  {{- $section := "'Hand the number of edges to the autoscaler' in docs/kubernetes.md" }}
+  {{- $remedy := printf "first run the command of %s for %s" $section (keys $contexts | sortAlpha | join " and ") }}
+  {{- fail (printf "%s: %s, and only then rename replicas to minReplicas" $problem $remedy) }}
+{{- end }}
 {{- end }}
 
 {{/*
 The fields minReplicas and maxReplicas of the autoscaler. Beside another group, the minimum holds the
 number of edges, because the autoscaler would otherwise shrink the group that is about to receive all
-clients. That number is no upper limit: the group may have grown since the chart or the user counted it.
+clients. Only a group's replicas is also an upper limit, because the group may have grown since it was counted.
 */}}
 {{- define "skein.edge.range" -}}
 {{- $contexts := first . }}{{ $name := last . }}{{ $group := get $contexts $name }}
 {{- $min := $group.Values.autoscaling.minReplicas }}{{ $max := $group.Values.autoscaling.maxReplicas }}
 {{- if gt (len $contexts) 1 }}
   {{- $min = include "skein.edge.held" . | int }}
-  {{- $max = max $min $max }}
+  {{- $max = $group.Values.edge.groupReplicas | default (max $min $max) }}
 {{- end -}}
 minReplicas: {{ $min }}
 maxReplicas: {{ $max }}
@@ -69,7 +96,9 @@ maxReplicas: {{ $max }}
   {{- else if not $hasField }}{{ $held = max $running (dig "spec" "replicas" 0 $other) }}
   {{- end }}
 
-  {{- $held = $held | default (get $contexts $otherName).Values.edge.groupReplicas }}
-  {{- required "the chart cannot count the running edges: set replicas of the new group in edgeGroups" $held }}
+  {{- $otherEdge := (get $contexts $otherName).Values.edge }}
+  {{- $held = max $held $group.Values.edge.groupMinReplicas }}
+  {{- $held = coalesce $held $otherEdge.groupReplicas $otherEdge.groupMinReplicas }}
+  {{- required "the chart cannot count the running edges: set minReplicas of the new group in edgeGroups" $held }}
 {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  name: {{ $deployment }}
+  name: {{ eq (len $groups) 1 | ternary "skein-edge" $deployment }}
   labels: {{ include "skein.labels" "edge" }}
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $deployment }}}
