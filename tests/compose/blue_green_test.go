@@ -96,7 +96,6 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_EDGE_COUNT=2 SKEIN_LOG_LEVEL=loud scale --add green", true, "is not debug", blue},
 		{"SKEIN_EDGE_TAG=v2 scale --build --add green", false, "group green: 1", both},
 		{"SKEIN_GROUP=green SKEIN_EDGE_COUNT=2 scale", true, "skein-edge:v2.*\n.*Set SKEIN_EDGE_TAG", both},
-		{"SKEIN_ROUTER_COUNT=2 SKEIN_ROUTER_TAG=v2 scale", true, "Set SKEIN_ROUTER_TAG", both},
 		{
 			`printf 'FROM skein-edge:local\nLABEL built=again' | docker build -t skein-edge:v2 -
 			SKEIN_GROUP=green SKEIN_EDGE_TAG=v2 SKEIN_EDGE_COUNT=2 scale`, true, "built or pulled again", both,
@@ -114,6 +113,8 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{block(t, blueGreenPage, "deploy/compose/scale --remove green"), false, "removed the group green", blue},
 		{"SKEIN_GROUP=green replace edge", true, "add --all-groups", blue},
 		{"SKEIN_GROUP= replace --all-groups edge", false, "now up to date: edge", "1 local"},
+		{"SKEIN_GROUP= SKEIN_EDGE_TAG=v2 SKEIN_EDGE_COUNT=2 scale", false, "started .*edge:v2", "1 local 1 v2"},
+		{"SKEIN_GROUP= scale", false, "removing .*edge:v2", "1 local"},
 		{"scale --add green", true, "needs edges with a group", "1 local"},
 		{"unset SKEIN_GROUP\n" + block(t, updatePage, "export SKEIN_EDGE_COUNT"), true, "mine.yaml", "1 local"},
 	} {
