@@ -77,6 +77,7 @@ func TestOnlyAutoscalersSetTheNumberOfEdges(t *testing.T) {
 		"{blue: {enabled: false}, green: {minReplicas: 4}}":  "skein-edge-green 3-20",
 		"{blue: {minReplicas: 4}, green: {minReplicas: 5}}":  "skein-edge 4-20, skein-edge-green 5-20",
 		"{green: {minReplicas: 5}}":                          "skein-edge 5-20, skein-edge-green 5-20",
+		"{green: {minReplicas: 1}}":                          "skein-edge 3-20, skein-edge-green 1-20",
 		"{blue: {minReplicas: 15}, green: {minReplicas: 5}}": "skein-edge 15-20, skein-edge-green 5-20",
 		"{blue: {minReplicas: 30}, green: {}}":               "skein-edge 30-30, skein-edge-green 30-30",
 	} {

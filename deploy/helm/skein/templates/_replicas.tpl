@@ -98,7 +98,10 @@ maxReplicas: {{ $max }}
 
   {{- $otherEdge := (get $contexts $otherName).Values.edge }}
   {{- $held = max $held $group.Values.edge.groupMinReplicas }}
-  {{- $held = coalesce $held $otherEdge.groupReplicas $otherEdge.groupMinReplicas }}
+  {{- with coalesce $otherEdge.groupReplicas $otherEdge.groupMinReplicas }}
+    {{- $held = $held | default (max . $group.Values.autoscaling.minReplicas) }}{{/* the other may be a canary */}}
+  {{- end }}
+  {{- $held = $held | default nil }}
   {{- required "the chart cannot count the running edges: set minReplicas of the new group in edgeGroups" $held }}
 {{- end }}
 {{- end }}
