@@ -1,5 +1,5 @@
 # Your application in the fleet. deploy/compose/init copies this file, and lists the copy in .env
-# after compose.yaml and application.yaml, so that it overrides their settings. See docs/deploy.md.
+# after compose.yaml and application.yaml, so that it overrides their settings. See docs/compose.md.
 #
 # Compose resolves a relative path from the folder of the first file, which is in the repository of
 # Skein. Begin your own paths with ${SKEIN_FOLDER}, the folder that init has created.

@@ -1,5 +1,5 @@
 # Connects the backend of a folder of deploy/compose/init to the fleet of compose.yaml. The file
-# app.yaml in that folder adds the image, the namespaces and the keys. See docs/deploy.md.
+# app.yaml in that folder adds the image, the namespaces and the keys. See docs/compose.md.
 #
 # This is backend.yaml without the example: it needs neither its image nor its public keys.
 

@@ -23,7 +23,7 @@
 # The gossip key of this demo is public. For your own application, deploy/compose/init creates keys.
 # To develop a backend, use develop/compose.yaml.
 #
-# It needs Docker with BuildKit. See docs/deploy.md.
+# It needs Docker with BuildKit. See docs/compose.md.
 
 x-image: &image
   context: ../..
