@@ -248,6 +248,8 @@ part_arm64() {
 # An idle fleet needs about half a core, much of it for Docker's health checks, so three tests fill two cores. They need
 # more than the usual timeout on a busy machine.
 part_compose() {
+  quietly .ci/tool docker-compose version # installs both, because the machines of the tests have no network
+  quietly .ci/tool docker-compose-2 version
   suite -parallel 3 -timeout 110m -skip "$without_fleet" ./tests/compose
   follows images || part_images
 }
