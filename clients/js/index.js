@@ -1456,7 +1456,7 @@ var simultaneousWeight = 0.2;
 var shortestRest = 2e3;
 var longestRest = 4e4;
 var restPerLoad = 3;
-var fastLoadsToRecover = 3;
+var rememberedLoads = 10;
 var crowdMemory = 6e5;
 var longestRetry = 1e4;
 var longestRetryAfterRefusal = 6e4;
@@ -1471,8 +1471,7 @@ var LoadSchedule = class {
     this.endedAt = Infinity;
     this.slowdown = 0;
     this.fastest = Infinity;
-    this.latestDuration = 0;
-    this.fastLoads = 0;
+    this.durations = [];
     this.penalty = 0;
     this.failures = 0;
     this.wasRefused = false;
@@ -1537,8 +1536,6 @@ var LoadSchedule = class {
   }
   succeeded(time, duration) {
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
-    const isFast = duration !== null && duration - this.fastest <= normalVariation;
-    this.fastLoads = isFast ? this.fastLoads + 1 : 0;
     this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
@@ -1547,7 +1544,6 @@ var LoadSchedule = class {
   }
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
-    this.fastLoads = 0;
     this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
@@ -1558,18 +1554,17 @@ var LoadSchedule = class {
     return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, this.restBeforeRetry), longestRest);
   }
   get restBeforeRetry() {
-    return this.failures > 0 ? restPerLoad * this.latestDuration : 0;
+    return this.failures > 0 ? restPerLoad * (this.durations[0] ?? 0) : 0;
   }
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = restPerLoad * duration + queued ** 2 / 25;
-    const kept = this.fastLoads < fastLoadsToRecover ? 0.8 * this.slowdown : 0;
-    const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
-    const step2 = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, kept), this.slowdown + step2, longestRest);
-    this.latestDuration = duration;
+    const confirmed = Math.min(duration, Math.max(0, ...this.durations));
+    const step2 = Math.max(restPerLoad * confirmed, this.restBeforeRetry);
+    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
+    this.durations = [duration, ...this.durations].slice(0, rememberedLoads);
   }
   count(time) {
     const gap = time - this.latestChangeAt;

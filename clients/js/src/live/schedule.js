@@ -18,8 +18,9 @@ const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
 const restPerLoad = 3;
-// After this many loads in a row without a wait, the trouble has ended. Shorter runs are common in a crowd.
-const fastLoadsToRecover = 3;
+// A slow load is a single stall unless one of this many earlier loads was slow too. The previous one is not enough,
+// because a cache or a healthy replica can serve most requests of an overloaded app.
+const rememberedLoads = 10;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
 const longestRetry = 10_000;
@@ -71,15 +72,11 @@ export class LoadSchedule {
      */
     this.fastest = Infinity;
     /**
-     * The duration of the latest load.
+     * The durations of the latest loads, newest first.
      * @private
+     * @type {number[]}
      */
-    this.latestDuration = 0;
-    /**
-     * The number of successful loads in a row that have not waited in a queue.
-     * @private
-     */
-    this.fastLoads = 0;
+    this.durations = [];
     /**
      * The pause that failed loads ask for. It doubles with a failure, and shrinks slowly. One failure asks for no more
      * than the shortest rest.
@@ -225,9 +222,6 @@ export class LoadSchedule {
    */
   succeeded(time, duration) {
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
-    const isFast = duration !== null && duration - this.fastest <= normalVariation;
-    this.fastLoads = isFast ? this.fastLoads + 1 : 0;
-
     this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
@@ -239,7 +233,6 @@ export class LoadSchedule {
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
-    this.fastLoads = 0;
     this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
@@ -263,7 +256,7 @@ export class LoadSchedule {
    * @returns {number}
    */
   get restBeforeRetry() {
-    return this.failures > 0 ? restPerLoad * this.latestDuration : 0;
+    return this.failures > 0 ? restPerLoad * (this.durations[0] ?? 0) : 0;
   }
 
   /**
@@ -278,15 +271,14 @@ export class LoadSchedule {
     // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
     const queued = Math.max(duration - this.fastest - normalVariation, 0);
     const wanted = restPerLoad * duration + queued ** 2 / 25;
-    const kept = this.fastLoads < fastLoadsToRecover ? 0.8 * this.slowdown : 0;
 
-    // The pause grows in steps, so that the pages do not swing together. A slow load that follows a fast one can
-    // at most double it, because that may be a single stall, or a first load with empty caches. A slow retry
-    // can keep the pause before it, or a crowd whose loads have timed out would come back at full speed.
-    const confirmed = Math.max(restPerLoad * this.latestDuration, this.slowdown);
-    const step = Math.max(Math.min(restPerLoad * duration, confirmed), this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, kept), this.slowdown + step, longestRest);
-    this.latestDuration = duration;
+    // The pause grows in steps, so that the pages do not swing together. A load counts only as far as another one
+    // confirms it, because it may be a single stall, or a first load with empty caches. A slow retry can keep the
+    // pause before it, or a crowd whose loads have timed out would come back at full speed.
+    const confirmed = Math.min(duration, Math.max(0, ...this.durations));
+    const step = Math.max(restPerLoad * confirmed, this.restBeforeRetry);
+    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step, longestRest);
+    this.durations = [duration, ...this.durations].slice(0, rememberedLoads);
   }
 
   /**
