@@ -26,7 +26,8 @@ const (
 	gossip    = 2 * time.Second // leaving: until the fleet has received the change
 	step      = 20 * time.Millisecond
 
-	longestStep = 500 * time.Millisecond // that counts towards a timeout
+	// longestStep is the most that one sleep of [Router.await] counts towards its timeout.
+	longestStep = 500 * time.Millisecond
 
 	goAwayTime = 200 * time.Millisecond // leaving: until callers have received GOAWAY
 	// dismissTime is the time for callers to disconnect. gRPC waits 5 s for a client that does not
@@ -127,8 +128,9 @@ func (r *Router) join(ctx context.Context, started func()) {
 			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		}
 
-		// The other processes may start only after this one, or find only ready routers. If they know
-		// this one and its own address, readiness would only let a rolling restart go on to the next router.
+		// The router reports ready while it waits, because the other processes may start only after it, or find only
+		// ready routers. The exception is a router that others fail to reach at an address of its own machine: its
+		// readiness would only let a rolling restart go on to the next router.
 		r.setReady(!unknown || !r.reachedDirectly(ctx))
 		allowed := r.await(ctx, strandedInterval, mayServe)
 		if allowed {

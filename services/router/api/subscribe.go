@@ -47,6 +47,7 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 		return s.config.Sessions.Subscribe(req, stream)
 	}
 
+	// This subscription does not continue one of another router, so it does not wait for a cut.
 	source, err := s.open(req, false)
 	if err != nil {
 		return err
@@ -82,6 +83,7 @@ func (s tokenlessStream) Send(resp *routerv1.SubscribeResponse) error {
 // parse returns the filters of a request, and the feeds of its named topics.
 func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*feed, error) {
 	filters, bad := filtersOf(req)
+	// filtersOf has already reported this limit. Returning here keeps feedsOf from processing an oversized list.
 	if len(req.GetTopics()) > maxPatterns {
 		return nil, nil, bad.err()
 	}
@@ -98,7 +100,8 @@ func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*fe
 	return filters, named, nil
 }
 
-// feedsOf returns a feed for each topic that a request names.
+// feedsOf returns a feed for each topic that a request names exactly, without a trailing *. If a topic is listed
+// several times, its entries share one feed, and the last cursor applies.
 func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 	var bad problems
 	feeds := map[string]*feed{}

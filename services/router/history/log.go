@@ -69,7 +69,7 @@ func NewLog(limits namespace.History, now time.Time) *Log {
 // SetLimits replaces the limits. [Log.Trim] applies them.
 func (l *Log) SetLimits(limits namespace.History) { l.limits = limits }
 
-// NewEpoch returns a number that no other log has.
+// NewEpoch returns a number that no other log has. It is never 0, which means that there is no position.
 func NewEpoch() uint64 { return rand.Uint64() | 1 } //nolint:gosec // it must be unique, not secret
 
 // Last returns the position of the latest broadcast.
@@ -99,6 +99,7 @@ func (l *Log) find(key string) uint64 {
 	}
 
 	offset := l.keys[bare]
+	// An unknown key has the offset 0, for which the unsigned index wraps around and is out of range.
 	i := offset - l.offset(0)
 	if i >= uint64(len(l.entries)) {
 		return 0

@@ -68,7 +68,8 @@ type Source interface {
 	Close()
 }
 
-// Opener subscribes to the topics of a request. With atCut, the gate of the source is shut.
+// Opener subscribes to the topics of a request. atCut is set if the source continues a session of another router. Its
+// gate then admits no message before the cut.
 type Opener func(request *routerv1.SubscribeRequest, atCut bool) (Source, error)
 
 // Config connects the sessions with their router.

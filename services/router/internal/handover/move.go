@@ -59,9 +59,9 @@ func (s *Sessions) Leave(ctx context.Context) {
 	}
 }
 
-// successors returns the other routers that may take a session. Those that started last come first,
-// because a rolling restart is done with them. Gossip lists one in standby as joining, and a ready one
-// for a moment.
+// successors returns the other routers that may take a session. Those that started last come first, because a rolling
+// restart is done with them. Joining routers follow the ready ones, because gossip also lists a router as joining while
+// it is in standby, or has only just become ready.
 func (s *Sessions) successors() (ids []string) {
 	excluded := append(s.config.Suspects(), s.config.ID)
 	members := slices.DeleteFunc(slices.Clone(s.config.View().GetMembers()), func(m *meshv1.Member) bool {
@@ -277,6 +277,7 @@ func (s *Sessions) reserve(req *meshv1.TakeRequest) (*session, error) {
 func (s *Sessions) give(
 	se *session, req *meshv1.TakeRequest, closed <-chan struct{}, stream meshv1.HandoverService_TakeServer,
 ) error {
+	// The empty response shows the other router that the cut has begun; see [Sessions.take].
 	if err := stream.Send(&meshv1.TakeResponse{}); err != nil {
 		return err
 	}

@@ -27,10 +27,12 @@ type fence struct {
 	began  time.Time
 }
 
-// returnedFences describes the latest fences that a router has returned in one group.
+// returnedFences describes the latest fences that one remote router has returned in one group.
 type returnedFences struct {
-	own     uint64 // number of the latest one that this router had sent
-	message uint64 // number of the latest message with one, whoever had sent it
+	// own is the highest number among those fences that the local router had sent.
+	own uint64
+	// message is the number of the remote router's latest message that returned a fence of any router.
+	message uint64
 }
 
 // AwaitPublishes returns when the router has been passed all publishes to a topic that other sites had acknowledged
@@ -65,13 +67,15 @@ func (s *Sites) AwaitPublishes(ctx context.Context, topic string) error {
 	return nil
 }
 
-// checkFence fails while a router of another site may have publishes from before f.
+// checkFence fails while a router of another site may still send publishes from before f. worthWaiting is false if the
+// bridge is down or such a router is unresponsive, so that the call fails without a delay.
 func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 	problem, store := s.c.Bridge.Problem(), s.storeIdentity()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var known, late []string // sites
+	// A site is known if one of its routers counts as running, and late if such a router may still send publishes.
+	var known, late []string
 	worthWaiting = true
 	for from, other := range s.senders {
 		off := other.status.GetEnded() || other.silence >= maxSilence
@@ -80,7 +84,8 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 		}
 		known = append(known, from.site)
 
-		// A shared store has the publishes already, so they cannot enter the history again.
+		// A router cannot return the fence if it is unreachable or has an earlier release. That is harmless if its site
+		// shares the store: the store has the publishes already, so they cannot enter the history again.
 		unreachable := other.unresponsive || problem != ""
 		noFenceComes := unreachable || other.ignoresFences()
 		harmless := noFenceComes && s.c.Store != nil && s.senders.allUse(from.site, store)
@@ -90,6 +95,7 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 		}
 	}
 
+	// If no site is known, an outage of the bridge may be hiding one.
 	needsBridge := late != nil || known == nil
 	switch {
 	case problem != "" && needsBridge:
@@ -104,8 +110,9 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 	return false, nil
 }
 
-// hasPassed reports whether the router has sent its publishes from before f. An earlier release can show only that it
-// still reaches this router. After an outage, it sends a status before its queue, so that status does not count.
+// hasPassed reports whether the remote router has sent its publishes from before f. An earlier release returns no
+// fences, so a punctual status counts instead. The first status after an outage does not count, because the router
+// sends it before its queued publishes.
 func (s *sender) hasPassed(f fence) bool {
 	if s.ignoresFences() {
 		return s.punctual.After(f.began)
@@ -159,8 +166,9 @@ func (s *Sites) overtakenByFence(m *meshv1.SiteMessage) bool {
 }
 
 // DropQueued removes the publishes of a topic that wait for the bridge, if this router has been cut off for a while.
-// Other sites may not know the router then, or may have stopped waiting for it. Earlier, the report of this loss
-// would cause a gap in other topics that they do not have anyway.
+// Other sites may not know the router then, or may have stopped waiting for it. During a shorter outage the publishes
+// stay, because reporting their loss would cause a gap in other topics too. After [statusTimeout], the other sites have
+// that gap anyway.
 func (s *Sites) DropQueued(topic string) {
 	s.mu.Lock()
 	cutOff := s.cutOff()
@@ -171,7 +179,8 @@ func (s *Sites) DropQueued(topic string) {
 	}
 }
 
-// cutOff reports whether the own status is overdue, or has never returned. The caller holds mu.
+// cutOff reports whether this router's own status is overdue on the bridge, or has never come back over it. The caller
+// holds mu.
 func (s *Sites) cutOff() bool {
 	return s.senders.status(s.self) == nil || s.senders[s.self].unresponsive
 }
