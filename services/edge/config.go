@@ -183,7 +183,8 @@ func (c Config) Validate() error {
 	c.validate(check)
 	c.validateVolatileClaims(check)
 	callouts := c.callouts()
-	callouts.ConnectTimeout = 1 // reported with the namespace settings
+	// The namespace settings validate this timeout. A valid placeholder avoids a second report of the same error.
+	callouts.ConnectTimeout = 1
 	problems.Add(c.validateMounts(check), callouts.Validate(), c.draining().Validate(), c.RefusalThrottle.Validate(),
 		c.Sockets.Config.Validate(), c.Settings.Validate(), c.Config.Validate(),
 		c.TLS.Validate(), c.Public.Validate())

@@ -22,7 +22,8 @@ func (c Config) namespaceWarnings() []conf.Warning {
 	for _, m := range c.mounts() {
 		logins[m.Connect] = true
 	}
-	// An app that leaves connect: token in order to check bans still has private topics.
+	// Sockets.Enabled reports whether there are keys to verify tokens. An app that has keys and a connect handler may
+	// have switched from connect: token in order to check bans, so its topics may still be private.
 	tokensAndHandler := logins[admit.ConnectHandler] && c.Sockets.Enabled()
 
 	var all []conf.Warning
@@ -39,6 +40,8 @@ func (c Config) namespaceWarnings() []conf.Warning {
 			w.Text = "its rules need the user or the claims of a token, but there are no keys to verify tokens"
 			w.Fix = "Set token-keys or token-jwks, or let a connect handler return the user and the claims."
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
+			// Clients need a token to connect, but can then join any of these topics. That does not hold for topics
+			// that are bound to claims, or for the private channels of Supabase.
 			w.Text = "join is open, so the claims topics and push of a token restrict nothing, although connect is token"
 			w.Fix = "Set join: token in the namespace."
 			if n.CallsHandler() {

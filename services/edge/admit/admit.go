@@ -124,7 +124,8 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 	if identifies && v.outcome.isDecision() {
 		return session.Client{}, backoff.Explained(v.refusal)
 	}
-	if traits.Of(r.Transport).OneWay { // has no socket to explain with, but always a reason
+	// A one-way transport has no socket on which to explain a rejection, so the response carries the reason.
+	if traits.Of(r.Transport).OneWay {
 		if v.outcome == originRefused {
 			v.refusal.Body = handshake.ReasonOrigin
 		}

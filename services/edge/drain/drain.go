@@ -271,6 +271,7 @@ func (d *Drain) step(now time.Time) time.Duration {
 	since := d.since
 	drain := d.drains
 	stops := d.causes[Stop]
+	// After [Drain.Prepare], all connections stay open until the context of Run ends.
 	held := d.prepared != nil && !d.stopped
 	d.mu.Unlock()
 
@@ -415,6 +416,7 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 	}
 
 	s := newSweep(all, cfg, now)
+	// The clients have no other edge, so the sweep closes each connection as soon as it is idle.
 	if d.solo != nil && !cfg.Even {
 		s.first, s.eager = 0, true
 	}

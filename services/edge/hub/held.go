@@ -5,17 +5,19 @@ import (
 )
 
 const (
-	// maxHeld is the number of bytes of a topic above which held broadcasts overtake instead.
+	// maxHeld limits the bytes that one topic holds. Above it, all held broadcasts are delivered at once, even though
+	// they overtake earlier broadcasts.
 	maxHeld = 1 << 20
 	// heldOverhead is the memory of a held broadcast without its payload.
 	heldOverhead = 256
 )
 
-// held is a broadcast without a position. It waits while the one before it waits for a read of the
-// history, so that it does not overtake that one.
+// held is a broadcast without a position. It waits while an earlier broadcast waits for a read of the history, so that
+// subscribers receive the two in order.
 type held struct {
 	channel.Broadcast
 
+	// after is the latest position that had arrived before this broadcast.
 	after channel.Position
 }
 
@@ -54,7 +56,9 @@ func (h *Hub) deliverBehind(sh *shard, b channel.Broadcast) (subscribers int) {
 	return 0
 }
 
-// releaseUpTo delivers the held broadcasts that arrived before the successor of a position.
+// releaseUpTo delivers the held broadcasts that wait for the position at, or for an earlier one. Positions of different
+// epochs cannot be compared, so a broadcast that waits in another epoch is delivered here only if a broadcast behind it
+// is due.
 func (f *feed) releaseUpTo(at channel.Position) {
 	n := 0
 	for i, b := range f.held {

@@ -229,7 +229,8 @@ func (c *Channel) catchUp(e protocol.CatchUp) {
 	}
 }
 
-// reserve returns the size of the replay, after it has shed one for which there is no memory.
+// reserve charges the buffered replay to the budget of the edge, and returns its size. If shed is set or the budget has
+// no room, it frees the buffer and returns 0. Those broadcasts are read again later.
 func (c *Channel) reserve(shed bool) int {
 	f, budget := c.filter, &c.session.shared.Budget.replays
 

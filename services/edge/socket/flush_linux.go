@@ -106,6 +106,7 @@ func (f *flusher) run() {
 func (f *flusher) round() {
 	sockets := len(f.batch)
 	f.flushBatch()
+	// A few long queues may only belong to busy sockets. With more than a quarter, the flusher counts as too slow.
 	f.setBehind(4*len(f.long) > sockets)
 	f.catchUp()
 	f.count()

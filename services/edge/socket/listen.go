@@ -105,6 +105,7 @@ func (s *Server) serve(g *acceptedConn) {
 	if open {
 		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}
+	// An upgrade completes in another goroutine, which can outlast ServeConn.
 	g.ended.Wait()
 
 	s.recordOpening(g)
@@ -116,6 +117,8 @@ func (s *Server) serve(g *acceptedConn) {
 	delete(s.accepted, g)
 	s.mu.Unlock()
 	s.served(g)
+	// If an engine has adopted the connection, it counts until [Server.end]. An upgrade alone does not show that,
+	// because the adoption can fail.
 	if !g.adopted {
 		s.load.connections.Add(-1)
 	}

@@ -202,6 +202,7 @@ func (l *loop) attend(c *nativeConn) {
 
 	unparsed := c.takeUnparsed()
 	if len(unparsed) > 0 {
+		// These bytes are not in the shared read buffer, so input may keep them.
 		readOn := l.input(c, unparsed, true)
 		if !readOn {
 			return

@@ -45,17 +45,19 @@ func (f framing) shared(frame wsframe.Frame, e phx.StreamEvent) []byte {
 	if !f.chunked {
 		return e.Text
 	}
+	// The frame has one line for each of these four terms. The rest is a complete chunk: size, CRLF, text, CRLF.
 	return frame.Payload()[len(e.JoinRef)+len(e.Ref)+len(e.Topic)+len(e.Event)+len("\n\n\n\n"):]
 }
 
-// extend replaces the empty line at the end of a shared event with further fields. It returns the
-// start of the event without a copy, and the rest.
+// extend replaces the empty line at the end of an event with further fields, which must end with an empty line
+// themselves. event is a result of [framing.shared]. The caller sends start, which is not a copy, and then rest.
 func (f framing) extend(event, fields []byte) (start, rest []byte) {
 	if !f.chunked {
 		return event[:len(event)-len("\n")], fields
 	}
 
-	// The size of the shared chunk includes the empty line, so the first byte of the fields takes its place.
+	// Other streams share the chunk, so its size cannot change, and still counts the removed newline. The first byte of
+	// the fields fills that place and completes the chunk. The other bytes follow in a second chunk.
 	rest = append([]byte{fields[0]}, crlf...)
 	return event[:len(event)-len("\n"+crlf)], append(rest, f.copyOf(fields[1:])...)
 }

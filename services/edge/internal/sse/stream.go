@@ -128,6 +128,7 @@ func (s *Stream) Send(f wsframe.Frame) {
 		s.control(t, e)
 		return
 	}
+	// The ref of a broadcast carries its cursor. An event without a cursor needs no id.
 	if phx.Term(e.Ref) == phx.Null {
 		s.send(s.framing.shared(f, e))
 		return
