@@ -183,8 +183,8 @@ func (p *Planner) hints(f *fleet, open bool) map[string]*meshv1.Hint {
 	return hints
 }
 
-// aim is the factor between the maximum rate and the planned rate. Edges move connections
-// at random intervals, and must not exceed the maximum in any second.
+// aim is the share of the maximum rate that a plan may use. Edges move connections at random intervals, and must not
+// exceed the maximum in any second.
 const aim = 0.8
 
 // rate returns the planned moves per second of the fleet. A rollout uses the rate that

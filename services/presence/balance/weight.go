@@ -40,8 +40,8 @@ const minTop = 50
 
 // setWeights sets the weights in proportion to the deficits, so that new clients connect to
 // edges with a deficit. Small changes are skipped, because connections must not move for
-// a while after each change. Edges whose deficit is below the share least of the largest
-// deficit get the minimum weight. enough is the weight of edges that this run has filled.
+// a while after each change. Edges whose deficit is below minimum times the largest
+// deficit get the lowest weight. enough is the weight of edges that this run has filled.
 func (p *pool) setWeights(minimum float64, enough int) {
 	largest := 0
 	for _, n := range p.nodes {

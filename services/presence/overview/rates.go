@@ -103,6 +103,7 @@ func (r *rates) step(at time.Time, edges []doctor.Edge, h *history) []*fleetv1.H
 
 // begin removes the failed calls of earlier minutes.
 func (r *rates) begin(at time.Time) {
+	// now counts minutes since 1970. Each array in failed is a ring, indexed by this number modulo its length.
 	now := at.Unix() / 60
 	if r.failed == nil {
 		r.failed, r.minute = map[string]*[failedMinutes]uint64{}, now
@@ -129,8 +130,8 @@ func (r *rates) failures(namespace string) uint32 {
 	return uint32(min(sum, 1<<32-1))
 }
 
-// counters returns the rates of an edge. If the edge has not reported again since the last
-// sample, its rates have not changed.
+// counters returns the rates of an edge between its previous report and its current report, now. If the edge has not
+// reported again since the last sample, its rates have not changed.
 func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	known := r.edges[now.GetId()]
 	if known == nil { // A rate needs two reports, and the sum of the fleet is unknown without it.
@@ -167,7 +168,8 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	return c
 }
 
-// reasons returns the closes and rejections between two reports, and remembers the rejections.
+// reasons returns the numbers of closes and rejections between two reports of an edge, by group. It also adds the
+// rejections to r.rejections, with their exact reasons.
 func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineName]float64 {
 	counts := map[lineName]float64{}
 	for reason, n := range increases(before.GetClosed(), now.GetClosed()) {
@@ -181,6 +183,8 @@ func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineNam
 		r.rejections.add(at, "sockets", reason, n)
 	}
 
+	// JoinRejections counts joins of RejectedJoins again, by the reason in the log of the edge. Only that text shows
+	// whether a token was valid but did not allow the topic. Such joins move from the group "token" to "forbidden".
 	for reason, n := range increases(before.GetJoinRejections(), now.GetJoinRejections()) {
 		r.rejections.add(at, "joins", reason, n)
 		validToken := strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel")

@@ -30,7 +30,7 @@ type world struct {
 	away      agenda // connection attempts
 	expiring  agenda // ends of lifetimes; order is the seq of the connection
 	overrides *fleetv1.Overrides
-	connects  uint64  // total
+	connects  uint64  // last sequence number of a connection or a scheduled attempt
 	coming    float64 // fraction of the next new client
 	leaving   float64
 	strength  int     // number of edges that the scenario expects
@@ -207,8 +207,9 @@ func (w *world) live(e *edge) {
 	}
 }
 
-// shed closes n connections of an edge. phoenix.js waits 11 ms before it reconnects, so
-// these clients reconnect in the same step, except those with a hidden tab.
+// shed closes n connections of an edge, and adds them to counter. With careful, it closes visible tabs first.
+// phoenix.js waits 11 ms before it reconnects, so these clients reconnect in the same step, except those with a hidden
+// tab.
 func (w *world) shed(e *edge, n int, careful bool, counter *int) {
 	for range n {
 		c, ok := e.nextToClose(careful)
@@ -268,6 +269,7 @@ func (w *world) connect(c *client) {
 
 // traffic adds new clients and removes others.
 func (w *world) traffic() {
+	// The random factor is between 0 and 2, so the average rate is the configured one.
 	w.coming += w.options.Coming * step.Seconds() * 2 * w.random.Float64()
 	for ; w.coming >= 1; w.coming-- {
 		c := &client{hidden: w.random.Float64() < w.options.Hidden}
@@ -341,6 +343,8 @@ func (w *world) load(e *edge) float64 {
 	for _, other := range w.edges {
 		capacity += other.capacity
 	}
+	// The balanced fleet has w.strength edges of the mean capacity, so e would have total*e.capacity/(mean*w.strength)
+	// connections.
 	mean := float64(capacity) / float64(len(w.edges))
 	return float64(e.count) * mean * float64(w.strength) / (float64(total) * float64(e.capacity))
 }

@@ -179,6 +179,7 @@ func (c *Census) Tick(now time.Time) {
 		return
 	}
 
+	// An empty registration removes all reports of an expired edge.
 	for _, e := range c.fleet.expire(now) {
 		e.register()
 		c.sweep(e)
@@ -245,11 +246,13 @@ func (c *Census) decide(k *entry, present bool, now time.Time) {
 	switch {
 	case !begins && !ends:
 	case k.last == (occupancy.Last{}) && now.Sub(c.fleet.shrunk) < relayTime:
+		// The key seems new, but an edge has just ended, and an event that it stored may still be on its way here.
 		return
 	case c.queue.events < c.limits.Queued && len(k.pending) < maxPending:
 		k.last = occupancy.Last{Time: max(now.UnixMilli(), k.last.Time+1), Present: begins}
 		c.queue.add(k)
 	case begins && gone:
+		// The client came and left while the queue had no room, so this visit gets no events.
 		c.stats.QueueFull++
 	default:
 		return

@@ -275,7 +275,7 @@ func (q *queue) reject(k *entry, r Request, result Result, now time.Time) {
 }
 
 // stageAfter returns the stage of an event that has failed in a request of its own. A first timeout may be a lost
-// response, which is no reason to wait behind slow events.
+// response, which is no reason to wait behind slow events. Neither is a timeout while the whole backend hung.
 func (q *queue) stageAfter(r Request, result Result) uint8 {
 	waits := r.stage < failing && q.stages[overdue].keys.Len() > 0
 	if !result.TimedOut || waits || r.began.Before(q.recovered) {
