@@ -64,7 +64,7 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 		f.foreign++
 		return true
 	}
-	index := s.publisher - f.first
+	index := s.publisher - f.first // a number below first wraps around, so it is out of range too
 	if index >= uint32(len(f.publishers)) {
 		f.otherRuns++
 		return true
@@ -183,6 +183,7 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 
 	r.fanout = newFanout(o)
 	err = r.dial(ctx, o.Topics*o.Sockets, func(i int) (*conn, int) {
+		// The sockets alternate between the topics. With --via socket, the first sockets of each topic also publish.
 		c := &conn{topic: i % o.Topics}
 		publishers := r.fanout.byTopic[c.topic]
 		c.tally = newTally(len(publishers))

@@ -178,7 +178,8 @@ func (f *floor) consume(c *floorConn, b []byte) error {
 // message sends a push to all subscribers, and replies to other messages.
 func (f *floor) message(c *floorConn, text []byte) {
 	if i := bytes.Index(text, []byte(`,{"p":`)); i > 0 && c.topic != nil {
-		parts := bytes.SplitN(text, []byte(`"`), 7) // [ 1 , ref , topic ,
+		// A push begins with ["1","REF","TOPIC", so the quotes delimit its ref and its topic.
+		parts := bytes.SplitN(text, []byte(`"`), 7)
 		ref, topic := parts[3], parts[5]
 		body := fmt.Appendf(nil, `[null,null,"%s","%s"`, topic, event)
 		broadcast := wsframe.New(wsframe.Text, append(body, text[i:]...)).Wire()

@@ -54,7 +54,8 @@ func newLoop(began time.Time) (*loop, error) {
 // longestStep is more than the time between two calls of [loop.awake] in a process that has CPU time.
 const longestStep = 100 * time.Millisecond
 
-// awake is the clock of timeouts. It omits the pauses of this process, after which unread messages would count as lost.
+// awake is the clock for timeouts. It omits the pauses of this process, because otherwise a timeout could expire during
+// a pause, and messages that are only unread would count as lost.
 func (l *loop) awake() time.Duration {
 	now := time.Now()
 	l.ran += min(now.Sub(l.ranAt), longestStep)
@@ -105,6 +106,8 @@ func (l *loop) dial(c *conn, to netip.AddrPort) error {
 		c.drop()
 		return fmt.Errorf("connect to %s: %w", to, err)
 	}
+
+	// epoll returns the field Fd unchanged, so it carries the index in conns instead of the descriptor.
 	event := syscall.EpollEvent{Events: syscall.EPOLLOUT, Fd: int32(c.index)}
 	if err := syscall.EpollCtl(l.epoll, syscall.EPOLL_CTL_ADD, fd, &event); err != nil {
 		c.drop()

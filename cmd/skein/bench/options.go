@@ -127,7 +127,7 @@ func (o *FanoutOptions) Validate() error {
 	p.Check(o.Publishers > 0, "publishers: must be positive, got %d", o.Publishers)
 	p.Check(slices.Contains([]string{viaSocket, viaGRPC}, o.Via), "via: %q is unknown; use socket or grpc", o.Via)
 
-	perTopic := (o.Publishers + max(1, o.Topics) - 1) / max(1, o.Topics)
+	perTopic := (o.Publishers + max(1, o.Topics) - 1) / max(1, o.Topics) // rounded up
 	p.Check(o.Via != viaSocket || perTopic <= o.Sockets,
 		"publishers: %d of one topic are more than its %d sockets", perTopic, o.Sockets)
 

@@ -96,7 +96,7 @@ func (r *run) message(c *conn, f frame) error {
 	}
 
 	if seq, ok := acceptedPush(f.payload); ok && c.pub != nil {
-		c.pub.end(seq, true, r.loop.now)
+		c.pub.end(seq, true, r.loop.now) // the push was accepted
 		return nil
 	}
 	if r.users != nil {

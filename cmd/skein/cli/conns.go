@@ -59,8 +59,8 @@ func connsCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return cmd
 }
 
-// connsQuery checks the command line. It returns a function that fetches one connection,
-// or all that match the filter.
+// connsQuery checks the command line. It returns a function that fetches one connection, or all that match the filter.
+// limited is true if the command line has --limit.
 func connsQuery(
 	api *command.Client, f connFilter, args []string, limited bool,
 ) (func(context.Context) (output.Report, error), error) {
@@ -103,6 +103,8 @@ func getConn(ctx context.Context, api *command.Client, id string) (output.Report
 		c = newConn(resp.GetConnection())
 		return err
 	})
+
+	// The JSON output has the same format as a list: one connection has matched, and one edge has responded.
 	return output.Report{Value: conns{1, 1, []conn{c}, []unresponsiveEdge{}, nil}, Text: []any{c}}, err
 }
 
@@ -122,7 +124,7 @@ func listConns(ctx context.Context, api *command.Client, req *adminv1.ListConnec
 // conns contains the matching connections of all edges.
 type conns struct {
 	Matched      uint64             `json:"matched"`
-	Edges        uint32             `json:"edges"` // that responded
+	Edges        uint32             `json:"edges"` // number of edges that responded
 	Connections  []conn             `json:"connections"`
 	Unresponsive []unresponsiveEdge `json:"unresponsive"`
 	Endings      []ending           `json:"endings,omitzero"` // nil unless one user was requested

@@ -131,7 +131,7 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 	for i, response := range responses {
 		if errs[i] != nil {
 			f.Routers[i].Error = errs[i].Error()
-			views["?"+f.Routers[i].ID] = true
+			views["?"+f.Routers[i].ID] = true // counts as a view that no other router shares
 			continue
 		}
 

@@ -56,7 +56,7 @@ func presenceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return cmd
 }
 
-// checkPresence returns every mistake in the arguments.
+// checkPresence returns the first mistake in the arguments.
 func checkPresence(args, users []string, count, watch bool) error {
 	hasMode := count || watch
 	switch {

@@ -123,7 +123,8 @@ type tailer struct {
 	silent   bool // the watchdog has ended the last stream
 }
 
-// Routers keep a subscription for a minute. tail may know only the router that restarts.
+// After a planned stop, tail looks for a router for a minute, which is how long routers keep its subscription. It may
+// need that time if it knows only the router that restarts.
 const (
 	returnTime  = time.Minute
 	returnPause = 200 * time.Millisecond
@@ -142,6 +143,8 @@ func (t *tailer) run(ctx context.Context) error {
 			return err
 		}
 
+		// Failed returns no error while the subscription may continue without a loss. If it returns two, the first one
+		// has ended the stream, and the second one is err.
 		errs := t.listener.Failed(err)
 		switch {
 		case len(errs) == 0, len(errs) == 1 && t.silent: // a router that is starting confirms late

@@ -142,7 +142,7 @@ func askSampling(
 	}
 
 	if node == "" {
-		all = command.ProcessesOf(list)
+		all = command.ProcessesOf(list) // choose has modified the first list, and removed the presence instances
 	}
 	all = slices.DeleteFunc(all, func(p command.Process) bool { return s.failedAt(p.ID) })
 	s.Losses = spanLosses(ctx, api, conn, all)

@@ -40,7 +40,7 @@ type screen struct {
 type column struct {
 	title string
 	width int
-	left  bool
+	left  bool // the text is aligned to the left
 	level int
 	text  func(*edge) string
 }

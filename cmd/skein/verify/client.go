@@ -53,7 +53,7 @@ type client struct {
 	joins      int       // distinguishes the join requests of one topic
 	reconnects int
 	closed     map[string]int // numbers of closed sockets and channels by reason
-	rejected   error          // the latest error reply to a join
+	rejected   error          // the latest failure to connect, join or read the token; a success does not clear it
 	reloads    map[string]int // numbers of joins with recovered: false by topic
 	gaps       int            // number of messages that did not follow the position before them
 }
@@ -66,7 +66,7 @@ type channel struct {
 	at     position.Position
 }
 
-// errNoHistory is the reason why a client cannot resume.
+// errNoHistory is the remedy for a topic in which a client cannot resume.
 var errNoHistory = errors.New("set history.size for its namespace at all edges and routers, or choose other topics with --topic-prefix")
 
 // heartbeatRef is the ref of every heartbeat.
@@ -152,6 +152,8 @@ func (c *client) push(topic int) {
 		return
 	}
 
+	// The ref encodes both the message's number and its topic, as number*topics + topic. So replied can identify the
+	// message without a table of pending pushes.
 	n := c.run.deliveries.send(publisherOf(c.index), topic)
 	ref := strconv.FormatUint(n*uint64(len(c.channels))+uint64(topic), 10) //nolint:gosec // a topic's index
 	c.sendLocked(c.channels[topic].ref, ref, c.run.topic(topic), event, payload(publisherOf(c.index), n))
@@ -169,9 +171,10 @@ func (c *client) heartbeatLocked() {
 	c.sendLocked("", heartbeatRef, "phoenix", "heartbeat", json.RawMessage(`{}`))
 }
 
-// probe begins the next round, unless the heartbeat of the previous one still awaits its reply. The reply shows that
-// the edge is running, and that the client has read all earlier frames. A round needs a heartbeat only while the
-// client awaits a message, or at the end of the run.
+// probe begins the client's next round, unless a heartbeat still awaits its reply. Rounds measure how long a message
+// has been missing. Unlike a clock, they stop while the edge or this process is behind, because the reply to a
+// heartbeat arrives after all earlier frames. A round sends a heartbeat only while the client awaits a message, or at
+// the end of the run.
 func (c *client) probe() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -285,6 +288,8 @@ func (c *client) handle(data []byte) error {
 		return fmt.Errorf("invalid message: %w", err)
 	}
 
+	// If the client resumes, the ref of a broadcast is its cursor, "s:<epoch>:<offset>". The client's own refs have no
+	// colon.
 	topic, ownTopic := c.run.topicIndex(name)
 	refIsCursor := len(ref) > 1 && ref[1] == ':'
 	if ownTopic && refIsCursor {
@@ -343,6 +348,7 @@ func (c *client) replied(ref string, r reply) {
 		return
 	}
 
+	// Only a push has a numeric ref. See [client.push] for its format.
 	if number, err := strconv.ParseUint(ref, 10, 64); err == nil {
 		topics := uint64(len(c.channels))
 		if r.Status == "ok" {
@@ -430,8 +436,8 @@ func (c *client) ready() error {
 	return nil
 }
 
-// rejections returns 1 if the latest attempt to connect or join failed, otherwise 0. A timeout does not count,
-// because a pause of this process can cause it.
+// rejections returns 1 if the client has ever recorded a failure, even if a later attempt succeeded, and otherwise 0.
+// It also returns 0 if the latest failure was a timeout, because a pause of this process can cause that.
 func (c *client) rejections() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

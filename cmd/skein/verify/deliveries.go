@@ -21,7 +21,7 @@ type deliveries struct {
 	mu          sync.Mutex
 	resume      bool // subscribers resume
 	publishers  int
-	flows       []flow // by topic, then by publisher
+	flows       []flow // at the index topic*publishers + publisher
 	subscribers []subscriber
 }
 
@@ -57,12 +57,12 @@ type received struct {
 
 	// The wait for the next message of the current channel.
 	awaited uint64 // number after the last message that was acknowledged when the wait began
-	rounds  int    // since then
-	overdue uint64 // awaited of the latest wait that lasted for stalledRounds
+	rounds  int    // number of rounds since the wait began
+	overdue uint64 // value of awaited in the latest wait that lasted for stalledRounds
 
 	// Messages of earlier channels.
-	earlier sequence.Set
-	owed    sequence.Set
+	earlier sequence.Set // the messages that arrived
+	owed    sequence.Set // the messages that had to arrive if they were acknowledged
 }
 
 // gap records when a subscriber received a message after missing ones.
@@ -111,8 +111,8 @@ func (d *deliveries) acknowledge(publisher, topic int, n uint64) {
 	}
 }
 
-// round counts a round of a subscriber, and reports whether it awaits a message. If so, the caller must send a
-// heartbeat, and must have the reply before it calls round again.
+// round counts a round of a subscriber (see [client.probe]), and reports whether it awaits a message. If so, the caller
+// must send a heartbeat, and must have the reply before it calls round again.
 func (d *deliveries) round(subscriber int) (waits bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

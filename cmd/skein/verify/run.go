@@ -135,6 +135,7 @@ func newRun(o Options, deps Deps) *run {
 		options: o, prefix: o.Prefix + strings.ToLower(rand.Text()[:8]) + ":",
 		joinParams: json.RawMessage(o.JoinParams), errors: map[string]int{},
 	}
+	// The backend is publisher 0, so there is one more publisher than there are publishing clients.
 	publishers := publisherOf(min(o.Subscribers, socketPublishers))
 	r.deliveries = newDeliveries(o.Topics, publishers, o.Subscribers, o.Resume)
 
@@ -278,8 +279,8 @@ func (r *run) refuse(via, reason string) {
 }
 
 // awaitResults returns the results of the clients. A result is final if the client is connected and has all messages,
-// or if the wait for that has reached its limit. Each client has its own moment, because during a rebalance there may
-// be none in which all are connected.
+// or if the wait for that has reached its limit. Each result is taken separately, because during a rebalance the
+// clients may never all be connected at once.
 func (r *run) awaitResults(ctx context.Context) []Subscriber {
 	results := make([]Subscriber, len(r.clients))
 	before := make([]int, len(r.clients)) // heartbeat replies before the wait for missing messages
@@ -307,7 +308,7 @@ func (r *run) awaitResults(ctx context.Context) []Subscriber {
 			arrived := s.Connected && s.Lost == 0 && replied
 			stayedAway := !s.Connected && quiet >= reconnectTimeout
 			expired := answers-before[i] > arrivalRounds || quiet >= silenceTimeout || stayedAway
-			expiredWithoutResult := expired && results[i].Client == 0
+			expiredWithoutResult := expired && results[i].Client == 0 // clients are numbered from 1
 			if arrived || expiredWithoutResult {
 				results[i] = s
 			}

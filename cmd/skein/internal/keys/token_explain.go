@@ -233,7 +233,7 @@ func inWords(name string, value json.RawMessage, now time.Time) string {
 		return ""
 	}
 
-	g, err := grant.Parse(fmt.Appendf(nil, `{"exp":%s}`, value))
+	g, err := grant.Parse(fmt.Appendf(nil, `{"exp":%s}`, value)) // for any of these claims, to reuse the parser of exp
 	if err != nil || g.Expires.IsZero() {
 		return ""
 	}

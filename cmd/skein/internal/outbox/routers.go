@@ -158,7 +158,7 @@ func (rs *routers) sendSeparately(ctx context.Context, rows []*row) error {
 func (rs *routers) publishInOrder(ctx context.Context, rows []*row) error {
 	req := &routerv1.PublishInOrderRequest{}
 	for _, r := range rows {
-		req.Messages = append(req.Messages, r.message(true))
+		req.Messages = append(req.Messages, r.message(true)) // with its idempotency key
 	}
 
 	results, err := rs.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {

@@ -137,7 +137,7 @@ type rolledView struct {
 
 	Moved        uint64          `json:"moved"`        // since the first update
 	There        uint64          `json:"there"`        // connections of the new group
-	Left         uint64          `json:"left"`         // of the old one
+	Left         uint64          `json:"left"`         // connections of the old group
 	Reconnecting uint64          `json:"reconnecting"` // clients that were moved and have not reconnected
 	PerSec       float64         `json:"moves_per_second"`
 	Seconds      *output.Seconds `json:"seconds_left"` // null if no client moves

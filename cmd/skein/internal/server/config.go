@@ -83,7 +83,8 @@ type plan struct {
 	presence   presence.Config
 }
 
-// plan stops the edge without a delay, because there is no other edge for its clients.
+// plan derives the configuration of each service. The edge stops without a delay, because there is no other edge for
+// its clients.
 func (c *Config) plan() *plan {
 	p := &plan{
 		Config: *c,

@@ -59,7 +59,8 @@ func (p *plan) ownFiles() int {
 		fixed    = 14 // the standard streams, the runtime and the ports
 		database = 9  // the pool of the outbox, and its connection for notifications
 	)
-	loops := cmp.Or(2*p.edge.Loops, runtime.GOMAXPROCS(0)) // each has two, and serves two CPUs
+	// Each event loop has two descriptors, and by default there is one loop for every two CPUs.
+	loops := cmp.Or(2*p.edge.Loops, runtime.GOMAXPROCS(0))
 	if p.Database != "" {
 		return fixed + loops + database
 	}
