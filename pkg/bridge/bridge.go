@@ -135,7 +135,7 @@ func New(c Config) (*Bridge, error) {
 // Certificates describes the certificate files for the connection to Redis.
 func (b *Bridge) Certificates() []tlsfiles.Expiry { return b.server.Certificates() }
 
-// channel returns the name of a group in Redis. Without a fleet, it is that of all releases.
+// channel returns the name of a group in Redis. Without the option redis-fleet, the name is the same in all releases.
 func (b *Bridge) channel(group int) string {
 	name := "skein-" + b.config.Service + ":"
 	if b.config.Fleet != "" {

@@ -210,8 +210,9 @@ func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
 	return true, err
 }
 
-// sendStatus first checks that the server is still the primary. A cluster needs no check: its
-// replicas pass messages on, and the library pings the connections of all subscriptions.
+// sendStatus publishes the reporter's status; last marks the final one of this process. It first checks that the server
+// is still the primary. A cluster needs no check: its replicas pass messages on, and the library pings the connections
+// of all subscriptions.
 func (s *session) sendStatus(ctx context.Context, last bool) error {
 	if s.client.Mode() != rueidis.ClientModeCluster {
 		if err := redis.Verify(ctx, s.client); err != nil {

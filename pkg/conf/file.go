@@ -122,8 +122,8 @@ func (r *fileReader) problem(n *yaml.Node, format string, args ...any) {
 	r.problems = append(r.problems, message)
 }
 
-// mapping reads the keys of one mapping. Prefix contains the keys above it, and shown also
-// the table for messages.
+// mapping reads the keys of one mapping. prefix is the path of the enclosing keys, with which options are looked up.
+// shown is that path for error messages, where it also names the table.
 func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 	for i := 0; i+1 < len(m.Content); i += 2 {
 		key, value := m.Content[i], followed(m.Content[i+1])

@@ -62,7 +62,7 @@ func cause(err error) string {
 // sift returns the known flags with their values, and a problem for each unknown
 // argument.
 func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
-	secret := false // the last flag takes one, so that a stray argument may be a part of it
+	secret := false // the previous flag takes a secret, so a stray argument may be a part of that secret
 	for i := 0; i < len(args); i++ {
 		arg := spelledOut(fs, args[i])
 		name, isFlag := strings.CutPrefix(arg, "--")
@@ -198,6 +198,7 @@ func printVersion(src Source) {
 // suggest returns ` (did you mean "x"?)` with the most similar name, or an empty string
 // if no name is similar.
 func suggest(prefix, name string, names []string) string {
+	// A name is similar if it needs at most one edit for every three letters. One edit is always allowed.
 	best, minDistance := "", 1+max(1, len(name)/3)
 	for _, candidate := range names {
 		if d := distance(name, candidate); d < minDistance {

@@ -123,7 +123,7 @@ func warnings(f Fleet) []Finding {
 func polls(f Fleet) []Finding {
 	var all []Finding
 	for _, e := range f.Edges {
-		age := time.Duration(min(e.Report.GetPollAgeMs(), 1<<40)) * time.Millisecond
+		age := time.Duration(min(e.Report.GetPollAgeMs(), 1<<40)) * time.Millisecond // the limit prevents an overflow
 		if e.Report.GetPolled() && age > pollLate {
 			all = append(all, newFinding(
 				checks.IgnoredHints, e.ID, fmt.Sprintf("no load balancer has read the weight of edge %s for %s", e.ID, age.Round(time.Second)),

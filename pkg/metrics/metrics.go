@@ -54,8 +54,9 @@ func (s *Set) Start(read func(metric.Observer)) (unregister func(), _ error) {
 	if err := errors.Join(s.errs...); err != nil {
 		return nil, fmt.Errorf("create metrics: %w", err)
 	}
-	// Callbacks of single metrics would be ignored if several components have the same
-	// metric.
+
+	// The set registers one callback for all its metrics. A callback that is passed when a metric is created would be
+	// ignored if another component had already created that metric.
 	registration, err := s.meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		read(o)
 		return nil
@@ -66,8 +67,7 @@ func (s *Set) Start(read func(metric.Observer)) (unregister func(), _ error) {
 	return func() { _ = registration.Unregister() }, nil // fails only if the meter has stopped
 }
 
-// Int reports the value of a metric. labels contains names and values of attributes in
-// turns.
+// Int reports the value of a metric. labels alternates between the names and the values of attributes.
 func Int[N int | int64 | uint64](o metric.Observer, m metric.Int64Observable, value N, labels ...string) {
 	attributes := make([]attribute.KeyValue, 0, len(labels)/2)
 	for i := 0; i < len(labels); i += 2 {

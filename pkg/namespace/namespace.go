@@ -167,6 +167,8 @@ func (n *Namespace) validateEvents(check func(ok bool, format string, args ...an
 	for _, event := range slices.Concat(n.ClientEvents, n.SkipHistory, n.LatestEvents) {
 		check(!strings.Contains(strings.TrimSuffix(event, "*"), "*"), "event %q: * is only allowed at the end", event)
 	}
+
+	// With false, ServerOwns checks only the events that the server owns in every dialect.
 	for _, event := range n.ClientEvents {
 		check(!channel.ServerOwns(event, false), "client_events: %q belongs to the server; remove it", event)
 	}

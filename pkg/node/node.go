@@ -163,8 +163,8 @@ func (n *Node) LogLevel() *adminv1.LogLevel {
 	return level
 }
 
-// SetLogLevel changes the log level as the operator by requests. It logs this before the
-// change or after it, depending on which of the two levels shows warnings.
+// SetLogLevel changes the log level. by names the operator, for the log. It logs the change before or after making it,
+// depending on which of the two levels shows warnings.
 func (n *Node) SetLogLevel(ctx context.Context, req *adminv1.SetLogLevelRequest, by string) (*adminv1.LogLevel, error) {
 	level, d, err := CheckLogLevel(req)
 	if err != nil {

@@ -101,7 +101,7 @@ func (v Version) decodeText(data []byte) (Message, error) {
 const pushKind = 0
 
 func decodeBinary(data []byte) (Message, error) {
-	const lengths = 5
+	const lengths = 5 // the size of the header: one byte for the kind, and four lengths
 	if len(data) < lengths || data[0] != pushKind {
 		return Message{}, fmt.Errorf("%w: not a binary push", ErrMalformed)
 	}

@@ -82,6 +82,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
 	options := slices.Concat(s.Gate(rules), s.localOnly(), s.cluster.server())
 	if s.tls != nil {
+		// The first credentials require a client certificate. The second ones also accept a client without one.
 		creds := byKeys{s.tls.ServerCredentials(true, s.refusals), s.tls.ServerCredentials(false, s.refusals), s.keys}
 		options = append(options, grpccall.PortOnly(grpc.Creds(creds)))
 	}

@@ -121,8 +121,8 @@ func (c *collector[E]) choose(isLast bool) (E, error) {
 	return c.last()
 }
 
-// ask notes an export of the stop, and returns since when the collector owes a response. The exports of
-// the stop share that time, or each batch that had to wait for its turn would delay the stop again.
+// ask records an export that begins after stop, and returns since when the collector has owed a response. These exports
+// share that time, because otherwise each queued batch would delay the end of the process again.
 func (c *collector[E]) ask(now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -23,11 +23,13 @@ func Bytes(ctx context.Context) []byte {
 	if !span.IsValid() || !span.IsSampled() {
 		return nil
 	}
+
 	traceID, spanID := span.TraceID(), span.SpanID()
 	state := span.TraceState().String()
 	for len(state) > maxState { // the last entries are the oldest
 		state = state[:max(strings.LastIndexByte(state, ','), 0)]
 	}
+
 	b := make([]byte, 0, contextSize+len(state))
 	b = append(b, traceID[:]...)
 	b = append(b, spanID[:]...)
@@ -40,10 +42,12 @@ func Context(ctx context.Context, b []byte) context.Context {
 	if len(b) < contextSize {
 		return ctx
 	}
+
 	config := trace.SpanContextConfig{TraceFlags: trace.TraceFlags(b[24]), Remote: true}
 	copy(config.TraceID[:], b)
 	copy(config.SpanID[:], b[16:])
 	config.TraceState, _ = trace.ParseTraceState(string(b[contextSize:])) // an invalid state does not end the trace
+
 	span := trace.NewSpanContext(config)
 	if !span.IsValid() {
 		return ctx

@@ -39,11 +39,13 @@ func (s conventionalSpan) Attributes() []attribute.KeyValue {
 		case "rpc.response.status_code", "http.response.status_code":
 			kind = a.Value.String()
 		}
+
 		if a.Value.Type() == attribute.STRING && !utf8.ValidString(a.Value.AsString()) {
 			all = slices.Clone(all)
 			all[i] = a.Key.String(strings.ToValidUTF8(a.Value.AsString(), "\uFFFD"))
 		}
 	}
+
 	if !typed && s.ReadOnlySpan.Status().Code == codes.Error {
 		return append(slices.Clip(all), tracing.ErrorType.String(kind))
 	}

@@ -259,6 +259,7 @@ func (e *environment) readSampler(cfg Config) {
 	sampler, parentBased := strings.CutPrefix(e.choice(name,
 		"parentbased_traceidratio", "parentbased_always_on", "parentbased_always_off", "traceidratio", "always_on", "always_off"), "parentbased_")
 	byOption := cfg.TraceRatioSet || cfg.TraceRatio != Default().TraceRatio
+
 	if sampler == "" {
 		if os.Getenv(argument) != "" && os.Getenv(name) == "" && !byOption && e.traces.url != "" {
 			e.warn(argument, fmt.Sprintf("has no effect without %s, so the ratio is %v", name, e.ratio),
@@ -270,6 +271,7 @@ func (e *environment) readSampler(cfg Config) {
 		e.overridden(name, "trace-ratio")
 		return
 	}
+
 	e.ratio, e.ignoresParent = 1, !parentBased
 	switch text := strings.TrimSpace(os.Getenv(argument)); {
 	case sampler == "always_off":
@@ -281,6 +283,7 @@ func (e *environment) readSampler(cfg Config) {
 			e.warn(argument, fmt.Sprintf("%q is not a number from 0 to 1, so all traces are recorded", text), "Write a share such as 0.01.")
 		}
 	}
+
 	if e.ignoresParent && len(cfg.TraceTopics) > 0 {
 		e.warn("trace-topics", "has no effect with "+name+"="+sampler, "Use parentbased_"+sampler+".")
 	}

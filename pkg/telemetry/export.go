@@ -41,7 +41,8 @@ func newSpanClient(to target, retry bool) otlptrace.Client {
 	return otlptracegrpc.NewClient(spansOverGRPC(to, retry)...)
 }
 
-// probeSpans makes an empty export. It uses a new connection, because an old one repeats its last error for a while.
+// probeSpans makes an empty export without retries. It uses a new connection, because an old one repeats its last error
+// for a while.
 func (t target) probeSpans(ctx context.Context) error {
 	client := newSpanClient(t, false)
 	if err := client.Start(ctx); err != nil {

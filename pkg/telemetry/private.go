@@ -38,6 +38,7 @@ func harmless(a attribute.KeyValue) bool {
 	case "client.port", "network.peer.port":
 		return false
 	}
+
 	kind := a.Value.Type()
 	return kind == attribute.BOOL || kind == attribute.INT64 || kind == attribute.FLOAT64
 }
@@ -55,6 +56,7 @@ func (s privateSpan) Name() string {
 	routed := slices.ContainsFunc(s.ReadOnlySpan.Attributes(), func(a attribute.KeyValue) bool {
 		return a.Key == "http.route"
 	})
+
 	if s.SpanKind() == trace.SpanKindServer && strings.Contains(name, " /") && !routed {
 		return "HTTP"
 	}

@@ -90,7 +90,8 @@ func secretsIn(value string) []string {
 	return words[1:]
 }
 
-// conceal replaces a secret. A short one counts only as a whole word, and a value such as 1 would garble addresses.
+// conceal replaces a secret in text. A secret of 4 to 7 bytes is replaced only as a whole word. A shorter one stays,
+// because replacing a value such as 1 would garble addresses.
 func conceal(text, secret string) string {
 	const hidden = "(secret)"
 	switch {

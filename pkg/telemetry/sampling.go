@@ -38,10 +38,12 @@ func ParseTopicRatio(text string) (TopicRatio, error) {
 	if i < 0 {
 		return TopicRatio{}, fmt.Errorf("%.80q is not TOPIC=RATIO, such as room:*=0.5", text)
 	}
+
 	ratio, err := strconv.ParseFloat(text[i+1:], 64)
 	if err != nil {
 		return TopicRatio{}, fmt.Errorf("%.80q: %.20q is not a number from 0 to 1", text, text[i+1:])
 	}
+
 	r := TopicRatio{Topics: text[:i], Ratio: ratio}
 	return r, r.Validate()
 }
@@ -57,7 +59,8 @@ func (r TopicRatio) Validate() error {
 	return nil
 }
 
-// rank returns how specific the topics are.
+// rank returns how specific the topics are. A longer pattern ranks higher, and its star counts as half a character, so
+// that room:1 precedes room:*.
 func (r TopicRatio) rank() int {
 	if strings.HasSuffix(r.Topics, "*") {
 		return 2*len(r.Topics) - 1
@@ -104,10 +107,9 @@ func NewSampling(ratio float64, topics ...TopicRatio) (*Sampling, error) {
 	return s, nil
 }
 
-// Set sets a ratio for topics for the duration d. It replaces an earlier temporary ratio,
-// and takes precedence over a configured one. The longest pattern that matches a topic
-// counts, and a whole name takes precedence over a prefix. Messages of a trace that is
-// already recorded are always recorded.
+// Set sets a ratio for topics for the duration d. It replaces an earlier temporary ratio, and takes precedence over a
+// configured one. The longest pattern that matches a topic counts, and a whole name takes precedence over a pattern of
+// the same length. Messages of a trace that is already recorded are always recorded.
 func (s *Sampling) Set(topics string, ratio float64, d time.Duration) error {
 	return s.put(TopicRatio{Topics: topics, Ratio: ratio, Until: time.Now().Add(d)})
 }
@@ -116,12 +118,14 @@ func (s *Sampling) put(r TopicRatio) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := append(s.without(r.Topics, !r.Until.IsZero()), r)
 	if len(next) > MaxTopicRatios {
 		return fmt.Errorf("limit of %d topic ratios reached; reset one first", MaxTopicRatios)
 	}
+
 	slices.SortFunc(next, TopicRatio.compare)
 	s.topics.Store(&next)
 	return nil
@@ -144,6 +148,7 @@ func (s *Sampling) Ratio() float64 { return s.ratio }
 // Topics returns the current ratios of topics, in the order of precedence. The slice
 // belongs to the caller.
 func (s *Sampling) Topics() []TopicRatio {
+	// No ratio has empty topics, so without removes only the ratios that have ended.
 	return slices.CompactFunc(s.without("", false), func(a, b TopicRatio) bool { return a.Topics == b.Topics })
 }
 
@@ -187,6 +192,7 @@ func (s *Sampling) of(topic string) (ratio float64, own bool) {
 	if all == nil || topic == "" {
 		return s.ratio, false
 	}
+
 	var now time.Time
 	for _, r := range *all {
 		if !r.matches(topic) {
@@ -243,6 +249,7 @@ func (w worthwhile) ShouldSample(p sdktrace.SamplingParameters) sdktrace.Samplin
 	if !parent.IsSampled() && (w.collector.absent() || tracing.IsInternal(p.Name)) {
 		return sdktrace.SamplingResult{Decision: sdktrace.Drop, Tracestate: parent.TraceState()}
 	}
+
 	result := w.Sampler.ShouldSample(p)
 	// Each row of an outbox has its own trace, so that of a reader's call would be empty. The router still needs
 	// the decision, which it sees on a span that is recorded, but not exported.
@@ -270,6 +277,7 @@ func parseTopicRatios(list []string) ([]TopicRatio, error) {
 		}
 		all = append(all, r)
 	}
+
 	if len(all) > MaxTopicRatios {
 		errs = append(errs, fmt.Errorf("trace-topics: at most %d, got %d", MaxTopicRatios, len(all)))
 	}

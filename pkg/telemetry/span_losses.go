@@ -53,12 +53,14 @@ func newSpanLosses(log *slog.Logger) *spanLosses {
 func (l *spanLosses) add(reason lossReason, spans int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if len(l.unlogged) == 0 {
 		l.timer = time.AfterFunc(time.Until(l.logged.Add(lossInterval)), l.report)
 	}
 	if reason == queueFull {
 		l.full = time.Now()
 	}
+
 	l.totals[reason] += spans
 	l.unlogged[reason] = loss{l.unlogged[reason].spans + spans, err}
 }
@@ -68,6 +70,7 @@ func (l *spanLosses) overflows() bool {
 	if l == nil {
 		return false
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.full) < lossTime
@@ -77,6 +80,7 @@ func (l *spanLosses) overflows() bool {
 func (l *spanLosses) report() {
 	l.reporting.Lock()
 	defer l.reporting.Unlock()
+
 	for reason, lost := range l.take() {
 		if lost.spans == 0 {
 			l.log.Warn("the collector has accepted spans with a warning", "error", lost.err)
@@ -92,6 +96,7 @@ func (l *spanLosses) take() map[lossReason]loss {
 	if len(l.unlogged) == 0 {
 		return nil
 	}
+
 	taken := l.unlogged
 	l.unlogged, l.logged = map[lossReason]loss{}, time.Now()
 	l.timer.Stop()
@@ -107,6 +112,7 @@ func (l *spanLosses) total(reason lossReason) int {
 func (l *spanLosses) observe(meter metric.Meter) error {
 	all := observed.New(meter)
 	dropped := all.Counter("skein.spans.dropped", "", "Recorded spans that did not reach the collector, by reason.")
+
 	return all.Observe(func(o metric.Observer) {
 		observed.Int(o, dropped, l.total(queueFull), "reason", string(queueFull))
 		observed.Int(o, dropped, l.total(exportFailed), "reason", string(exportFailed))

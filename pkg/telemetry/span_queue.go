@@ -73,11 +73,13 @@ func (q *spanQueue) OnEnd(s sdktrace.ReadOnlySpan) {
 	if !s.SpanContext().IsSampled() || q.optional.absent() {
 		return
 	}
+
 	if slots := slotsOf(s); q.used.Add(slots) > q.size {
 		q.used.Add(-slots)
 		q.losses.add(queueFull, 1, errQueueFull)
 		return
 	}
+
 	q.SpanProcessor.OnEnd(s)
 }
 
@@ -100,15 +102,18 @@ func (b *spanBatches) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnly
 	for _, s := range spans {
 		b.queue.used.Add(-slotsOf(s))
 	}
+
 	// The export needs a slice and a context of its own, because the processor ends both when this call returns.
 	spans = redact(spans)
 	ctx, done := outlive(ctx)
+
 	b.turns <- struct{}{}
 	b.exports.Go(func() {
 		defer done()
 		b.export(ctx, spans)
 		<-b.turns
 	})
+
 	select {
 	case <-ctx.Done():
 	case <-b.queue.to.stopping.Done():

@@ -43,6 +43,7 @@ func (t Tracer) Begin(ctx context.Context, topic, name string, kind trace.SpanKi
 	if !t.Records() {
 		return ctx, nil
 	}
+
 	ctx, span := t.start(ctx, topic, name, kind)
 	if span != nil {
 		describe(span, topic, operationOf(kind))
@@ -62,6 +63,7 @@ func (t Tracer) start(ctx context.Context, topic, name string, kind trace.SpanKi
 		}
 		ctx = choose(ctx)
 	}
+
 	ctx, span := t.spans.Start(ctx, name,
 		trace.WithSpanKind(kind), trace.WithLinks(links...), trace.WithTimestamp(tracing.StartOf(ctx)))
 	if !span.IsRecording() {
@@ -89,11 +91,13 @@ func describe(span trace.Span, topic string, op operation) {
 	if topic == "" {
 		return
 	}
+
 	topic = tracing.Clean(topic)
 	span.SetAttributes(TopicKey.String(topic))
 	if op.name == "" {
 		return
 	}
+
 	span.SetAttributes(
 		attribute.String("messaging.system", "skein"), attribute.String("messaging.destination.name", topic),
 		attribute.String("messaging.operation.name", op.name))
@@ -106,12 +110,16 @@ func (t Tracer) Continue(b []byte, topic, name string, kind trace.SpanKind) ([]b
 	if len(b) == 0 || !t.Records() {
 		return b, nil
 	}
+
 	ctx, span := t.start(Context(context.Background(), b), topic, name, kind) //nolint:forbidigo // the message contains the trace
 	if span == nil {
 		return b, nil
 	}
+
 	op := operationOf(kind)
-	if kind == trace.SpanKindProducer { // it passes a message on, and tools count each span of the type send as a message
+	if kind == trace.SpanKindProducer {
+		// This span only forwards a message. It gets no operation type, because tools count each span of the type send
+		// as a message. Its operation is the last word of its name.
 		op = operation{name: name[strings.LastIndexByte(name, ' ')+1:]}
 	}
 	describe(span, topic, op)

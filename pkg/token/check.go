@@ -257,7 +257,8 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 		return nil, errSlow
 	}
 
-	// Package jwt can try several keys, but does not tell which one matched.
+	// The last candidate needs no check here, because package jwt verifies the returned key.
+	// That package can also try several keys, but does not report which one matched.
 	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
 	for i, k := range candidates {
 		l.key = k

@@ -109,7 +109,7 @@ func (v *Verifier) logFileWarning(ctx context.Context, path string, f *file) {
 	}
 }
 
-// listProblems needs v.reading.
+// listProblems updates the result of [Verifier.FileProblems]. The caller holds v.reading.
 func (v *Verifier) listProblems() {
 	var problems []FileProblem
 	for path, f := range v.files {
@@ -219,8 +219,9 @@ func readFile(path string, before *file) (*file, error) {
 	return f, nil
 }
 
-// withdrawnBy reports whether the new content of a file has only comments, because the operator has put its
-// keys into them. Only the previous keys show that: otherwise, #SECRET is a password, which the thief of SECRET can guess.
+// withdrawnBy reports whether the operator has commented out all keys of the file. It compares data with the previous
+// keys, because a line #SECRET could also be a new password. Accepting that password would let anybody who has stolen
+// SECRET sign tokens.
 func (f *file) withdrawnBy(data []byte) bool {
 	if len(linesOf(keyfile.Text(data))) > 0 {
 		return false
@@ -273,7 +274,7 @@ func (f *file) checkChange(before *file) error {
 	return nil
 }
 
-// written returns the keys as the operator wrote them, without the further readings of the same text.
+// written returns the keys as the operator wrote them, without the variants that [readSecrets] derives from them.
 func (c *content) written() []*key {
 	if len(c.secrets) == 0 {
 		return c.keys

@@ -50,7 +50,7 @@ type Verifier struct {
 
 	// Owned by Run.
 	fetched time.Time // end of the last fetch
-	retries bool      // it has failed
+	retries bool      // the last fetch has failed, so the next one is due after retryTime
 
 	reading sync.Mutex       // guards the fields below
 	files   map[string]*file // empty before Run
@@ -313,7 +313,7 @@ func (v *Verifier) publish() {
 	v.publishUnder(v.keys.Load().policy)
 }
 
-// publishUnder needs v.reading.
+// publishUnder is [Verifier.publish] with the policy p. The caller holds v.reading.
 func (v *Verifier) publishUnder(p *policy) {
 	var all []*key
 	for _, path := range p.Keys {

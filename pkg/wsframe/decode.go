@@ -190,6 +190,9 @@ func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) 
 const maskLen = 4
 
 // header is the header of a client's frame. len is zero while it is incomplete.
+// The first byte has the bit FIN (0x80), three reserved bits (0x70) and the opcode (0x0f). The second byte has the bit
+// MASK (0x80) and the length of the payload (0x7f). The lengths 126 and 127 mean that the real length follows in 2 or 8
+// bytes. The mask comes last; see RFC 6455, section 5.2.
 type header struct {
 	op       Opcode
 	final    bool
@@ -200,8 +203,8 @@ type header struct {
 
 func (h header) total() int { return h.len + h.payload }
 
-// headerWant returns the length of a frame's header. With fewer than two bytes, it
-// returns the number of bytes that contain this length.
+// headerWant returns the length of a frame's header. If b has fewer than two bytes, it returns 2, because the second
+// byte determines that length.
 func headerWant(b []byte) int {
 	if len(b) < 2 {
 		return 2

@@ -33,6 +33,8 @@ func Deflate(f Frame) Frame {
 	}
 
 	out := bytes.NewBuffer(make([]byte, MaxHeader, MaxHeader+len(f.Payload())/2+64))
+
+	// With eof set to false, the output ends with a flush instead of a final block.
 	err := flate.StatelessDeflate(out, f.Payload(), false, nil)
 	if err != nil || !bytes.HasSuffix(out.Bytes(), []byte(flushed)) {
 		return f // this never happens, because a buffer does not fail
@@ -152,7 +154,7 @@ func (z *Inflater) reset() {
 func (z *Inflater) read(limit int) error {
 	for {
 		if len(z.out) == cap(z.out) {
-			z.out = append(z.out, 0)[:len(z.out)]
+			z.out = append(z.out, 0)[:len(z.out)] // grows the capacity, and keeps the length
 		}
 
 		n, err := z.reader.Read(z.out[len(z.out):cap(z.out)])
