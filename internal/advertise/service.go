@@ -118,7 +118,8 @@ const (
 	accepted
 )
 
-// responds reports whether one of the peers gives at least some response to a connection from an address.
+// responds connects to the peers from the address from, and reports whether any result is least or better. With
+// refused, it is enough that a peer's machine responds at all.
 func (m Machine) responds(ctx context.Context, from netip.Addr, peers []netip.AddrPort, least response) bool {
 	var probes sync.WaitGroup
 	ctx, cancel := context.WithTimeout(ctx, probeTime)

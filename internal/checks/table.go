@@ -90,9 +90,10 @@ var (
 	SiteOtherDatabase  = fault("site-other-database", notice, 0, "redis.md#several-fleets-on-one-server")
 )
 
-// Notes. Doctor prints the first headline that applies.
+// Notes are findings that a correct setup can cause. The comment of each one explains why it is not a fault. Doctor
+// prints the first headline that applies.
 var (
-	// Only a client attests to the other copy.
+	// The only evidence of the other copy comes from a client.
 	SecondServer = note("second-server", notice, 0, "one-server.md#run-exactly-one-copy", since080).
 			headline("Nothing has failed here, but another copy of skein serve seems to share the clients")
 
@@ -158,7 +159,7 @@ var (
 	// An application may use tokens only to identify its users.
 	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#where-tokens-apply", asUnevenOptions)
 
-	// Both processes work, because edges are no members.
+	// Both processes work, because edges are not members of the gossip.
 	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions)
 
 	// A burst can fill the queue of spans, and Prometheus may have the metrics.
@@ -204,7 +205,8 @@ const (
 	chosenGroup     = "blue-green.md#which-group-serves"
 )
 
-// older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.
+// older describes how a note is sent to earlier releases of doctor, which exit with 1 for every name that they do not
+// know as a note. [Class] explains its fields.
 type older struct {
 	apart  bool
 	sentAs string
@@ -239,7 +241,8 @@ func (r Row) headline(text string) Row {
 	return r
 }
 
-// add takes the section of an alert in the runbook, or a page of the manual, to which the runbook then links.
+// add appends a check to the table. c.Runbook is either the anchor of a section in the runbook, or a page of the
+// manual. For a page, the check gets the runbook's general section, which links to that page.
 func add(c Class) Row {
 	if strings.Contains(c.Runbook, ".md") {
 		c.Runbook, c.Guide = otherProblems, c.Runbook

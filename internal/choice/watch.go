@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// aloneFor is a step of the planner less than the manual's 3 s, because the first step comes up to that much late.
+	// aloneFor is how long a group must serve alone before it is chosen. The manual says 3 s, because the planner may
+	// notice the group only at its next step, up to a second later.
 	aloneFor = 2 * time.Second
 	// newEdgeHeard is the time after which a presence instance has the report of an edge that has become ready.
 	newEdgeHeard = 3 * time.Second
@@ -84,7 +85,7 @@ func (w *Watch) Step(o *fleetv1.Overrides, f Fleet, now time.Time) *fleetv1.Choi
 	c := Of(o)
 	p := upcoming(c, f)
 
-	// While edges are unheard, a group may be among them. That must not count towards its long absence.
+	// While some edges do not report, the absent group may be among them. That time must not count as its absence.
 	unproven := f.Incomplete && p.after == LongestAbsence
 	if p != w.pending || unproven {
 		w.pending = p

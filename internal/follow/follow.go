@@ -67,7 +67,7 @@ type Follower[M any] struct {
 
 	reading     bool
 	interrupted bool // entries may have been dropped since the latest read began
-	repairing   bool // the same before that read
+	repairing   bool // value of interrupted when the latest read began
 }
 
 // New returns a follower that delivers the messages after a position. With the zero
@@ -225,7 +225,8 @@ func (f *Follower[M]) deliverNext(e Entry[M]) bool {
 	return true
 }
 
-// start returns the position at which a follower needs no read for e.
+// start returns the position that a follower must have reached to handle e without a read: the position before a
+// message, or the announced position itself.
 func (e Entry[M]) start() channel.Position {
 	if e.Announcement {
 		return e.At

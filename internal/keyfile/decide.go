@@ -115,8 +115,9 @@ func Unattended(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unattendedKey{}, true)
 }
 
-// CheckReplacement returns an error if the secret in data must not replace the public keys of its file. It never
-// may if ctx is [Unattended]. Otherwise the text counts, because scripts reload after a failed download, too.
+// CheckReplacement returns an error if the secret in data must not replace the public keys of its file. It always does
+// so if ctx is [Unattended]. A requested reload fails only if the text does not look like a secret, because scripts
+// also request a reload after a failed download.
 func CheckReplacement(ctx context.Context, data []byte) error {
 	if found, _ := Find(data); !found.Found() { // A JWK says itself that it is a secret.
 		if other := otherText(Value(data), publicKeys); other != "" {

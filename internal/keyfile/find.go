@@ -146,6 +146,8 @@ func encodedLength(word string) int {
 		return 0
 	}
 
+	// The tag is followed by the length of the content. A short length is the second byte itself, while 0x81 and 0x82
+	// announce a length of one or two further bytes. size includes this header.
 	size := 2 + int(head[1])
 	switch head[1] {
 	case oneByte:

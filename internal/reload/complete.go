@@ -122,6 +122,7 @@ func opened(running, next conf.Config, lost []string) string {
 
 	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
+		// A NUL stands for each wildcard, so that the sample topic does not match a more specific namespace by chance.
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
 		inRow := func(key string) bool { return strings.HasPrefix(key, row) }
 		if is != nil && topicrules.EffectsOf(is, &was).Looser && slices.ContainsFunc(lost, inRow) {

@@ -160,7 +160,7 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	return result
 }
 
-// reload needs r.mu.
+// reload reads the configuration and applies it. The caller holds r.mu.
 func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	done := r.notifier.Reloading()
 	defer done()
@@ -283,13 +283,16 @@ func (r *Reloader[C]) rules(cfg C) (rules []map[string]string, secrets map[strin
 func differences(before, after map[string]string) []string {
 	var keys []string
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
+		// The row of namespaces["room:*"].join is namespaces["room:*"]. For a key without a row, this yields its first
+		// character, which neither map has.
 		row := key[:strings.LastIndex(key, `"]`)+2]
 		mostSpecific := row == key || before[row] == after[row]
-		if before[key] != after[key] && mostSpecific { // a new or removed element explains its keys
+		if before[key] != after[key] && mostSpecific { // the keys within a new or removed row are omitted
 			keys = append(keys, key)
 		}
 	}
 
+	// A table is omitted if the list has one of its rows or their keys.
 	return slices.DeleteFunc(slices.Clone(keys), func(table string) bool {
 		return slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, table+"[") })
 	})

@@ -14,12 +14,12 @@ var effects = [allSteps]string{ //nolint:gochecknoglobals // a constant table
 	Delivery: "Messages are published, but their subscribers do not receive them.",
 }
 
-// blame says what failures prove about the server.
+// blame classifies a reason by who can cause it. Only the class server proves a fault.
 type blame int
 
 const (
-	anybody blame = iota // nothing, because a crawler, a probe or a foreign page can cause them
-	usual                // nothing, and the users of a correct application cause them too
+	anybody blame = iota // a crawler, a probe or a foreign page can cause the failure
+	usual                // the users of a correct application cause it too
 	server               // a fault of Skein, its settings or the backend
 )
 

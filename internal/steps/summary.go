@@ -15,7 +15,8 @@ import (
 // causes no finding.
 const LoggedOut = "logged_out"
 
-// repeated is the number of failures that are no accident. One page has as many within seconds.
+// repeated is the number of failures from which a step without a success counts as failing. A single page that retries
+// reaches it within seconds.
 const repeated = 3
 
 // Summary is one step in all processes, in the last ten minutes.

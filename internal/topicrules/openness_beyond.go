@@ -98,7 +98,7 @@ func (a Allowances) addOpen(r, other Rules, options []openOption) {
 	}
 }
 
-// differs reports whether the process has an option, and with another value.
+// differs reports whether the process has the option key, with a value whose digest is not the given one.
 func (r Rules) differs(key, digest string) bool {
 	return r.digests[key] != "" && r.digests[key] != digest
 }
@@ -123,6 +123,7 @@ func (a Allowances) addTopics(edge, other Rules, complete bool) {
 	}
 
 	for _, n := range slices.Concat(edge.namespaces.All(), other.namespaces.All()) {
+		// A NUL stands for each wildcard, so that the sample topic does not match a more specific namespace by chance.
 		topic := wildcard.ReplaceAllString(n.Topics, "\x00")
 		name := fmt.Sprintf("%q", n.Topics)
 		if n.Topics == "*" {

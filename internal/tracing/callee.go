@@ -38,6 +38,7 @@ type attemptKey struct{}
 func (c clients) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
 	caller := trace.SpanContextFromContext(ctx).SpanID()
 	ctx = c.Handler.TagRPC(ctx, info)
+	// For a method that the filter rejects, ctx still has the caller's span, which HandleRPC must not change.
 	if span := trace.SpanFromContext(ctx); span.IsRecording() && span.SpanContext().SpanID() != caller {
 		return context.WithValue(ctx, attemptKey{}, span)
 	}
@@ -55,7 +56,8 @@ func (c clients) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	c.Handler.HandleRPC(ctx, event)
 }
 
-// describe returns the end of an attempt as the span may show it.
+// describe adds the server and the type of the error to the span. It returns a copy of end whose error is valid UTF-8
+// and has passed through Hide.
 func (c Callee) describe(span trace.Span, end stats.End) *stats.End {
 	if target, err := url.Parse(c.Target); err == nil && c.Target != "" {
 		describeServer(span, target)
@@ -63,8 +65,10 @@ func (c Callee) describe(span trace.Span, end stats.End) *stats.End {
 	if end.Error == nil {
 		return &end
 	}
+
 	s := status.Convert(end.Error)
 	span.SetAttributes(ErrorType.String(code.Code(s.Code()).String())) //nolint:gosec // a small number
+
 	text := s.Message()
 	if c.Hide != nil {
 		text = c.Hide(text)
@@ -79,6 +83,7 @@ func describeServer(span trace.Span, target *url.URL) {
 		span.SetAttributes(semconv.ServerAddress(target.Path))
 		return
 	}
+
 	server := url.URL{Host: strings.TrimPrefix(target.Path, "/")}
 	span.SetAttributes(semconv.ServerAddress(server.Hostname()))
 	if port, err := strconv.Atoi(server.Port()); err == nil {

@@ -34,6 +34,7 @@ func Waited(ctx context.Context, tracer Tracer, name string, start time.Time, le
 	if length < ShortestWait || !trace.SpanContextFromContext(ctx).IsSampled() {
 		return
 	}
+
 	if _, span := tracer.Begin(Earlier(ctx, start), "", name, trace.SpanKindInternal); span != nil {
 		span.End(trace.WithTimestamp(start.Add(length)))
 	}

@@ -8,7 +8,8 @@ import (
 const redacted = "REDACTED" // as the conventions prescribe
 
 var (
-	// An error may continue after a colon. A quote ends the URL, unless it is a part of a value.
+	// urlInText matches a URL from its "://" on. It leaves out a final colon, after which the text of an error
+	// continues. A quote ends the URL, unless it is a part of a value.
 	urlInText = regexp.MustCompile(`://(?:[^\s"]|"+[^\s":,)\]}])*[^\s":]`)
 	userinfo  = regexp.MustCompile(`^://[^/?]*@`)
 )
@@ -21,8 +22,10 @@ func WithoutCredentials(text string) string {
 		if !found {
 			return url
 		}
+
 		parameters := strings.Split(query, "&")
 		for i, parameter := range parameters {
+			// A parameter without "=" is replaced as a whole.
 			parameters[i] = parameter[:strings.IndexByte(parameter, '=')+1] + redacted
 		}
 		return url + "?" + strings.Join(parameters, "&")

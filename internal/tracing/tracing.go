@@ -80,6 +80,7 @@ func Wait(ctx context.Context, name string) (end func(error)) {
 	if !parent.IsRecording() {
 		return func(error) {}
 	}
+
 	_, span := parent.TracerProvider().Tracer("skein").Start(ctx, name) //nolint:spancheck // end ends it
 	return func(err error) {                                            //nolint:spancheck // see above
 		if err != nil {
