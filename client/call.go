@@ -34,13 +34,13 @@ const (
 // Proxies report a router that fails during a call with several such codes.
 const maxBroken = 3
 
-// safety says what happens if a call is executed twice. A higher value allows more.
+// safety describes whether a call may be executed twice. A higher value allows more retries.
 type safety int
 
 const (
-	atMostOnce safety = iota
-	tolerated         // a duplicate is better than a failure, but not than a wait
-	idempotent        // nothing
+	atMostOnce safety = iota // it is repeated only if it certainly was not executed
+	tolerated                // it is also repeated after a failure with an unknown result
+	idempotent               // it is also sent to another router while the first one is silent
 )
 
 // call calls the current router. If the call fails and was not executed, call tries the
@@ -114,6 +114,7 @@ func (c *Client) bounded(ctx context.Context, usual time.Duration) (context.Cont
 	return context.WithTimeout(ctx, cmp.Or(c.options.Timeout, c.patience.Extend(usual)))
 }
 
+// conclude adds [ErrUncertain] to err if the call may have been executed.
 func conclude(err error, uncertain bool) error {
 	if uncertain && !errors.Is(err, ErrUncertain) {
 		return fmt.Errorf("%w (%w)", err, ErrUncertain)

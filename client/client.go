@@ -183,9 +183,10 @@ func (o Options) dial(address string) []grpc.DialOption {
 // onThisMachine reports whether a target has the name or an address of this machine. gRPC itself
 // ignores HTTPS_PROXY only for loopback.
 func onThisMachine(target string) bool {
-	host, _, _ := net.SplitHostPort(path.Base(target)) // other forms keep the default of gRPC
+	// After an error, the affected comparison fails, so gRPC's own choice of a proxy applies.
+	host, _, _ := net.SplitHostPort(path.Base(target))
 	name, err := os.Hostname()
-	own, _ := net.InterfaceAddrs() // as does an address that cannot be listed
+	own, _ := net.InterfaceAddrs()
 	ip := net.ParseIP(host)
 
 	ownName := err == nil && strings.EqualFold(host, name)

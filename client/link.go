@@ -24,7 +24,7 @@ const (
 
 	// headStart is how much longer than a round trip a check may take before the link opens a second connection.
 	headStart = 250 * time.Millisecond
-	// maxTrip is the longest round trip that the link believes, and its estimate until the first response.
+	// maxTrip limits the estimate of the round trip, and is the estimate until the first response.
 	maxTrip = time.Second
 )
 
@@ -101,8 +101,8 @@ func (l *link) measure(sent *time.Time, err error) {
 	l.trip = min(l.trip, time.Since(*sent))
 }
 
-// gauge times a health check, once for each connection, if the router seems distant. It may only have been busy,
-// and calls with a short timeout would then never wait for a check.
+// gauge measures the round trip with a health check, once for each connection, if the estimate is high. The estimate
+// may come from a router that was only busy, and it makes calls with a short timeout skip the wait for a check.
 func (l *link) gauge() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
