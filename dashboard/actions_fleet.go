@@ -235,6 +235,7 @@ func within(p *fleetv1.Plan) string {
 	return " within " + seconds(float64(p.GetDurationMs())/1000)
 }
 
+// seconds formats a duration in seconds, rounded up to a whole second.
 func seconds(s float64) string { return (time.Duration(s+0.999) * time.Second).String() }
 
 func verb(n uint64, one, several string) string {

@@ -121,7 +121,7 @@ func (l *login) setPending(w http.ResponseWriter, value string, age int) {
 // finishOIDC is called with the code of the provider.
 func (l *login) finishOIDC(w http.ResponseWriter, r *http.Request) {
 	cookie, err := r.Cookie(pendingCookie)
-	l.setPending(w, "", -1)
+	l.setPending(w, "", -1) // a negative age deletes the cookie
 	if err != nil {
 		l.failOIDC(w, r, errors.New("the login took too long; try again"))
 		return
@@ -147,7 +147,8 @@ func (l *login) failOIDC(w http.ResponseWriter, r *http.Request, err error) {
 	http.Error(w, "The login failed: "+err.Error(), http.StatusForbidden)
 }
 
-// exchange returns the session of the user who logged in at the provider.
+// exchange returns the session of the user who logged in at the provider. pending has the state, the nonce and the
+// verifier that [login.startOIDC] has stored in the cookie.
 func (p *provider) exchange(r *http.Request, pending []string) (session, error) {
 	client, found, err := p.load(r.Context())
 	if err != nil {

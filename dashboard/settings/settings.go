@@ -109,8 +109,8 @@ func (o OIDC) ScopesOf(values []string) []string {
 	return scopes
 }
 
-// same ignores the case of addresses. It compares the lengths, because the Kelvin sign would
-// otherwise be equal to k.
+// same reports whether two values of the claim are equal. It ignores the case of email addresses. It compares their
+// lengths too, because Unicode's Kelvin sign would otherwise be equal to k.
 func (o OIDC) same(a, b string) bool {
 	sameAddress := o.Claim != "sub" && strings.Contains(a, "@") && len(a) == len(b) && strings.EqualFold(a, b)
 	return a == b || sameAddress
