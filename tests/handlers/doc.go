@@ -1,0 +1,6 @@
+// Package handlers makes the same calls of handlers through release 0.12.0 and through the current programs. It
+// compares what the backend receives, what the client gets, and the spans and metrics. The backends run in Node,
+// Gunicorn, Puma, nginx and grpc-go, and the payload of each call tells them how to respond.
+//
+// SKEIN_RELEASED_BIN selects other programs to compare with.
+package handlers

@@ -1,0 +1,108 @@
+//go:build e2e
+
+package handlers
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// reference is release 0.12.0, the last one that has left all requests to net/http.
+const reference = "b0ae7f0c"
+
+// setup is a way to run Skein.
+type setup struct {
+	name       string
+	fleet      bool
+	traceRatio int
+}
+
+var (
+	traced   = setup{name: "serve", traceRatio: 1}
+	untraced = setup{name: "untraced"}
+	fleet    = setup{name: "fleet", fleet: true, traceRatio: 1}
+)
+
+// side is one of the two releases, while it runs.
+type side struct {
+	name      string
+	address   string // for clients
+	processes []*process.Process
+	collector *collector
+}
+
+// mark is the value of a header by which the backend's records show the sender.
+func (s *side) mark() string { return "side-" + s.name }
+
+// start returns the released side and the current one.
+func (how setup) start(t *testing.T, b *backend, namespaces []string) [2]*side {
+	released := os.Getenv("SKEIN_RELEASED_BIN")
+	if released == "" {
+		build := exec.Command(process.Root()+"/.ci/baselines", reference)
+		build.Stderr = t.Output()
+		folder, err := build.Output()
+		must(t, err)
+		released = strings.TrimSpace(string(folder)) + "/bin"
+	}
+
+	return [2]*side{
+		how.startSide(t, "released", released, b, namespaces),
+		how.startSide(t, "current", filepath.Dir(process.Built(t, "skein")), b, namespaces),
+	}
+}
+
+func (how setup) startSide(t *testing.T, name, bin string, b *backend, namespaces []string) *side {
+	a := process.Addresses(t, 5)
+	s := &side{name: name, address: a[0], collector: newCollector(t)}
+
+	var rules []string
+	for _, namespace := range namespaces {
+		timeout := "30s"
+		if namespace == "hang" {
+			timeout = "4s"
+		}
+		rules = append(rules, fmt.Sprintf(`{topics: "%s:*", join: handler, push: handler, timeout: %s, handler: %q}`,
+			namespace, timeout, b.target(namespace)))
+	}
+	env := []string{
+		"SKEIN_NAMESPACES=[" + strings.Join(rules, ",") + "]",
+		"SKEIN_HANDLER_HEADERS=X-Side: " + s.mark(),
+		"SKEIN_HANDLER_SECRET=" + secret,
+		"SKEIN_HANDLER_TLS_CA=" + b.file("cert.pem"),
+		"SKEIN_HANDLER_MIN_CALLS=64",
+		"SKEIN_OTLP_ENDPOINT=" + s.collector.url,
+		fmt.Sprint("SKEIN_TRACE_RATIO=", how.traceRatio),
+	}
+
+	commands := [][]string{{
+		"skein", "serve", "--listen", a[0], "--grpc", a[1], "--http", a[2], "--presence-grpc", a[3], "--dashboard", a[4],
+	}}
+	if how.fleet {
+		commands = [][]string{
+			{"skein-router", "--id", "router", "--grpc", a[1], "--gossip", a[2]},
+			{"skein-edge", "--id", "edge", "--listen", a[0], "--routers", a[1], "--agent", a[3]},
+		}
+	}
+	for _, command := range commands {
+		admin := process.Addresses(t, 1)[0]
+		args := slices.Concat(command[1:], []string{"--admin", admin})
+		p := process.New(t, name+"-"+command[0], filepath.Join(bin, command[0]), admin, args...)
+		p.In(t.TempDir()).With(env...).Start(t)
+		s.processes = append(s.processes, p)
+	}
+	return s
+}
+
+// stop ends the processes, which then export their last spans.
+func (s *side) stop(t *testing.T) {
+	for _, p := range slices.Backward(s.processes) {
+		p.Stop(t)
+	}
+}
