@@ -1,0 +1,101 @@
+package http1
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/descriptors"
+)
+
+// overSockets runs a test with and without TLS, on the connections that a router has.
+func overSockets(t *testing.T, handler http.HandlerFunc, test func(*testing.T, Config, Request)) {
+	for name, start := range map[string]func(http.Handler) *httptest.Server{
+		"plain": httptest.NewServer, "tls": httptest.NewTLSServer,
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := start(handler)
+			defer server.Close()
+			test(t, Config{
+				Dial:          descriptors.NewLimiter(descriptors.Unlimited, nil).Dial,
+				TLS:           server.Client().Transport.(*http.Transport).TLSClientConfig,
+				HandshakeTime: time.Hour, IdleTime: time.Hour, MaxConns: 4, MaxHead: 500,
+			}, request(server.URL))
+		})
+	}
+}
+
+// The connection is in no pool, so only the check before a call can notice what the server has done.
+func TestCheckSeesWhatTheKernelHas(t *testing.T) {
+	servers := make(chan net.Conn)
+	hijack := func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		server, _, _ := http.NewResponseController(w).Hijack()
+		servers <- server
+	}
+
+	overSockets(t, hijack, func(t *testing.T, cfg Config, req Request) {
+		for name, spoil := range map[string]func(net.Conn){
+			"close":   func(server net.Conn) { server.Close() },
+			"surplus": func(server net.Conn) { io.WriteString(server, ok) },
+			"reset": func(server net.Conn) {
+				if secure, isTLS := server.(*tls.Conn); isTLS {
+					server = secure.NetConn()
+				}
+				server.(*net.TCPConn).SetLinger(0)
+				server.Close()
+			},
+		} {
+			c, err := cfg.connect(t.Context(), req.URL)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.send(req, "app.test")
+			server := <-servers
+			expect(t, c.checkIdle(), nil)
+
+			spoil(server)
+			for began := time.Now(); c.checkIdle() == nil; {
+				if time.Since(began) > time.Minute {
+					t.Fatalf("the %s was not noticed", name)
+				}
+			}
+			server.Close()
+			c.close()
+		}
+	})
+}
+
+func TestEachCallGetsItsOwnResponse(t *testing.T) {
+	echo := func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if body[3] == '0' {
+			w.Header().Set("Connection", "close")
+		}
+		w.Write(body[:4])
+	}
+
+	overSockets(t, echo, func(t *testing.T, cfg Config, req Request) {
+		client := New(cfg)
+		defer client.CloseIdleConnections()
+
+		var callers sync.WaitGroup
+		for caller := range 12 {
+			callers.Go(func() {
+				for n := range 40 {
+					own := req
+					own.Body = fmt.Appendf(nil, "%02d%02d%s", caller, n, strings.Repeat(" ", 200*n))
+					expect(t, <-post(t.Context(), client, own), fmt.Sprintf("200 4 %q <nil>", own.Body[:4]))
+				}
+			})
+		}
+		callers.Wait()
+	})
+}

@@ -1,0 +1,51 @@
+package webhook
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/skein-mesh/skein/internal/rawio"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+)
+
+const usualResponse = `{"reply":{"status":"ok"},"broadcasts":[{"event":{"name":"said","payload":{"text":"hello"}}}]}`
+
+var usualPush = &handlerv1.PushRequest{
+	Caller:  &handlerv1.Caller{ConnectionId: "edge/abcdefgh/1", Topic: "room:1", JoinRef: "1"},
+	Event:   "say",
+	Payload: &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: `{"text":"hello"}`}},
+	Ref:     "2",
+}
+
+// The server allocates nothing, so all allocations are the client's.
+func BenchmarkPush(b *testing.B) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer listener.Close()
+	go fasthttp.Serve(listener, func(c *fasthttp.RequestCtx) { c.SetBodyString(usualResponse) })
+
+	for _, client := range []string{"direct", "standard"} {
+		b.Run(client, func(b *testing.B) {
+			conn := sharing("http://"+listener.Addr().String(), nil)
+			defer conn.Close()
+			conn.pool.dial = rawio.Dialer(new(net.Dialer).DialContext)
+			conn.pool.multiplexed.Store(client == "standard")
+
+			b.ReportAllocs()
+			for b.Loop() {
+				ctx, cancel := context.WithCancel(b.Context())
+				_, err := handlerv1.NewChannelHandlerClient(conn).Push(ctx, usualPush)
+				cancel()
+				if err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
