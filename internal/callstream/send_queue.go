@@ -43,17 +43,24 @@ func newSendQueue[T any](ended <-chan struct{}) sendQueue[T] {
 	return sendQueue[T]{queue: queue.New(sendQueueBytes, cost), turn: make(chan struct{}, 1), ended: ended}
 }
 
-// put queues an item whose content has this size. If it is large or the queue is full, put waits,
-// and returns false if ctx, the stream or its patience ends first.
+// offer queues an item whose content has this size, unless it is large or the queue is full.
+func (q sendQueue[T]) offer(item T, size int) (queued bool) {
+	if size > largeItem {
+		return false
+	}
+	return q.queue.Push(parcel[T]{item: item, size: overhead + size}) == nil
+}
+
+// put is offer for a caller that can wait. It returns false if ctx, the stream or its patience ends first.
 func (q sendQueue[T]) put(ctx context.Context, item T, size int, patience time.Duration) bool {
-	p := parcel[T]{item: item, size: overhead + size}
-	if size <= largeItem && q.queue.Push(p) == nil {
+	queued := q.offer(item, size)
+	if queued {
 		return true
 	}
+
 	select {
 	case q.turn <- struct{}{}:
-		p.hasTurn = true
-		q.queue.Add(p)
+		q.queue.Add(parcel[T]{item: item, size: overhead + size, hasTurn: true})
 		return true
 	case <-ctx.Done():
 	case <-time.After(patience):

@@ -62,7 +62,7 @@ func TestCallsGoToTheOwner(t *testing.T) {
 			t.Errorf("%d connections", w.open())
 		}
 		if n := w.running(); n != 0 {
-			t.Errorf("%d workers without a call", n)
+			t.Errorf("%d jobs without a call", n)
 		}
 		if got, want := w.outcomes(), map[string]int64{"join answered": 1, "push answered": 4}; !maps.Equal(got, want) {
 			t.Errorf("counted %v", got)

@@ -237,12 +237,12 @@ func (w *world) open() int {
 	return len(w.routers.conns)
 }
 
-func (w *world) running() int { // workers of all namespaces
+func (w *world) running() int { // jobs of all namespaces
 	w.Callout.mu.Lock()
 	defer w.Callout.mu.Unlock()
 	n := 0
 	for _, s := range w.pools {
-		for _, l := range []*workerPool{s.calls, s.leaves} {
+		for _, l := range []*pool{s.calls, s.leaves} {
 			l.mu.Lock()
 			n += l.working
 			l.mu.Unlock()

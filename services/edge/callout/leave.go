@@ -21,10 +21,10 @@ const (
 	maxLeavePause = 5 * time.Second
 )
 
-func (c *Callout) newLeavePool() *workerPool {
-	return &workerPool{workers: &c.workers, closed: c.closed, limits: func() (int, int) {
-		workers, room := c.callLimits()
-		return max(workers/leaveShare, minLeaveCalls), room * leaveShare
+func (c *Callout) newLeavePool() *pool {
+	return &pool{unfinished: &c.unfinished, closed: c.closed, limits: func() (int, int) {
+		calls, room := c.callLimits()
+		return max(calls/leaveShare, minLeaveCalls), room * leaveShare
 	}}
 }
 

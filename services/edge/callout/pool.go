@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/congestion"
-	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/pkg/channel"
 )
@@ -17,48 +16,48 @@ const (
 	maxRetry = time.Minute
 )
 
-// workerPool runs a limited number of jobs at the same time. The remaining jobs wait for their
-// turn. Workers exist only while there are jobs.
-type workerPool struct {
+// pool runs a limited number of jobs at the same time. The remaining jobs wait for their turn. It starts and
+// refuses jobs outside its lock, in the goroutine that has caused this.
+type pool struct {
 	// Static after construction.
-	limits  func() (workers, room int) // maximum number of workers, and maximum size of the queue in bytes
-	workers *sync.WaitGroup            // of all pools
+	limits     func() (calls, room int) // maximum number of running jobs, and size of the queue in bytes
+	unfinished *sync.WaitGroup          // of all pools
 
 	mu      sync.Mutex // guards the fields below
 	working int
 	bytes   int // of the running jobs
-	waiting turns.Queue[job]
+	waiting turns.Queue[*job]
 	timer   *time.Timer // for the next job that expires
 	expires time.Time   // of timer; zero if it does not run
 	closed  bool
 }
 
-// job is called once: by a worker with nil, or else with the reason why it does not run.
-type job = func(error)
-
 // maxRunning is the size that running jobs may have beside a full queue, in bytes.
 const maxRunning = 2 * DefaultWaitBytes
 
 // submit starts, queues or refuses a job. It may refuse others to make room.
-func (l *workerPool) submit(e *turns.Entry[job]) {
+func (l *pool) submit(e *turns.Entry[*job]) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		e.Value(channel.ErrUnavailable)
+		e.Value.refuse(channel.ErrUnavailable)
 		return
 	}
+
 	limit, room := l.limits()
-	var refused []job
+	large := e.Bytes > room/limit
+	fits := l.bytes+l.waiting.Bytes()+e.Bytes <= room+max(room, maxRunning)
+	var admitted, refused []*job
 	switch {
 	// Small jobs need no room, so that a few large ones that hang do not block the namespace.
-	case l.working > 0 && e.Bytes > room/limit && l.bytes+l.waiting.Bytes()+e.Bytes > room+max(room, maxRunning):
+	case l.working > 0 && large && !fits:
 		refused = append(refused, e.Value)
 	case l.working < limit && l.waiting.Len() == 0:
-		l.start(e)
+		admitted = append(admitted, l.admit(e))
 	default:
 		l.waiting.Add(e)
 		for l.working < limit && l.waiting.Len() > 0 { // the limit was raised
-			l.start(l.waiting.Next())
+			admitted = append(admitted, l.admit(l.waiting.Next()))
 		}
 		for l.waiting.Len() > 1 && l.waiting.Bytes() > room {
 			refused = append(refused, l.waiting.Shed().Value)
@@ -66,36 +65,40 @@ func (l *workerPool) submit(e *turns.Entry[job]) {
 		l.watch()
 	}
 	l.unlockAndRefuse(refused)
-}
 
-// start begins a worker. The caller holds mu, so that Callout.Run waits for the worker.
-func (l *workerPool) start(e *turns.Entry[job]) {
-	l.working, l.bytes = l.working+1, l.bytes+e.Bytes
-	l.workers.Go(func() {
-		proc.GrowStack()
-		for e != nil {
-			e.Value(nil)
-			e = l.next(e)
-		}
-	})
-}
-
-// next returns the job after a finished one. If there is none, the worker ends.
-func (l *workerPool) next(finished *turns.Entry[job]) *turns.Entry[job] {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.bytes -= finished.Bytes
-	if limit, _ := l.limits(); l.working > limit || l.waiting.Len() == 0 { // a reload can lower the limit
-		l.working--
-		return nil
+	for _, j := range admitted {
+		j.start()
 	}
-	e := l.waiting.Next()
+}
+
+// admit counts a job as running. The caller holds mu, so that Callout.Run waits for the job.
+func (l *pool) admit(e *turns.Entry[*job]) *job {
+	l.working++
 	l.bytes += e.Bytes
-	return e
+	l.unfinished.Add(1)
+	return e.Value
+}
+
+// finished gives the place of a job to the next one.
+func (l *pool) finished(e *turns.Entry[*job]) {
+	defer l.unfinished.Done()
+
+	var next *job
+	l.mu.Lock()
+	l.working--
+	l.bytes -= e.Bytes
+	if limit, _ := l.limits(); l.working < limit && l.waiting.Len() > 0 { // a reload can lower the limit
+		next = l.admit(l.waiting.Next())
+	}
+	l.mu.Unlock()
+
+	if next != nil {
+		next.start()
+	}
 }
 
 // watch sets the timer for the next job that expires. The caller holds mu.
-func (l *workerPool) watch() {
+func (l *pool) watch() {
 	at := l.waiting.Expiry()
 	if at.IsZero() || !l.expires.IsZero() && !at.Before(l.expires) {
 		return
@@ -109,9 +112,9 @@ func (l *workerPool) watch() {
 }
 
 // expire refuses the jobs that have waited for too long.
-func (l *workerPool) expire() {
+func (l *pool) expire() {
 	l.mu.Lock()
-	var refused []job
+	var refused []*job
 	now := time.Now()
 	for e := l.waiting.Expired(now); e != nil; e = l.waiting.Expired(now) {
 		refused = append(refused, e.Value)
@@ -122,7 +125,7 @@ func (l *workerPool) expire() {
 }
 
 // unlockAndRefuse releases mu, and tells jobs when to try again. The time grows with the queue.
-func (l *workerPool) unlockAndRefuse(refused []job) {
+func (l *pool) unlockAndRefuse(refused []*job) {
 	if len(refused) == 0 {
 		l.mu.Unlock()
 		return
@@ -131,7 +134,7 @@ func (l *workerPool) unlockAndRefuse(refused []job) {
 	after := minRetry * time.Duration(1+l.waiting.Len()/max(limit, DefaultCalls))
 	l.mu.Unlock()
 	for _, j := range refused {
-		j(spread(min(after, maxRetry/2)))
+		j.refuse(spread(min(after, maxRetry/2)))
 	}
 }
 
@@ -148,14 +151,14 @@ func spread(after time.Duration) error {
 }
 
 // jobs returns the number of running and queued jobs.
-func (l *workerPool) jobs() int {
+func (l *pool) jobs() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.working + l.waiting.Len()
 }
 
 // close rejects new jobs. Queued jobs still run.
-func (l *workerPool) close() {
+func (l *pool) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true

@@ -38,7 +38,8 @@ func TestAQuietTenantPassesAFullQueue(t *testing.T) {
 			return nil
 		}})
 		push := func(connection uint64, claims string, done func(session.PushResponse, error)) {
-			w.Push(room("room:*"), session.Caller{Connection: connection, Topic: "room:1", Claims: []byte(claims)}, "e", "1", session.Payload{}, done)
+			who := session.Caller{Connection: connection, Topic: "room:1", Claims: []byte(claims)}
+			w.Push(room("room:*"), who, "e", "1", session.Payload{}, done)
 		}
 		for i := range uint64(100) {
 			push(i, `{"org":"loud"}`, func(session.PushResponse, error) {})

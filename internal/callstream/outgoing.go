@@ -1,0 +1,154 @@
+package callstream
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/proc"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// outgoing is a call at the edge, from [Client.Start] until it is done. No goroutine waits for its result. Each step
+// passes the call on as its last use of it, so the call has one owner at a time, and needs no lock:
+//   - begin selects the stream, and leaves any waiting to sendWhenAccepted or sendUnary.
+//   - send passes the call to the stream, which returns it with exactly one result.
+//   - finish reads that result, and ends the call or begins again.
+type outgoing struct {
+	*Call
+
+	// Static after construction.
+	client *Client
+	ctx    context.Context
+	done   func(sent bool, err error)
+
+	// These describe the current attempt.
+	second  bool // an earlier stream has ended without sending the call
+	stream  *clientStream
+	courier edgeCourier
+	span    context.Context
+	began   time.Time
+}
+
+func (o *outgoing) begin() {
+	o.began = time.Now()
+	if KindOf(o.Method).streamed() {
+		o.stream = o.client.current()
+	}
+
+	wanted := o.ctx.Err() == nil && o.began.Before(o.Deadline)
+	switch {
+	case o.stream == nil:
+		go o.sendUnary()
+	case wanted && isClosed(o.stream.accepted):
+		o.send()
+	default:
+		go o.sendWhenAccepted()
+	}
+}
+
+func (o *outgoing) sendUnary() {
+	proc.GrowStack()
+	ctx, cancel := context.WithDeadline(o.ctx, o.Deadline)
+	sent, err := o.client.unary(ctx, o.Call)
+	cancel()
+	o.end(sent, err)
+}
+
+func (o *outgoing) sendWhenAccepted() {
+	ctx, cancel := context.WithDeadline(o.ctx, o.Deadline)
+	err := o.stream.await(ctx)
+	cancel()
+
+	switch {
+	case err == nil:
+		o.began = time.Now()
+		o.send()
+	case status.Code(err) == codes.Unimplemented:
+		o.client.useUnary()
+		o.sendUnary()
+	default:
+		span := o.client.instruments.Begin(o.ctx, o.Method, nil)
+		o.client.instruments.End(span, time.Since(o.began), err)
+		o.end(false, err)
+	}
+}
+
+// send uses a stream that the router has accepted.
+func (o *outgoing) send() {
+	o.span = o.client.instruments.Begin(o.ctx, o.Method, o.stream.address)
+	o.courier = o.stream.courier()
+	request, err := o.courier.encode(o.Request)
+	if err != nil {
+		o.receive(failed(err, false)) // no other router would get it either
+		return
+	}
+
+	m := &meshv1.HandlerCall{
+		Method: o.Method, Request: request,
+		Namespace: o.Namespace.Topics, HandlerDigest: []byte(o.Namespace.digest),
+		Publish: o.Publish, PushKey: []byte(o.Key),
+		WaitedUs: o.Waited.Microseconds(), Behind: int64(o.Behind),
+	}
+	propagation.TraceContext{}.Inject(o.span, carrier{m})
+	o.stream.start(o, m)
+}
+
+// receive takes the result of an attempt. If the router has published the broadcasts of a push, little more than the
+// reply is left, and the caller does that itself. Other results get a goroutine: a join or a large response would
+// delay the results behind it, and a failure can arise under a lock, or within [Client.Start].
+func (o *outgoing) receive(r *meshv1.HandlerResult) {
+	littleWork := o.Publish && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
+	if littleWork {
+		o.finish(r)
+		return
+	}
+
+	go func() {
+		proc.GrowStack()
+		o.finish(r)
+	}()
+}
+
+func (o *outgoing) finish(r *meshv1.HandlerResult) {
+	sent, err := o.read(r)
+	o.client.instruments.End(o.span, time.Since(o.began), err)
+
+	// The stream may be the one to an earlier process at the address, so the next one gets what it has not sent.
+	if !sent && !o.second && o.stream.hasEnded() {
+		o.second = true
+		o.begin()
+		return
+	}
+	o.end(sent, err)
+}
+
+// read sets the response and the receipt of the call, or returns its failure.
+func (o *outgoing) read(r *meshv1.HandlerResult) (sent bool, _ error) {
+	if r.GetFailure().GetPending() {
+		return true, ErrPending
+	}
+	if f := r.GetFailure(); f != nil {
+		code := cmp.Or(codes.Code(f.GetCode()), codes.Unknown) // a failure must never admit a client
+		retryAfter := time.Duration(f.GetRetryAfterUs()) * time.Microsecond
+		return !f.GetUnsent(), WithRetry(status.New(code, f.GetMessage()), retryAfter)
+	}
+
+	if err := o.courier.decode(r.GetResponse(), o.Response); err != nil {
+		return true, status.Errorf(codes.Internal, "decode the response of the router: %v", err)
+	}
+	o.Receipt = Receipt{Owners: r.GetOwners(), Delivery: r.GetDelivery(), Failed: PublishFailure(r.GetPublishError())}
+	return true, nil
+}
+
+func (o *outgoing) end(sent bool, err error) {
+	switch status.Code(err) { //nolint:exhaustive // the other codes say nothing about that
+	case codes.FailedPrecondition, codes.Unimplemented: // the router has other namespaces, or an earlier release
+		sent = false
+	}
+	o.done(sent, err)
+}
