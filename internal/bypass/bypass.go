@@ -99,11 +99,13 @@ func Accepted(ctx context.Context) *Pipe {
 	if !ok {
 		return nil
 	}
+
 	from, ok := caller.Addr.(address)
 	numbers := metadata.ValueFromIncomingContext(ctx, pipeHeader)
 	if !ok || len(numbers) == 0 {
 		return nil
 	}
+
 	found, _ := from.bypass.pipes.Load(numbers[0])
 	pipe, _ := found.(*Pipe)
 	return pipe

@@ -31,12 +31,14 @@ func (c *Client) unary(ctx context.Context, call *Call) (sent bool, err error) {
 	if n := call.Namespace; n.Topics != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, namespaceName, n.digest+n.Topics)
 	}
+
 	var p peer.Peer
 	if call.Publish {
 		err = c.unaryPush(metadata.AppendToOutgoingContext(ctx, keyName, call.Key), call, grpc.Peer(&p))
 	} else {
 		err = c.conn.Invoke(ctx, call.Method, call.Request, call.Response, grpc.Peer(&p))
 	}
+
 	return status.Code(err) != codes.Unavailable || p.Addr != nil && !rpc.OtherCluster(err), err
 }
 
@@ -45,11 +47,13 @@ func (c *Client) unaryPush(ctx context.Context, call *Call, option grpc.CallOpti
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()
 	}
+
 	deadline, _ := ctx.Deadline()
 	extended, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(ExtraTime))
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
 	extend := context.AfterFunc(ctx, cancel)
+
 	stream, err := c.conn.NewStream(extended, &grpc.StreamDesc{}, call.Method, option)
 	if err == nil {
 		err = stream.SendMsg(call.Request)
@@ -57,10 +61,12 @@ func (c *Client) unaryPush(ctx context.Context, call *Call, option grpc.CallOpti
 	if err == nil {
 		_, err = stream.Header()
 	}
+
 	inTime := extend()
 	if err == nil {
 		err = stream.RecvMsg(call.Response)
 	}
+
 	switch {
 	case err == nil:
 		call.Receipt = receiptOf(stream.Trailer())
@@ -95,21 +101,25 @@ func ServeUnary[Response any](ctx context.Context, h Handler, call *Call) (*Resp
 	for _, key := range metadata.ValueFromIncomingContext(ctx, keyName) {
 		call.Publish, call.Key = true, key
 	}
+
 	if deadline, ok := ctx.Deadline(); ok {
 		if call.Publish {
 			deadline = deadline.Add(-ExtraTime)
 		}
 		call.Timeout = max(time.Until(deadline), 1)
 	}
+
 	// Header and trailer fail only if the edge no longer waits.
 	if err := h.Serve(ctx, call, func() { _ = grpc.SendHeader(ctx, nil) }); err != nil {
 		return nil, err
 	}
+
 	trailer := metadata.MD{ownerName: call.Receipt.Owners}
 	if err := call.Receipt.Failed; err != nil {
 		trailer.Set(failedName, err.Error())
 	}
 	_ = grpc.SetTrailer(ctx, trailer)
+
 	response, _ := any(call.Response).(*Response)
 	return response, nil
 }

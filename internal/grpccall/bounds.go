@@ -63,12 +63,14 @@ type reader struct {
 func CheckBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
 	b := reader{wire: data.Reader(), batch: IsBatch(message), maxElements: limits.Elements}
 	defer b.wire.Close() //nolint:errcheck // it only releases the buffers
+
 	if b.batch {
 		b.maxElements = max(limits.Elements, data.Len()/elementBytes)
 	}
 	if name := message.ParentFile().Package(); name == "skein.router.v1" || name == "skein.presence.v1" {
 		b.lists = map[protoreflect.FieldDescriptor]int{}
 	}
+
 	return b.message(message, 0, MaxDepth)
 }
 
@@ -77,18 +79,22 @@ func (b *reader) message(message protoreflect.MessageDescriptor, rest, depth int
 	if depth == 0 {
 		return ExceededError("the message is nested too deeply")
 	}
+
 	for b.wire.Remaining() > rest {
 		if b.fields++; b.fields > maxFields && !b.batch {
 			return ExceededError(fmt.Sprintf("the message has more than %d fields", maxFields))
 		}
+
 		number, kind, size := b.header()
 		if size < 0 || size > b.wire.Remaining()-rest {
 			return ErrWire
 		}
+
 		var field protoreflect.FieldDescriptor
 		if kind == protowire.BytesType {
 			field = message.Fields().ByNumber(number)
 		}
+
 		err := b.count(field, size)
 		switch {
 		case err != nil:
@@ -109,6 +115,7 @@ func (b *reader) message(message protoreflect.MessageDescriptor, rest, depth int
 func (b *reader) header() (protowire.Number, protowire.Type, int) {
 	tag, err := binary.ReadUvarint(b.wire)
 	number, kind := protowire.DecodeTag(tag)
+
 	size := uint64(0)
 	switch {
 	case err != nil:
@@ -123,6 +130,7 @@ func (b *reader) header() (protowire.Number, protowire.Type, int) {
 	default: // proto3 has no groups
 		err = ErrWire
 	}
+
 	if err != nil || size > limits.Request {
 		return 0, 0, -1
 	}
@@ -134,11 +142,13 @@ func (b *reader) count(field protoreflect.FieldDescriptor, size int) error {
 	if field == nil {
 		return nil
 	}
+
 	if b.lists != nil {
 		if err := b.countForAPI(field, size); err != nil {
 			return err
 		}
 	}
+
 	// The topics in a batch can be shorter than elementBytes.
 	if field.Message() != nil || field.IsList() && !b.batch {
 		b.elements++
@@ -157,6 +167,7 @@ func (b *reader) countForAPI(field protoreflect.FieldDescriptor, size int) error
 	case field.IsList():
 		b.lists[field]++
 	}
+
 	switch payload := field.ParentFile().Package() == "skein.payload.v1"; {
 	case payload && size > limits.Payload:
 		return ExceededError(fmt.Sprintf("payload: must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size))

@@ -38,10 +38,12 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok || data.Len() <= 2*limits.Elements { // an element takes two bytes or more
 		return c.CodecV2.Unmarshal(data, v)
 	}
+
 	message := m.ProtoReflect().Descriptor()
 	if err := CheckBounds(data, message); err != nil {
 		return err
 	}
+
 	if data.Len() > largeMessage && !IsBatch(message) {
 		c.large.Lock()
 		defer c.large.Unlock()

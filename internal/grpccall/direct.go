@@ -24,6 +24,7 @@ func (c Chain) Direct(tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
 			all = nest(all, l.unary)
 		}
 	}
+
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		began := time.Now()
 		resp, err := all(ctx, req, info, handle)

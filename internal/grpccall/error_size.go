@@ -35,6 +35,7 @@ func LimitStatus(s *status.Status) *status.Status {
 	if whole == nil || utf8.ValidString(whole.GetMessage()) && size(whole) <= MaxErrorBytes {
 		return s
 	}
+
 	short := &spb.Status{Code: whole.GetCode(), Message: shorten(whole.GetMessage(), maxMessage)}
 	fields := new(errdetails.BadRequest)
 	for _, detail := range whole.GetDetails() { // Clients act on the other details, so those come first.
@@ -42,6 +43,7 @@ func LimitStatus(s *status.Status) *status.Status {
 			short.Details = append(short.Details, detail)
 		}
 	}
+
 	if detail := firstFields(short, fields); detail != nil {
 		short.Details = append(short.Details, detail)
 	}
@@ -55,6 +57,7 @@ func firstFields(s *spb.Status, all *errdetails.BadRequest) (detail *anypb.Any) 
 		kept.FieldViolations = append(kept.FieldViolations, &errdetails.BadRequest_FieldViolation{
 			Field: shorten(v.GetField(), maxField), Description: shorten(v.GetDescription(), maxField),
 		})
+
 		longer, err := anypb.New(kept)
 		if err != nil || !fits(s, longer) {
 			break
@@ -94,8 +97,10 @@ func shorten(text string, limit int) string {
 	if size(&spb.Status{Message: text}) <= limit {
 		return text
 	}
+
 	const note = " [%d bytes omitted] "
 	room := limit - len(fmt.Sprintf(note, len(text)))
+
 	head, tail := 0, len(text)
 	for used := 0; used+width(text[head]) <= room*2/3; head++ {
 		used += width(text[head])
@@ -111,6 +116,7 @@ func limitError(err error) error {
 	if !ok { // as gRPC converts it
 		s = status.FromContextError(err)
 	}
+
 	if short := LimitStatus(s); short != s {
 		return short.Err()
 	}

@@ -8,6 +8,7 @@ func Hint(err error) string {
 	if err == nil {
 		return ""
 	}
+
 	const ports = "the option grpc has the right port, by default 5000 at routers and 6000 at presence instances"
 	switch text := err.Error(); {
 	case strings.Contains(text, "too many colons"):

@@ -56,10 +56,12 @@ func (r *room) enter(ctx context.Context, size, buffered int64) error {
 	if r.admitted.TryAcquire(size) {
 		return nil
 	}
+
 	defer r.waiting.Add(-buffered)
 	if r.waiting.Add(buffered) > r.maxWaiting {
 		return errFull()
 	}
+
 	patient, cancel := context.WithTimeout(ctx, ReadPatience)
 	defer cancel()
 	if r.admitted.Acquire(patient, size) != nil {
@@ -111,11 +113,13 @@ func (c *Claim) Grow(ctx context.Context, size, buffered int64) error {
 	case c.Of == nil:
 		return nil
 	}
+
 	c.Release() // otherwise requests could wait for each other
 	r := &c.Of.large
 	if size <= MediumRequest {
 		r = &c.Of.medium
 	}
+
 	if err := r.enter(ctx, size, buffered); err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (r registrar) count(handle grpc.MethodHandler) grpc.MethodHandler {
 	return func(service any, ctx context.Context, uncounted func(any) error, checks grpc.UnaryServerInterceptor) (any, error) {
 		claim := Claim{Of: r.budget}
 		defer claim.Release()
+
 		resp, err := handle(service, ctx, func(req any) error { return claim.receive(ctx, r.codec, req, uncounted) }, checks)
 		if checks != nil && errors.Is(err, errStranger) {
 			return handle(service, ctx, func(any) error { return nil }, withoutService(checks))
@@ -67,6 +68,7 @@ func (b *Budget) Streams() grpc.ServerOption {
 		if info.IsClientStream {
 			return handle(service, stream)
 		}
+
 		s := &subscription{ServerStream: stream, budget: b, codec: codec}
 		err := handle(service, s)
 		if err != nil && !s.received.Load() { // a check has rejected the caller

@@ -15,14 +15,17 @@ func ReadBody(r io.Reader, limit, length int64, grow func(size, buffered int64) 
 	if length > limit {
 		return nil, ErrTooLarge
 	}
+
 	most := limit
 	if length >= 0 {
 		most = length
 	}
+
 	body := make([]byte, 0, min(most, small)+1) // a read needs room to report the end
 	for {
 		n, err := r.Read(body[len(body):cap(body)])
 		body = body[:len(body)+n]
+
 		received := int64(len(body))
 		switch {
 		case received > most:
@@ -34,6 +37,7 @@ func ReadBody(r io.Reader, limit, length int64, grow func(size, buffered int64) 
 		case len(body) < cap(body):
 			continue
 		}
+
 		next, claimed := min(4*(received-1), most), most
 		if length < 0 && next <= MediumRequest {
 			claimed = min(MediumRequest, most)

@@ -33,11 +33,13 @@ func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any, un
 	if !ok {
 		return uncounted(req)
 	}
+
 	data, err := c.readMessage(ctx, w)
 	if err == nil {
 		err = codec.Unmarshal(data, req)
 		data.Free()
 	}
+
 	switch _, hasStatus := status.FromError(err); {
 	case hasStatus:
 		return err
@@ -54,11 +56,13 @@ func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error
 	if err := w.ReadMessageHeader(header); err != nil {
 		return nil, err
 	}
+
 	compressed, size := header[0] != 0, int64(binary.BigEndian.Uint32(header[1:]))
 	if size > limits.Request {
 		discard(ctx)
 		return nil, tooLarge(ctx, "grpc: received message larger than max (%d vs. %d)", size, limits.Request)
 	}
+
 	var buffered int64
 	if c.Of != nil {
 		buffered = min(size, c.Of.window)
@@ -67,6 +71,7 @@ func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error
 		discard(ctx)
 		return nil, err
 	}
+
 	data, err := c.await(w, int(size))
 	if err != nil || !compressed {
 		return data, err
@@ -90,10 +95,12 @@ func discard(ctx context.Context) {
 	if !ok {
 		return
 	}
+
 	patience := ReadPatience
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
 	}
+
 	done := make(chan struct{})
 	go func() { // ends with the call at the latest
 		defer close(done)
@@ -105,6 +112,7 @@ func discard(ctx context.Context) {
 			data.Free()
 		}
 	}()
+
 	select {
 	case <-done:
 	case <-time.After(patience):
@@ -116,6 +124,7 @@ func (c *Claim) await(w wire, size int) (mem.BufferSlice, error) {
 	if c.room == nil {
 		return readLast(w, size)
 	}
+
 	var data mem.BufferSlice
 	done := make(chan error, 1)
 	go func() { // ends with the call at the latest
@@ -123,6 +132,7 @@ func (c *Claim) await(w wire, size int) (mem.BufferSlice, error) {
 		data, err = readLast(w, size)
 		done <- err
 	}()
+
 	for {
 		select {
 		case err := <-done:
@@ -141,6 +151,7 @@ func readLast(w wire, size int) (mem.BufferSlice, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch err = w.ReadMessageHeader(make([]byte, 1)); {
 	case errors.Is(err, io.EOF):
 		return data, nil
@@ -155,6 +166,7 @@ func (c *Claim) inflate(ctx context.Context, data mem.BufferSlice, compressor en
 	if compressor == nil {
 		return nil, errors.New("the request is compressed, but has no grpc-encoding")
 	}
+
 	packed := data.Reader()
 	defer packed.Close() //nolint:errcheck // it only frees memory
 	r, err := compressor.Decompress(packed)
@@ -164,6 +176,7 @@ func (c *Claim) inflate(ctx context.Context, data mem.BufferSlice, compressor en
 	if pooled, ok := r.(io.Closer); ok {
 		defer pooled.Close() //nolint:errcheck // the same
 	}
+
 	plain, err := ReadBody(r, limits.Request, -1, func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) })
 	if errors.Is(err, ErrTooLarge) {
 		return nil, tooLarge(ctx, "grpc: received message after decompression larger than max %d", limits.Request)

@@ -31,10 +31,12 @@ func CallerOf(s Source, tenantClaim string) Caller {
 	}); ok {
 		user, assigns = channel.GetUser(), channel.GetAssigns()
 	}
+
 	who := Caller{User: cmp.Or(user, s.GetConnectionId())}
 	if tenantClaim == "" {
 		return who
 	}
+
 	tenant := lookUpIn("claims.", s.GetClaims(), tenantClaim)
 	if tenant == "" {
 		tenant = lookUpIn("assigns.", assigns, tenantClaim)
@@ -59,14 +61,17 @@ func lookUp(object []byte, name string) string {
 	if len(object) == 0 || json.Unmarshal(object, &members) != nil {
 		return ""
 	}
+
 	value, found := members[name]
 	if outer, inner, nested := strings.Cut(name, "."); nested && !found {
 		return lookUp(members[outer], inner)
 	}
+
 	var text string
 	if json.Unmarshal(value, &text) == nil {
 		return text
 	}
+
 	var number json.Number
 	if json.Unmarshal(value, &number) == nil {
 		return number.String()

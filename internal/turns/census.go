@@ -33,10 +33,12 @@ func (c *Census) Count(now time.Time, who Caller) {
 	if who.Tenant != "" {
 		who.User = ""
 	}
+
 	c.current[who]++
 	if len(c.current) <= maxCounted {
 		return
 	}
+
 	for who := range c.current {
 		c.current[who]--
 		if c.current[who] == 0 {
@@ -61,6 +63,7 @@ func (c *Census) Busiest(now time.Time) []Tenant {
 	if c.previous != nil {
 		span += countTime
 	}
+
 	calls := map[Caller]int{}
 	for _, counts := range []map[Caller]int{c.previous, c.current} {
 		for who, n := range counts {
@@ -68,6 +71,7 @@ func (c *Census) Busiest(now time.Time) []Tenant {
 		}
 	}
 	delete(calls, Caller{}) // events
+
 	var all []Tenant
 	for who, n := range calls {
 		all = append(all, Tenant{Caller: who, Rate: float64(n) / max(span, time.Second).Seconds()})

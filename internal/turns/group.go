@@ -6,6 +6,7 @@ import (
 )
 
 // group is a class, a tenant or a user. Tenants and users exist only while they have entries.
+// The members of a class are tenants, and those of a tenant are users. entries and bytes are the sums of all of them.
 type group struct {
 	name    string
 	parent  *group // nil for a class
@@ -27,6 +28,7 @@ func (g *group) member(name string) *group {
 	if m := g.byName[name]; m != nil {
 		return m
 	}
+
 	g.members++
 	m := &group{name: name, parent: g, number: g.members}
 	if g.served != nil {
@@ -34,6 +36,7 @@ func (g *group) member(name string) *group {
 	} else {
 		m.place = g.order.PushBack(m)
 	}
+
 	if g.byName == nil {
 		g.byName = map[string]*group{}
 	}
@@ -56,6 +59,7 @@ func (g *group) grow(entries, bytes int) {
 	if p == nil {
 		return
 	}
+
 	heap.Fix(&p.bySize, g.index)
 	if g.entries == 0 {
 		heap.Remove(&p.bySize, g.index)

@@ -53,6 +53,9 @@ func (e *Entry[T]) Before(other *Entry[T]) bool { return e.Latest.Before(other.L
 func (e *Entry[T]) Moved(index int) { e.index = index }
 
 // Queue has the calls that wait. The zero value is an empty queue.
+//
+// Each entry is in three orders at once: the list of its user decides its turn, the arrivals of its class show the
+// longest wait, and the heap finds the next one to expire. Only Add and Remove change which entries these have.
 type Queue[T any] struct {
 	classes  [Classes]group
 	arrivals [Classes]list.List // of entries, the oldest first
@@ -122,6 +125,7 @@ func (q *Queue[T]) Next() *Entry[T] {
 	if next == Classes {
 		return nil
 	}
+
 	q.credit[next] = next.interval()
 	e := valueOf[*Entry[T]](q.classes[next].turn().turn().order.Front())
 	q.Remove(e)
@@ -141,6 +145,7 @@ func (q *Queue[T]) Expired(now time.Time) *Entry[T] {
 	if q.Len() == 0 || now.Before(q.Expiry()) {
 		return nil
 	}
+
 	e := q.expiry[0]
 	q.Remove(e)
 	return e
@@ -155,6 +160,7 @@ func (q *Queue[T]) Shed() *Entry[T] {
 			largest = g
 		}
 	}
+
 	e := valueOf[*Entry[T]](largest.bySize[0].bySize[0].order.Back())
 	q.Remove(e)
 	return e

@@ -49,6 +49,7 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 	if err := c.await(c.connectSpec(ctx, callstream.Connect), call); err != nil {
 		return ConnectResponse{}, err
 	}
+
 	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns()), Claims: some(resp.GetClaims())}
 	if rejection := resp.GetRejection(); rejection != nil {
 		response.Refused, response.Status, response.Reason = true, int(rejection.GetHttpStatus()), rejection.GetReason()
@@ -65,6 +66,7 @@ func (c *Callout) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, 
 	req := &handlerv1.CheckOriginRequest{Origin: clean(r.Origin), Info: c.info(r)}
 	resp := &handlerv1.CheckOriginResponse{}
 	call := &callstream.Call{Request: req, Response: resp}
+
 	o := c.connectSpec(ctx, callstream.CheckOrigin)
 	o.root = true
 	err := c.await(o, call)
@@ -80,6 +82,7 @@ func (c *Callout) connectSpec(ctx context.Context, kind *callstream.Kind) callSp
 func (c *Callout) await(o callSpec, call *callstream.Call) error {
 	came := make(chan error, 1)
 	c.send(o, call, func(err error) { came <- err })
+
 	select {
 	case err := <-came:
 		return err
@@ -112,6 +115,7 @@ func (c *Callout) info(r *handshake.Request) *handlerv1.ConnectInfo {
 			info.Uri = clean(r.URL.String())
 		}
 	}
+
 	if slices.Contains(c.cfg().ConnectInfo, PeerData) && r.Remote.IsValid() {
 		info.PeerAddress, info.PeerPort = r.Remote.Addr().Unmap().String(), uint32(r.Remote.Port())
 	}
@@ -121,6 +125,7 @@ func (c *Callout) info(r *handshake.Request) *handlerv1.ConnectInfo {
 	if slices.Contains(c.cfg().ConnectInfo, AuthToken) {
 		info.AuthToken = clean(r.AuthToken)
 	}
+
 	for _, h := range []struct {
 		part string
 		to   *[]*handlerv1.Header

@@ -49,10 +49,12 @@ func joinResponse(resp *handlerv1.JoinResponse) session.JoinResponse {
 	if rejected {
 		status = statusError
 	}
+
 	var expires time.Time
 	if at := resp.GetExpiresAt(); at != nil {
 		expires = at.AsTime()
 	}
+
 	return session.JoinResponse{
 		Refused: rejected, Reply: session.Reply{Status: status, Payload: payloadFrom(resp.GetReply())},
 		Assigns: some(resp.GetAssigns()), Pushes: events(resp.GetPushes()), Presence: presence(resp.GetPresence()),
@@ -71,12 +73,14 @@ func pushResponse(resp *handlerv1.PushResponse) session.PushResponse {
 		Assigns: some(resp.GetAssigns()), Pushes: events(resp.GetPushes()),
 		Stop: resp.GetStop(), StopReason: resp.GetStopReason(), Presence: presence(resp.GetTrack()), Untrack: resp.GetUntrack() != nil,
 	}
+
 	if r := resp.GetReply(); r != nil {
 		a.Reply = &session.Reply{Status: r.GetStatus(), Payload: payloadFrom(r.GetResponse())}
 		if a.Reply.Status == "" {
 			a.Reply.Status = statusOK
 		}
 	}
+
 	for _, b := range resp.GetBroadcasts() {
 		a.Broadcasts = append(a.Broadcasts, session.Broadcast{
 			Topic: b.GetTopic(), Event: event(b.GetEvent()), ExcludeSender: b.GetExcludeSender(), Key: b.GetIdempotencyKey(), LatestKey: b.GetLatestKey(),

@@ -29,6 +29,7 @@ func (c *Callout) ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest
 		Kind:  &callstream.Kind{Method: meshv1.MeshService_ReadHistory_FullMethodName, Label: historyMethod},
 		topic: req.GetTopic(), pool: c.histories, cost: overhead, trace: trace, timeout: historyTimeout, patience: historyTimeout,
 	}
+
 	resp := &meshv1.ReadHistoryResponse{}
 	c.send(o, &callstream.Call{Request: req, Response: resp}, func(err error) {
 		if err != nil {

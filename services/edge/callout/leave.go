@@ -32,10 +32,12 @@ func (c *Callout) newLeavePool() *pool {
 // sends the event. Events that may not have reached the handler are counted and logged.
 func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
 	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
+
 	o := c.spec(callstream.Leave, ns, who)
 	o.root, o.pool = true, c.poolsOf(ns).leaves
 	o.timeout += o.patience // its wait at the router
 	o.patience = maxLeaveWait
+
 	call := &callstream.Call{Request: req, Response: &handlerv1.LeaveResponse{}}
 	c.send(o, call, func(err error) {
 		if err != nil {
@@ -74,6 +76,7 @@ func (c *Callout) logLosses() {
 	counts := c.lost.counts
 	c.lost.counts = nil
 	c.lost.mu.Unlock()
+
 	for group, n := range counts {
 		c.log.Warn("leave events failed, and the handler may not have them", "namespace", group.namespace, "reason", group.reason, "events", n)
 	}

@@ -34,6 +34,7 @@ func outcomeOf(err error) outcome {
 	case errors.Is(err, context.DeadlineExceeded):
 		return timeout
 	}
+
 	switch status.Code(err) { //nolint:exhaustive // routers return no other codes
 	case codes.OK:
 		return answered

@@ -103,6 +103,7 @@ func (l *pool) watch() {
 	if at.IsZero() || !l.expires.IsZero() && !at.Before(l.expires) {
 		return
 	}
+
 	l.expires = at
 	if l.timer == nil {
 		l.timer = time.AfterFunc(time.Until(at), l.expire)
@@ -119,6 +120,7 @@ func (l *pool) expire() {
 	for e := l.waiting.Expired(now); e != nil; e = l.waiting.Expired(now) {
 		refused = append(refused, e.Value)
 	}
+
 	l.expires = time.Time{}
 	l.watch()
 	l.unlockAndRefuse(refused)
@@ -130,9 +132,11 @@ func (l *pool) unlockAndRefuse(refused []*job) {
 		l.mu.Unlock()
 		return
 	}
+
 	limit, _ := l.limits()
 	after := minRetry * time.Duration(1+l.waiting.Len()/max(limit, DefaultCalls))
 	l.mu.Unlock()
+
 	for _, j := range refused {
 		j.refuse(spread(min(after, maxRetry/2)))
 	}

@@ -12,6 +12,7 @@ func (c *Callout) checkTenant(call *callstream.Call, tenant string) {
 	if claim.Name == "" || !claims.Open(claim) {
 		return
 	}
+
 	channel, ok := call.Request.(interface{ GetCaller() *handlerv1.Caller })
 	switch {
 	case tenant != "":
