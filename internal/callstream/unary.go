@@ -39,7 +39,11 @@ func (c *Client) unary(ctx context.Context, call *Call) (sent bool, err error) {
 		err = c.conn.Invoke(ctx, call.Method, call.Request, call.Response, grpc.Peer(&p))
 	}
 
-	return status.Code(err) != codes.Unavailable || p.Addr != nil && !rpc.OtherCluster(err), err
+	if status.Code(err) != codes.Unavailable {
+		return true, err
+	}
+	reachedRouter := p.Addr != nil && !rpc.OtherCluster(err)
+	return reachedRouter, err
 }
 
 // unaryPush applies the deadline of ctx only until the router sends its header.

@@ -81,7 +81,8 @@ func (b *reader) message(message protoreflect.MessageDescriptor, rest, depth int
 	}
 
 	for b.wire.Remaining() > rest {
-		if b.fields++; b.fields > maxFields && !b.batch {
+		b.fields++
+		if b.fields > maxFields && !b.batch {
 			return ExceededError(fmt.Sprintf("the message has more than %d fields", maxFields))
 		}
 
@@ -150,7 +151,8 @@ func (b *reader) count(field protoreflect.FieldDescriptor, size int) error {
 	}
 
 	// The topics in a batch can be shorter than elementBytes.
-	if field.Message() != nil || field.IsList() && !b.batch {
+	inCountedList := field.IsList() && !b.batch
+	if field.Message() != nil || inCountedList {
 		b.elements++
 	}
 	if b.elements > b.maxElements {

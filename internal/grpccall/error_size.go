@@ -32,14 +32,18 @@ const (
 // and so are the details and invalid fields that do not fit. The code always stays.
 func LimitStatus(s *status.Status) *status.Status {
 	whole := s.Proto()
-	if whole == nil || utf8.ValidString(whole.GetMessage()) && size(whole) <= MaxErrorBytes {
+	if whole == nil {
+		return s
+	}
+	if utf8.ValidString(whole.GetMessage()) && size(whole) <= MaxErrorBytes {
 		return s
 	}
 
 	short := &spb.Status{Code: whole.GetCode(), Message: shorten(whole.GetMessage(), maxMessage)}
 	fields := new(errdetails.BadRequest)
 	for _, detail := range whole.GetDetails() { // Clients act on the other details, so those come first.
-		if detail.UnmarshalTo(fields) != nil && fits(short, detail) {
+		listsFields := detail.UnmarshalTo(fields) == nil
+		if !listsFields && fits(short, detail) {
 			short.Details = append(short.Details, detail)
 		}
 	}

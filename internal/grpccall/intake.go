@@ -53,18 +53,21 @@ func NewBudget(memory uint64) *Budget {
 }
 
 func (r *room) enter(ctx context.Context, size, buffered int64) error {
-	if r.admitted.TryAcquire(size) {
+	admitted := r.admitted.TryAcquire(size)
+	if admitted {
 		return nil
 	}
 
+	waiting := r.waiting.Add(buffered)
 	defer r.waiting.Add(-buffered)
-	if r.waiting.Add(buffered) > r.maxWaiting {
+	if waiting > r.maxWaiting {
 		return errFull()
 	}
 
 	patient, cancel := context.WithTimeout(ctx, ReadPatience)
 	defer cancel()
-	if r.admitted.Acquire(patient, size) != nil {
+	err := r.admitted.Acquire(patient, size)
+	if err != nil {
 		return cmp.Or(status.FromContextError(ctx.Err()).Err(), errFull())
 	}
 	return nil

@@ -152,7 +152,8 @@ func readLast(w wire, size int) (mem.BufferSlice, error) {
 		return nil, err
 	}
 
-	switch err = w.ReadMessageHeader(make([]byte, 1)); {
+	err = w.ReadMessageHeader(make([]byte, 1))
+	switch {
 	case errors.Is(err, io.EOF):
 		return data, nil
 	case err == nil:
@@ -177,7 +178,8 @@ func (c *Claim) inflate(ctx context.Context, data mem.BufferSlice, compressor en
 		defer pooled.Close() //nolint:errcheck // the same
 	}
 
-	plain, err := ReadBody(r, limits.Request, -1, func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) })
+	grow := func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) }
+	plain, err := ReadBody(r, limits.Request, -1, grow)
 	if errors.Is(err, ErrTooLarge) {
 		return nil, tooLarge(ctx, "grpc: received message after decompression larger than max %d", limits.Request)
 	}

@@ -54,7 +54,8 @@ func (g *group) turn() *group {
 
 // grow changes the size of g and of the groups above it, and removes those that become empty.
 func (g *group) grow(entries, bytes int) {
-	g.entries, g.bytes = g.entries+entries, g.bytes+bytes
+	g.entries += entries
+	g.bytes += bytes
 	p := g.parent
 	if p == nil {
 		return
@@ -74,7 +75,10 @@ func (g *group) grow(entries, bytes int) {
 
 // Before ranks the largest group first, and of equal ones the newest.
 func (g *group) Before(other *group) bool {
-	return g.bytes > other.bytes || g.bytes == other.bytes && g.number > other.number
+	if g.bytes != other.bytes {
+		return g.bytes > other.bytes
+	}
+	return g.number > other.number
 }
 
 // Moved records the position in a heap.

@@ -76,7 +76,8 @@ func (q *Queue[T]) Bytes() (n int) {
 
 // Waiting returns the number of entries of a class, and the arrival of the oldest one.
 func (q *Queue[T]) Waiting(c Class) (n int, since time.Time) {
-	if n = q.arrivals[c].Len(); n > 0 {
+	n = q.arrivals[c].Len()
+	if n > 0 {
 		since = valueOf[*Entry[T]](q.arrivals[c].Front()).Arrived
 	}
 	return n, since
@@ -99,7 +100,8 @@ func (q *Queue[T]) WaitingFor(who Caller) (n int) {
 // Add puts e behind the other entries of its user.
 func (q *Queue[T]) Add(e *Entry[T]) {
 	e.user = q.classes[e.Class].member(e.Caller.Tenant).member(e.Caller.User)
-	e.inUser, e.inClass = e.user.order.PushBack(e), q.arrivals[e.Class].PushBack(e)
+	e.inUser = e.user.order.PushBack(e)
+	e.inClass = q.arrivals[e.Class].PushBack(e)
 	e.user.grow(1, e.Bytes)
 	heap.Push(&q.expiry, e)
 }
@@ -118,7 +120,8 @@ func (q *Queue[T]) Next() *Entry[T] {
 	next := Classes
 	for c := range Classes {
 		q.credit[c] = max(q.credit[c]-1, 0)
-		if q.classes[c].entries > 0 && (next == Classes || q.credit[c] == 0) {
+		goesFirst := next == Classes || q.credit[c] == 0
+		if q.classes[c].entries > 0 && goesFirst {
 			next = c
 		}
 	}
@@ -127,7 +130,9 @@ func (q *Queue[T]) Next() *Entry[T] {
 	}
 
 	q.credit[next] = next.interval()
-	e := valueOf[*Entry[T]](q.classes[next].turn().turn().order.Front())
+	tenant := q.classes[next].turn()
+	user := tenant.turn()
+	e := valueOf[*Entry[T]](user.order.Front())
 	q.Remove(e)
 	return e
 }
@@ -161,7 +166,9 @@ func (q *Queue[T]) Shed() *Entry[T] {
 		}
 	}
 
-	e := valueOf[*Entry[T]](largest.bySize[0].bySize[0].order.Back())
+	tenant := largest.bySize[0]
+	user := tenant.bySize[0]
+	e := valueOf[*Entry[T]](user.order.Back())
 	q.Remove(e)
 	return e
 }

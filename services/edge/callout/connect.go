@@ -52,7 +52,9 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 
 	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns()), Claims: some(resp.GetClaims())}
 	if rejection := resp.GetRejection(); rejection != nil {
-		response.Refused, response.Status, response.Reason = true, int(rejection.GetHttpStatus()), rejection.GetReason()
+		response.Refused = true
+		response.Status = int(rejection.GetHttpStatus())
+		response.Reason = rejection.GetReason()
 		if response.Status == 0 {
 			response.Status = http.StatusForbidden
 		}

@@ -56,11 +56,13 @@ func (c *Callout) withCause(err, ofRouter error) error {
 	switch {
 	case status.Code(ofRouter) == codes.OutOfRange:
 		return errors.Join(err, limits.ErrHandler)
-	case errors.Is(ofRouter, callstream.ErrPending) && (c.draining == nil || !c.draining()):
+	case errors.Is(ofRouter, callstream.ErrPending) && !c.isDraining():
 		return errors.Join(err, pushkey.ErrPending)
 	}
 	return err
 }
+
+func (c *Callout) isDraining() bool { return c.draining != nil && c.draining() }
 
 // err returns the error for [session.Backend]. If the configurations of routers and edges
 // differ, the client can retry, because this happens during every change of the

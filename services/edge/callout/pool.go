@@ -100,7 +100,8 @@ func (l *pool) finished(e *turns.Entry[*job]) {
 // watch sets the timer for the next job that expires. The caller holds mu.
 func (l *pool) watch() {
 	at := l.waiting.Expiry()
-	if at.IsZero() || !l.expires.IsZero() && !at.Before(l.expires) {
+	firesInTime := !l.expires.IsZero() && !at.Before(l.expires)
+	if at.IsZero() || firesInTime {
 		return
 	}
 

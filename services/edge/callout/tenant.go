@@ -17,9 +17,11 @@ func (c *Callout) checkTenant(call *callstream.Call, tenant string) {
 	switch {
 	case tenant != "":
 		claims.Found(claim)
-	case ok && (channel.GetCaller().GetUser() != "" || channel.GetCaller().GetClaims() != ""):
+	case ok && !isGuest(channel.GetCaller()):
 		claims.Missed(claim, func() string {
 			return "tenant_claim needs it, so at a busy handler only users take turns, and one tenant can delay all others"
 		})
 	}
 }
+
+func isGuest(c *handlerv1.Caller) bool { return c.GetUser() == "" && c.GetClaims() == "" }
