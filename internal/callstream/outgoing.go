@@ -102,7 +102,7 @@ func (o *outgoing) send() {
 // reply is left, and the caller does that itself. Other results get a goroutine: a join or a large response would
 // delay the results behind it, and a failure can arise under a lock, or within [Client.Start].
 func (o *outgoing) receive(r *meshv1.HandlerResult) {
-	littleWork := o.Publish && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
+	littleWork := o.NonBlocking && o.Publish && r.GetFailure() == nil && len(r.GetResponse()) <= largeItem
 	if littleWork {
 		o.finish(r)
 		return

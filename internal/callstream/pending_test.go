@@ -132,5 +132,7 @@ func (w *world) followOne(name string, c course) outcome {
 		call = pushOf(name + strings.Repeat(" ", largeItem))
 	}
 	call.Key = name
+	call.Publish = true
+	call.NonBlocking = true
 	return w.do(ctx, call)
 }

@@ -3,8 +3,10 @@ package callout
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/services/edge/session"
 )
 
 func TestFlushStandsInForFlushUntil(t *testing.T) {
@@ -21,4 +23,21 @@ func TestFlushStandsInForFlushUntil(t *testing.T) {
 	if want := []string{"r1", "done"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestBlockingCallbackDelaysNoOtherPush(t *testing.T) {
+	inWorld(t, defaults(), func(t *testing.T, w *world) {
+		w.inline = false // the default
+		w.serve("a", &router{})
+
+		release := make(chan struct{})
+		defer close(release)
+		block := func(session.PushResponse, error) { <-release }
+		w.Push(room("room:*"), session.Caller{Topic: "room:1"}, "e", "1", session.Payload{}, block)
+		synctest.Wait()
+
+		if got := <-w.push(room("other:*"), "other:1", "e"); got.err != nil {
+			t.Errorf("got %v, want a response", got.err)
+		}
+	})
 }
