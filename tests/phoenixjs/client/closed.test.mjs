@@ -67,6 +67,14 @@ for (const name of packages) {
     });
   }
 
+  test(`${name}: teardown calls back on a closed client`, async (t) => {
+    const { site, socket } = await open(t, name);
+    const callback = t.mock.fn();
+    site.client.disconnect();
+    socket.teardown(callback);
+    assert.deepEqual([callback.mock.callCount(), site.client.state], [1, "closed"]);
+  });
+
   test(`${name}: the app can still connect its Socket after a disconnect`, async (t) => {
     const { site, socket, hide, show } = await open(t, name);
     site.client.disconnect();

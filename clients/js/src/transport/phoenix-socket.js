@@ -102,7 +102,10 @@ class PhoenixSocket {
     const { socket, connection, stock } = this;
     const { connector } = connection;
     const { channel, endPointURL, remove } = socket;
+    let isTearingDown = false;
     socket.connect = (params) => {
+      // Some versions of phoenix.js tear down and reconnect whenever the tab is shown, even after a logout.
+      if (isTearingDown && connector.state === "closed") return;
       if (params) socket.params = typeof params === "function" ? params : () => params;
       return connector.state === "waiting" && !socket.conn ? connector.attempt() : connection.connect();
     };
@@ -115,8 +118,12 @@ class PhoenixSocket {
     };
     socket.teardown = (callback, code, reason) => {
       if (socket.conn) connection.drop({ code, reason });
-      // The callback of phoenix.js reconnects. Some versions come here whenever the tab is shown, even after a logout.
-      if (connector.state !== "closed") callback?.();
+      isTearingDown = true;
+      try {
+        callback?.();
+      } finally {
+        isTearingDown = false;
+      }
     };
     socket.replaceTransport = (transport) => {
       socket.teardown();
