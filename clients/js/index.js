@@ -1357,7 +1357,7 @@ var normalVariation = 250;
 var fewestSamples = 3;
 var mostSamples = 10;
 var tolerance = 0.1;
-var headroom = 4 / 3;
+var headroom = 1.5;
 var longestSpread = 3e4;
 var loadsPerCheck = 25;
 var partLeftBySpread = 0.8;
@@ -1397,10 +1397,8 @@ var Crowd = class {
     if (this.spread > 0) return this.reconsider(sample.duration - fastest, sample.place, usualSpread);
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    if (this.samples.length < fewestSamples || slow.length < 2) return;
-    const [longest, second] = slow.map(({ duration }) => duration - fastest).sort((a, b) => b - a);
-    const isSingleStall = second < longest / fewestSamples;
-    if (longest < shortestQueue || isSingleStall) return;
+    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
+    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
     const evidence = this.samples.slice(first);
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
@@ -1456,7 +1454,7 @@ var simultaneousWeight = 0.2;
 var shortestRest = 2e3;
 var longestRest = 4e4;
 var restPerLoad = 3;
-var rememberedLoads = 10;
+var rememberedLoads = 20;
 var crowdMemory = 6e5;
 var longestRetry = 1e4;
 var longestRetryAfterRefusal = 6e4;
@@ -1473,6 +1471,7 @@ var LoadSchedule = class {
     this.fastest = Infinity;
     this.durations = [];
     this.penalty = 0;
+    this.wasOutage = false;
     this.failures = 0;
     this.wasRefused = false;
     this.notBefore = -Infinity;
@@ -1535,36 +1534,32 @@ var LoadSchedule = class {
     this.random = this.places.draw();
   }
   succeeded(time, duration) {
-    this.fastest = Math.min(this.fastest, duration ?? Infinity);
-    this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
+    this.ended(time, this.fastest === Infinity ? null : duration);
+    this.fastest = Math.min(this.fastest, duration ?? Infinity);
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
-    this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
+    if (!this.wasRefused) this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+    this.ended(time, duration);
   }
   get rest() {
-    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, this.restBeforeRetry), longestRest);
-  }
-  get restBeforeRetry() {
-    return this.failures > 0 ? restPerLoad * (this.durations[0] ?? 0) : 0;
+    const hasOutageEnded = this.wasOutage && this.penalty < shortestRest;
+    const penalty = hasOutageEnded ? 0 : this.penalty;
+    return Math.min(shortestRest + this.slowdown + penalty, longestRest);
   }
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
-    const queued = Math.max(duration - this.fastest - normalVariation, 0);
-    const wanted = restPerLoad * duration + queued ** 2 / 25;
-    const confirmed = Math.min(duration, Math.max(0, ...this.durations));
-    const step2 = Math.max(restPerLoad * confirmed, this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step2, longestRest);
-    this.durations = [duration, ...this.durations].slice(0, rememberedLoads);
+    this.durations = [...this.durations, duration].slice(-rememberedLoads);
+    this.slowdown = slowdownAfter(withoutSingleStall(this.durations, this.fastest), this.fastest);
   }
   count(time) {
     const gap = time - this.latestChangeAt;
@@ -1592,6 +1587,25 @@ var LoadSchedule = class {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
 };
+function withoutSingleStall(durations, fastest) {
+  const [, secondSlowest = 0] = [...durations].sort((a, b) => b - a);
+  const hasStalledTwice = pauseFor(secondSlowest, fastest) >= longestRest;
+  if (hasStalledTwice) return durations;
+  const limit = Math.max(secondSlowest, durations[durations.length - 1]);
+  return durations.map((duration) => Math.min(duration, limit));
+}
+function slowdownAfter(durations, fastest) {
+  let slowdown = 0;
+  for (const duration of durations) {
+    const wanted = pauseFor(duration, fastest);
+    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * duration, longestRest);
+  }
+  return slowdown;
+}
+function pauseFor(duration, fastest) {
+  const queued = Math.max(duration - fastest - normalVariation, 0);
+  return restPerLoad * duration + queued ** 2 / 25;
+}
 
 // src/live/status.js
 var notConnected = "not connected";
@@ -5278,7 +5292,9 @@ var PhoenixSocket = class {
     const { socket, connection, stock } = this;
     const { connector } = connection;
     const { channel, endPointURL, remove } = socket;
+    let isTearingDown = false;
     socket.connect = (params) => {
+      if (isTearingDown && connector.state === "closed") return;
       if (params) socket.params = typeof params === "function" ? params : () => params;
       return connector.state === "waiting" && !socket.conn ? connector.attempt() : connection.connect();
     };
@@ -5291,7 +5307,12 @@ var PhoenixSocket = class {
     };
     socket.teardown = (callback, code, reason) => {
       if (socket.conn) connection.drop({ code, reason });
-      if (connector.state !== "closed") callback?.();
+      isTearingDown = true;
+      try {
+        callback?.();
+      } finally {
+        isTearingDown = false;
+      }
     };
     socket.replaceTransport = (transport) => {
       socket.teardown();

@@ -15,8 +15,8 @@ const mostSamples = 10;
 // The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
 // from most pages. With more, an uneven network passes for a queue more often.
 const tolerance = 0.1;
-// The app keeps a quarter of the spread for its other requests.
-const headroom = 4 / 3;
+// The app keeps a third of the spread for its other requests.
+const headroom = 1.5;
 const longestSpread = 30_000;
 // One in this many loads checks whether the crowd is still there. With fewer, the checks would stall the app.
 const loadsPerCheck = 25;
@@ -122,12 +122,8 @@ export class Crowd {
 
     this.samples = [...this.samples, sample].slice(-mostSamples);
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    if (this.samples.length < fewestSamples || slow.length < 2) return;
-
-    // A line fits almost any samples if one of them dwarfs the others. In a queue, the middle place waits long too.
-    const [longest, second] = slow.map(({ duration }) => duration - fastest).sort((a, b) => b - a);
-    const isSingleStall = second < longest / fewestSamples;
-    if (longest < shortestQueue || isSingleStall) return;
+    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
+    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
 
     // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);

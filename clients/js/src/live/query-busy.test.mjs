@@ -131,6 +131,9 @@ for (const count of [600, 2000]) {
   test(`${count} queries slow down until the app keeps up, and do not flicker`, slow, async (t) => {
     const { site, run, areRight, mostFlips } = await crowd(t, count);
     const first = await run(40, 20);
+    // Pages whose second load is fast take the first one for a single stall, and make one more round.
+    const furtherRound = await run(60, 20);
+    assert.ok(median(furtherRound) < 1500, `${median(furtherRound)} ms in the further round`);
     const waits = await run(60, 20);
     t.diagnostic(`at first up to ${first.at(-1)} ms; then median ${median(waits)} ms, longest ${waits.at(-1)} ms`);
     assert.ok(median(waits) < 1000, `${median(waits)} ms`);
@@ -163,6 +166,16 @@ for (const [count, queue] of [[200, 10], [600, 20]]) {
     assert.ok(areRight());
   });
 }
+
+test("one slow load delays a page on a busy topic only by some seconds", slow, async (t) => {
+  const { site, app, run } = await crowd(t, 1);
+  const query = site.query("project:1", { load: () => app.request(site.value) });
+  await run(5, 20);
+  app.free[0] = Date.now() + 3000;
+  await run(4, 20);
+  await site.pass(15_000);
+  assert.deepEqual([query.data, query.status], [site.value, "current"]);
+});
 
 test("a page follows a busy topic again soon after an outage of the app", slow, async (t) => {
   const { site, app, run } = await crowd(t, 1);

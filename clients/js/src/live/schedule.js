@@ -18,9 +18,8 @@ const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
 const restPerLoad = 3;
-// A slow load is a single stall unless one of this many earlier loads was slow too. The previous one is not enough,
-// because a cache or a healthy replica can serve most requests of an overloaded app.
-const rememberedLoads = 10;
+// An older load would have about 1% of its effect left.
+const rememberedLoads = 20;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
 const longestRetry = 10_000;
@@ -72,17 +71,21 @@ export class LoadSchedule {
      */
     this.fastest = Infinity;
     /**
-     * The durations of the latest loads, newest first.
+     * The durations of the latest loads, oldest first.
      * @private
      * @type {number[]}
      */
     this.durations = [];
     /**
-     * The pause that failed loads ask for. It doubles with a failure, and shrinks slowly. One failure asks for no more
-     * than the shortest rest.
+     * The part of the pause that failed loads have caused. It doubles with a failure, and shrinks slowly.
      * @private
      */
     this.penalty = 0;
+    /**
+     * Whether the latest failure was slow or followed another one. An app that sheds load rejects single loads at once.
+     * @private
+     */
+    this.wasOutage = false;
     /**
      * The number of failed loads in a row.
      * @private
@@ -221,10 +224,11 @@ export class LoadSchedule {
    * @type {(time: number, duration: number | null) => void}
    */
   succeeded(time, duration) {
-    this.fastest = Math.min(this.fastest, duration ?? Infinity);
-    this.ended(time, duration);
     this.failures = 0;
     this.penalty *= 0.95;
+    // The first load says little, because it competes with the rest of the page, and finds all caches empty.
+    this.ended(time, this.fastest === Infinity ? null : duration);
+    this.fastest = Math.min(this.fastest, duration ?? Infinity);
 
     const place = this.placeOfLoad;
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
@@ -233,12 +237,13 @@ export class LoadSchedule {
   /** @type {(time: number, duration: number | null, error: unknown) => void} */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
-    this.ended(time, duration);
     this.failures++;
     this.wasRefused = isRefusal(error);
+    if (!this.wasRefused) this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
     // Failures in a row count once, so that an outage does not slow the page down after its end.
     if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
     this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+    this.ended(time, duration);
   }
 
   /**
@@ -247,38 +252,21 @@ export class LoadSchedule {
    * @returns {number}
    */
   get rest() {
-    return Math.min(Math.max(shortestRest, this.penalty) + Math.max(this.slowdown, this.restBeforeRetry), longestRest);
+    // The penalty of a single outage falls below the shortest rest with the first successful load.
+    const hasOutageEnded = this.wasOutage && this.penalty < shortestRest;
+    const penalty = hasOutageEnded ? 0 : this.penalty;
+    return Math.min(shortestRest + this.slowdown + penalty, longestRest);
   }
 
   /**
-   * The app may still work on a load that has timed out, so its retry cannot wait for a second slow load.
-   * @private
-   * @returns {number}
-   */
-  get restBeforeRetry() {
-    return this.failures > 0 ? restPerLoad * (this.durations[0] ?? 0) : 0;
-  }
-
-  /**
-   * ended takes a load before it is counted in failures.
    * @private
    * @type {(time: number, duration: number | null) => void}
    */
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
-
-    // Time in a queue counts quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
-    const queued = Math.max(duration - this.fastest - normalVariation, 0);
-    const wanted = restPerLoad * duration + queued ** 2 / 25;
-
-    // The pause grows in steps, so that the pages do not swing together. A load counts only as far as another one
-    // confirms it, because it may be a single stall, or a first load with empty caches. A slow retry can keep the
-    // pause before it, or a crowd whose loads have timed out would come back at full speed.
-    const confirmed = Math.min(duration, Math.max(0, ...this.durations));
-    const step = Math.max(restPerLoad * confirmed, this.restBeforeRetry);
-    this.slowdown = Math.min(Math.max(wanted, 0.8 * this.slowdown), this.slowdown + step, longestRest);
-    this.durations = [duration, ...this.durations].slice(0, rememberedLoads);
+    this.durations = [...this.durations, duration].slice(-rememberedLoads);
+    this.slowdown = slowdownAfter(withoutSingleStall(this.durations, this.fastest), this.fastest);
   }
 
   /**
@@ -340,4 +328,41 @@ export class LoadSchedule {
   refreshAt(refresh) {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
+}
+
+/**
+ * withoutSingleStall counts the slowest load as no slower than the second slowest, once another load has followed it.
+ * A later slow load restores it, because a cache or a healthy replica can serve most requests of an overloaded app.
+ * @type {(durations: number[], fastest: number) => number[]}
+ */
+function withoutSingleStall(durations, fastest) {
+  const [, secondSlowest = 0] = [...durations].sort((a, b) => b - a);
+  const hasStalledTwice = pauseFor(secondSlowest, fastest) >= longestRest;
+  if (hasStalledTwice) return durations;
+
+  const limit = Math.max(secondSlowest, durations[durations.length - 1]);
+  return durations.map((duration) => Math.min(duration, limit));
+}
+
+/**
+ * slowdownAfter returns the pause that a series of loads asks for.
+ * @type {(durations: number[], fastest: number) => number}
+ */
+function slowdownAfter(durations, fastest) {
+  let slowdown = 0;
+  for (const duration of durations) {
+    const wanted = pauseFor(duration, fastest);
+    // The pause moves there in steps, so that the pages do not swing together.
+    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * duration, longestRest);
+  }
+  return slowdown;
+}
+
+/**
+ * pauseFor counts time in a queue quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
+ * @type {(duration: number, fastest: number) => number}
+ */
+function pauseFor(duration, fastest) {
+  const queued = Math.max(duration - fastest - normalVariation, 0);
+  return restPerLoad * duration + queued ** 2 / 25;
 }
