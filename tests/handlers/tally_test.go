@@ -21,6 +21,8 @@ var varying = []*regexp.Regexp{
 	// net/http has another text on the connection that tests the keep-alive, and Node's last GOAWAY can get lost.
 	regexp.MustCompile(`(no response: )(?:net/http: Transport failed to read from server: )?EOF`),
 	regexp.MustCompile(`(no response:) (?:unexpected EOF|http2: server sent GOAWAY.*?NO_ERROR, debug=\\+"\\+")`),
+	// A gRPC backend has the same deadline as the router, and either one can notice it first.
+	regexp.MustCompile(`(DeadlineExceeded: \\+")(?:context deadline exceeded|stream terminated by RST_STREAM.*?CANCEL)`),
 	regexp.MustCompile(`(: skein/)[^"]+`),
 }
 
