@@ -20,6 +20,8 @@ type expectations struct {
 	beliefs map[belief]time.Time // with the latest time at which each can have become true
 	groups  map[string]*groupFacts
 
+	unconfirmed []belief // results of commands that an instance has accepted, but could not pass to any edge
+
 	watched     time.Time // since when presence runs and reaches everything; zero if it does not
 	disturbed   bool      // presence has had trouble since the last rollout command
 	lastChange  time.Time // of any edge
@@ -168,6 +170,32 @@ func (x *expectations) commanded(line string, succeeded bool) string {
 	return ""
 }
 
+// accepted follows a command whose output says that no edge has confirmed it yet.
+func (x *expectations) accepted(line string) {
+	if x == nil {
+		return
+	}
+
+	_, target, _ := strings.Cut(line, "--to ")
+	for b := range x.beliefs {
+		x.unconfirmed = append(x.unconfirmed, b.after(line, target))
+	}
+}
+
+// confirm lets the unconfirmed commands take effect while presence finds its edges again.
+func (x *expectations) confirm(now time.Time) {
+	if x.watched.IsZero() {
+		return
+	}
+	if x.watchedSince(now) {
+		x.unconfirmed = nil
+	}
+
+	for _, b := range x.unconfirmed {
+		remember(x.beliefs, b, now)
+	}
+}
+
 // after returns the result of a command that has succeeded.
 func (b belief) after(line, target string) belief {
 	switch {
@@ -190,6 +218,7 @@ func remember(beliefs map[belief]time.Time, b belief, since time.Time) {
 // pass adds what the fleet may have done by itself, and removes what cannot hold any longer.
 func (x *expectations) pass() {
 	now := time.Now()
+	x.confirm(now)
 	for b, since := range maps.Clone(x.beliefs) {
 		waiting := otherColor(b.chosen)
 		if b.rollout && (x.mayHaveGone(b.chosen) || x.mayHaveGone(waiting)) {

@@ -215,6 +215,9 @@ func (o *operator) command(line string) (succeeded bool) {
 	out, succeeded := o.skein(args...)
 	summary, _, _ := strings.Cut(out, "\n")
 	o.note("skein %s: %s", line, summary)
+	if strings.Contains(out, "accepted, but not yet confirmed") {
+		o.expects.accepted(line)
+	}
 	if problem := o.expects.commanded(line, succeeded); problem != "" {
 		o.fail("%s", problem)
 	}
