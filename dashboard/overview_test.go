@@ -3,12 +3,13 @@ package dashboard
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
 // The reply to a page is encoded without the lock.
 func TestLaterFailureLeavesTheReplyToAPageUnchanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var o overview
 		first := o.fail(errors.New("first"))
 		_, reply := o.wait(t.Context())

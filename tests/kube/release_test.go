@@ -48,7 +48,7 @@ type groupValues struct {
 	Enabled     bool              `json:"enabled"`
 	Image       map[string]string `json:"image,omitempty"`
 	Replicas    int               `json:"replicas,omitempty"`
-	MinReplicas int               `json:"minReplicas,omitempty"`
+	MinReplicas int               `json:"minReplicas,omitempty"` //nolint:tagliatelle // a value of the chart
 }
 
 // release is an installation of the chart in its own namespace, with the values for its next upgrade.

@@ -130,7 +130,7 @@ func (c *conn) write(rest []byte) {
 
 // receive passes the response to read, and reports whether the connection can have another call.
 func (c *conn) receive(gzip bool, read func(*http.Response)) (reusable bool, _ error) {
-	resp, err := c.readHead()
+	resp, err := c.readHead() //nolint:bodyclose // closing would read the rest; the pool closes the connection
 	if err != nil {
 		return false, c.cause(err)
 	}
