@@ -214,7 +214,7 @@ part_fleet() {
   suite -parallel 3 ./tests/chaos -seed 1 &
   suite -p 2 -parallel 3 -skip "$bursts" "${packages[@]}"
   wait $!
-  suite -parallel 3 ./tests/handlers
+  suite -parallel 3 ./tests/internal/handlers
 }
 
 part_releases() {
