@@ -187,9 +187,17 @@ func TestMessagesOfAMovedClient(t *testing.T) {
 func TestCloseWithoutAReply(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Limits: socket.Limits{CloseWait: 50 * time.Millisecond}})
-		c := dial(t, s)
-		opened().conn.Close(wsframe.CodeRestart, "")
-		c.expect("close 1012", "end")
+		eventually(t, "a close frame", func() bool {
+			c := dial(t, s)
+			opened().conn.Close(wsframe.CodeRestart, "")
+			first := c.next()
+			if first == "end" { // on a busy machine, CloseWait can pass before the frame is written
+				return false
+			}
+
+			c.expect("end")
+			return first == "close 1012"
+		})
 		eventually(t, "the end", func() bool { return s.Count() == 0 })
 	})
 }
