@@ -210,6 +210,11 @@ step("a banned user cannot return with the old token, or without one", async (t)
 step("a redaction reaches the pages and the history", async () => {
   await build(8);
   await shows(ada, "status", "current");
+
+  // The restart of the previous step has emptied the history.
+  const quote = { topic: "room:lobby", event: "quote", payload: { text: "my password" } };
+  await reader.run(`curl http://${host}:5002/v1/publish -d '${JSON.stringify(quote)}'`);
+
   const [redact] = reader.commands(8);
   assert.match(await reader.run(redact.replace("user=ada", "user=eve")), /^forbidden.*my password/s);
 
