@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"time"
@@ -30,6 +31,7 @@ type Config struct {
 	IdleTime      time.Duration
 	MaxConns      int   // 0 for no limit
 	MaxHead       int64 // bytes of a response before its body, including those of informational responses
+	Log           *slog.Logger
 }
 
 // Request is a POST request. Its body must never change, because writing it can outlast the call.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"math"
 	"net"
 	"net/http"
@@ -47,6 +47,7 @@ type conn struct {
 	stream  net.Conn // the socket, or TLS on top of it
 	close   func()
 	maxHead int64
+	log     *slog.Logger
 
 	limited io.LimitedReader // reads stream
 	in      *bufio.Reader    // reads limited
@@ -61,12 +62,13 @@ type conn struct {
 	watched chan struct{} // gets an element at the end of each such run
 }
 
-func newConn(s *socket, stream net.Conn, maxHead int64) *conn {
+func newConn(s *socket, stream net.Conn, cfg Config) *conn {
 	c := &conn{
 		socket:  s,
 		stream:  stream,
 		close:   func() { _ = stream.Close() }, // nobody waits for its data any more
-		maxHead: maxHead,
+		maxHead: cfg.MaxHead,
+		log:     cfg.Log,
 		limited: io.LimitedReader{R: stream, N: math.MaxInt64},
 		written: make(chan error, 1),
 		watched: make(chan struct{}, 1),
@@ -99,7 +101,8 @@ func (c *conn) checkIdle() error {
 func (c *conn) logSurplus() {
 	surplus, err := c.in.Peek(c.in.Buffered())
 	if len(surplus) > 0 && !farewell.Match(surplus) {
-		log.Printf("Unsolicited response received on idle HTTP channel starting with %q; err=%v", surplus, err)
+		const line = "Unsolicited response received on idle HTTP channel starting with %q; err=%v"
+		c.log.Info(fmt.Sprintf(line, surplus, err)) //nolint:sloglint // both clients must log the same text
 	}
 }
 

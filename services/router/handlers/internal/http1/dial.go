@@ -32,7 +32,7 @@ func (cfg Config) connect(ctx context.Context, to *url.URL) (*conn, error) {
 	}
 	s := &socket{Conn: rawio.Wrap(dialed)}
 	if !secure {
-		return newConn(s, s, cfg.MaxHead), nil
+		return newConn(s, s, cfg), nil
 	}
 
 	config := cmp.Or(cfg.TLS.Clone(), new(tls.Config))
@@ -42,7 +42,7 @@ func (cfg Config) connect(ctx context.Context, to *url.URL) (*conn, error) {
 		_ = stream.Close() // no request was sent
 		return nil, err
 	}
-	return newConn(s, stream, cfg.MaxHead), nil
+	return newConn(s, stream, cfg), nil
 }
 
 func (cfg Config) handshake(ctx context.Context, stream *tls.Conn) error {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -91,6 +92,7 @@ func inWorld(t *testing.T, client string, test func(*world)) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, dials: make(chan dialed)}
 		w.client = clients[client](Config{
+			Log:  slog.New(slog.DiscardHandler),
 			Dial: w.dial, HandshakeTime: time.Second, IdleTime: time.Minute, MaxConns: 2, MaxHead: 500,
 		})
 		defer w.client.CloseIdleConnections()

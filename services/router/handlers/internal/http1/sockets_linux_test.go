@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +25,7 @@ func overSockets(t *testing.T, handler http.HandlerFunc, test func(*testing.T, C
 			server := start(handler)
 			defer server.Close()
 			test(t, Config{
+				Log:           slog.New(slog.DiscardHandler),
 				Dial:          descriptors.NewLimiter(descriptors.Unlimited, nil).Dial,
 				TLS:           server.Client().Transport.(*http.Transport).TLSClientConfig,
 				HandshakeTime: time.Hour, IdleTime: time.Hour, MaxConns: 4, MaxHead: 500,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptrace"
 	"time"
@@ -31,6 +32,7 @@ func (p *pool) newGeneration(size int) *generation {
 		IdleTime:      standard.IdleConnTimeout,
 		MaxConns:      standard.MaxConnsPerHost,
 		MaxHead:       standard.MaxResponseHeaderBytes,
+		Log:           slog.Default(), // where the lines of a transport go
 	})
 	return &generation{direct: direct, standard: standard}
 }
