@@ -209,7 +209,7 @@ func TestChartNamesUnusableSettings(t *testing.T) {
 		"edgeGroups.blue.enabled=false":                            "leaves no edges",
 		"edgeGroups.red.enabled=true":                              "red",
 		"edgeGroups.green.settings.proxy_protocol=true":            "a group cannot choose",
-		"edgeGroups.green.enabled=true,autoscaling.enabled=true":   "set replicas",
+		"edgeGroups.green.enabled=true,autoscaling.enabled=true":   "set minReplicas",
 		"edgeGroups.green.replicas=1,edge.env[0].name=SKEIN_GROUP": "remove SKEIN_GROUP",
 		"settings.token.audience=chat":                             "audience",
 	} {
