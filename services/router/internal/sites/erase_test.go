@@ -110,7 +110,7 @@ func TestSilenceOfASiteOutlastsRestartsButNoOutageCounts(t *testing.T) {
 		if err := next.await(t, func() {}); err == nil {
 			t.Error("got a success after seven minutes")
 		}
-		next.hearOnlyItself(time.Minute)
+		next.hearOnlyItself(time.Minute + 5*time.Second) // a tick can come just before or just after the first status
 		if err := next.await(t, func() {}); err != nil {
 			t.Error(err)
 		}
