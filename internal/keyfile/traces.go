@@ -40,6 +40,7 @@ var keyTraces = []trace{ //nolint:gochecknoglobals // a constant table
 var textTraces = []trace{ //nolint:gochecknoglobals // a constant table
 	{regexp.MustCompile(`(?i:--- ?(BEGIN|END) )|(BEGIN|END) [A-Z0-9 ]*(KEY|CERTIFICATE)`), "PEM: has no complete block" + advice},
 	{regexp.MustCompile(`\bkty[\s"'\\:=>]+(RSA|EC|OKP|oct)\b`), "contains a JWK that is not valid JSON"},
+	// A key as OpenSSL or XML prints it, the usual exponent in base64, and DER as a list of bytes or with escapes.
 	{regexp.MustCompile(`Modulus[:=>]|Public-Key:|[\s"'=:,]AQAB(["'\s]|$)|^\W*48([\s,]+-?\d{1,3}){43}|\\x86H\\x(86|ce)|=\\x02\\x01\\x06|\\x03\+ep`), numbers},
 	{regexp.MustCompile(`(PUBLIC_?KEY|public_?[kK]ey|VERIFYING_KEY)\w* *[=:]`), damaged},
 	{regexp.MustCompile(`^(\x1f\x8b\x08[\x00\x08]|PK\x03\x04)`), "is an archive; unpack it"},
@@ -52,11 +53,14 @@ var textTraces = []trace{ //nolint:gochecknoglobals // a constant table
 func checkSecret(data []byte) error {
 	value := Value(data)
 	decoded := decode(value)
-	notation := strings.ContainsAny(value, "-_:") || value == strings.ToUpper(value) // see isModulus
 	if isPoint(data) || isPoint(decoded) {
 		return errors.New(numbers)
 	}
-	if notation && isModulus(decoded) {
+
+	asInJWK := strings.ContainsAny(value, "-_")                                    // base64url
+	asInOpenSSL := strings.Contains(value, ":") || value == strings.ToUpper(value) // 00:c3:5f or C35F
+	usualNotation := asInJWK || asInOpenSSL
+	if usualNotation && isModulus(decoded) {
 		return errors.New(numbers)
 	}
 

@@ -31,9 +31,10 @@ const (
 // maxNeeded limits the claims that an edge follows, because reloads can add more without end.
 const maxNeeded = 256
 
-// Claims knows which of the claims that rules need any client has had. One such client proves that the name is
-// right, so the claim is not examined again. The zero value is ready, all methods may be called concurrently, and
-// nil examines nothing.
+// Claims finds misspelled names of claims in the rules, for doctor. A claim is open until some client has had it. That
+// client proves that the name is right, so the claim is not examined again.
+//
+// The zero value is ready, all methods may be called concurrently, and nil examines nothing.
 type Claims struct {
 	mu  sync.Mutex                      // for changes of all
 	all atomic.Pointer[map[Claim]*need] // immutable, so that a join takes no lock
@@ -76,7 +77,7 @@ func (cs *Claims) Open(c Claim) bool {
 func (cs *Claims) Found(c Claim) { cs.needOf(c).met.Store(true) }
 
 // Missed records a client that has logged in, but lacks an open claim. effect says which rule needs it, and what
-// happens without it. It is called at most once per second.
+// happens without it. Missed calls effect at most once per second.
 func (cs *Claims) Missed(c Claim, effect func() string) {
 	cs.needOf(c).misses.Failed("missing", effect)
 }

@@ -59,8 +59,11 @@ func (s *Shared) revoked(g *grant.Grant) bool {
 
 // Change describes what [Session.Reload] does besides applying the rules.
 type Change struct {
-	Events bool // other users or topics cause events, so [Occupants] receives them again
-	Rejoin bool // end the outdated channels
+	// Events reports the socket and its channels to [Occupants] again, because the settings for the backend's events,
+	// such as user.online, may now cover other users or topics.
+	Events bool
+	// Rejoin ends the channels that must join again to follow their new namespace.
+	Rejoin bool
 }
 
 // Reload applies the current rules and keys to the open channels. A channel that is not allowed any
@@ -68,6 +71,7 @@ type Change struct {
 // outdated: it must join again to follow its new namespace, and continues with the old one until then.
 // Reload can wait for the keys of tokens. It may be called by any goroutine.
 func (s *Session) Reload(change Change) (outdated bool) {
+	// A channel may have sent a token that its earlier rule did not need, and that nobody has verified.
 	s.mu.Lock()
 	spare := s.client.SpareTokens(s.shared.CurrentNamespaces())
 	s.mu.Unlock()

@@ -25,11 +25,15 @@ var (
 	errBehind      = status.Error(codes.ResourceExhausted, "presence: the edge reads too slowly; it must open a new stream")
 )
 
-// edgeMessage is an update for an edge, an event for it to store, or the acknowledgement of its changes.
+// edgeMessage is one item in the queue for an edge. It has one of these fields.
 type edgeMessage struct {
+	// update has changes of a presence list.
 	update *meshv1.TrackUpdate
-	last   *meshv1.Occupancy
-	taken  uint64
+	// last is the latest event that the backend got about a user or a topic, such as user.online. The edge stores it,
+	// because presence has no disk, and the next instance must not send that event again.
+	last *meshv1.Occupancy
+	// taken acknowledges the edge's requests up to this number.
+	taken uint64
 }
 
 // size returns the size of an update on the wire, in bytes.

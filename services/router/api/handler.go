@@ -17,6 +17,8 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 	p := &meshv1.Publish{Broadcast: b}
 	hasHistory := s.classify(b, topicrules.RetentionRequest{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
 	if hasHistory && !b.GetSkipHistory() {
+		// A key that comes from a client's push ends with a digest of that push's content. The history stores the two
+		// apart, whereas the span shows the whole key.
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
 	}

@@ -172,6 +172,8 @@ type waitingCall struct {
 
 // begin registers a call and sets its seq.
 func (c *calls) begin(call *meshv1.EdgeCall) (<-chan *meshv1.EdgeResponse, error) {
+	// A poll is a request of a long-poll client that has reached another edge than the one with its session. It either
+	// brings the client's messages, or waits for new ones.
 	poll := call.GetPoll()
 	w := waitingCall{
 		response: make(chan *meshv1.EdgeResponse, 1),

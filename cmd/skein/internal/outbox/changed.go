@@ -4,6 +4,10 @@ package outbox
 // conversion of the row to JSON would be faster, but fails for some values, and runs the casts of the table's owner
 // with the rights of the definer.
 //
+// The function has three steps. It returns early for a row that changes nothing or repeats an earlier one. It fills in
+// each pattern with the old and the new row, and collects the topics and the problems. Then it inserts a message for
+// each topic, and raises a warning for each problem.
+//
 // Databases store this text, so a change needs a new number in the label <<revision_N>>, and a new entry in
 // [releasedFingerprints]. Release 0.11.0 recognizes the function by the comment "Installed by skein outbox", which is
 // indented because some dumps drop lines that begin with a comment. [changedSQL] fills in OUTBOX_TABLE and OUTBOX_NAME.

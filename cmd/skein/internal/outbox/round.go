@@ -134,7 +134,8 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 		return nil, nil
 	}
 
-	// One more row is listed than may be sent, because that row decides which worker continues the topic.
+	// One more row is listed than may be sent. If that row has failed before or is an action, the retry worker must
+	// continue the topic, and otherwise the worker for fresh rows.
 	perTopic := min(w.rowsPerTopic, maxRows/len(turns))
 	if err := t.heads(ctx, turns, perTopic+1, snapshot); err != nil {
 		return turns, err

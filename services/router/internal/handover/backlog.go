@@ -269,7 +269,7 @@ func (b *backlog) keepsTooMuch(keep retention) bool {
 
 // oldestExpired reports whether the first response is [keptTime] old, and enough others have followed it.
 func (b *backlog) oldestExpired() bool {
-	return b.sent > 0 && b.memory.spare(b.kept-b.items[0].bytes()) && time.Since(b.items[0].sentAt) >= keptTime
+	return b.sent > 0 && b.memory.mayDropOlder(b.kept-b.items[0].bytes()) && time.Since(b.items[0].sentAt) >= keptTime
 }
 
 // wake lets await check its context and its deadline.

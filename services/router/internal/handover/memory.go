@@ -13,13 +13,14 @@ const (
 	// bufferedBytes is the part of that memory in which responses do not expire. A backend can pause for any time, and
 	// the router notices that only when the buffers between them are full. These usually hold up to 4 MiB.
 	bufferedBytes = 8 << 20
-	// movingQueues is the further memory that they share for moves, in sizes of the queue of a source. A
-	// source can hold two of them, and a response needs more memory than a queued message.
+	// movingQueues is the further memory that the sessions share while they move to another router, in multiples of
+	// [Config.QueueBytes]. A subscription can hold twice that many bytes, and a message grows as it becomes a response.
 	movingQueues = 4
 )
 
-// memory limits the backlogs of a router together. The queues of all sources share their messages, but each
-// backlog has its own copy. So a limit for each would let a move multiply the memory of slow subscribers.
+// memory limits the backlogs of a router together. A backlog has the responses that one subscription may have to
+// send again. The queues of all subscriptions share their messages, but each backlog has its own copy. So a limit for
+// each would let a move multiply the memory of slow subscribers.
 type memory struct {
 	limit    int
 	used     atomic.Int64 // bytes
@@ -31,8 +32,8 @@ func newMemory(queueBytes int) *memory { return &memory{limit: keptBytes + movin
 // share divides a number of bytes among the backlogs.
 func (m *memory) share(bytes int) int { return bytes / int(max(m.backlogs.Load(), 1)) }
 
-// spare reports whether a backlog that keeps this many bytes can do without older responses.
-func (m *memory) spare(bytes int) bool {
+// mayDropOlder reports whether a backlog that keeps this many bytes can do without older responses.
+func (m *memory) mayDropOlder(bytes int) bool {
 	return m.used.Load() > bufferedBytes && bytes >= m.share(bufferedBytes)
 }
 

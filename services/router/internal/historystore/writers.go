@@ -15,6 +15,10 @@ import (
 //
 // Gossip cannot say that: it does not know the other side of a split, or another fleet. But all of
 // them use the same store. So each owner registers there once per [RegisterInterval], and reads who else has.
+//
+// A stranger is a router that has registered, but that gossip does not list. A contest is a time in which a stranger or
+// a peer may append. The router then cannot trust its copy of a head, which is the latest position of a history, and
+// reads the heads from the store again and again.
 
 const (
 	// RegisterInterval is the time between two registrations of a router.
@@ -23,7 +27,7 @@ const (
 	Lease = 5 * RegisterInterval
 	// A stranger is reported after so many registrations. It has then not just crashed or left.
 	reportAfter = 3
-	// The pause between two readings of all heads is this fraction of the age of a contest, up to Lease.
+	// The longer a contest lasts, the less often the heads are read: the pause is its age divided by this, up to Lease.
 	pauseFraction = 4
 )
 
