@@ -145,7 +145,7 @@ test("a reload keeps the name and the messages", async () => {
   await alice.page.waitForSelector('#status[data-state="open"]');
   assert.equal(await alice.page.inputValue("#name"), name);
   await alice.hears("before");
-  await bob.page.locator("#people .name", { hasText: name }).waitFor();
+  await bob.page.locator(`#people li[title="${name}, on edge-a"]`).waitFor(); // both can draw the same name
   await bob.say("after");
   await alice.hears("after");
 });
