@@ -205,7 +205,7 @@ func (o *operator) checkZones() {
 	var status plannerStatus
 	for calm, waited := 0, 0; calm < 3; waited++ {
 		// The load balancer can send a moved client to another zone, and each such move can stall a plan for a minute.
-		if waited > 600 {
+		if waited > 200 {
 			o.fail("the planner does not come to rest: %+v", status)
 		}
 		o.wait(3)
