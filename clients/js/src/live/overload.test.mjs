@@ -8,7 +8,8 @@ import { Refetcher } from "./refetcher.js";
 const minute = 60_000;
 const averageOf = (values) => values.reduce((sum, value) => sum + value) / values.length;
 
-for (const [hitRate, service, allowed] of [[0.5, 200, 2000], [0.8, 125, 1100], [0.8, 500, 9000]]) {
+const caches = [[0.5, 200, 2000], [0.8, 125, 1100], [0.8, 500, 9000], [0.95, 300, 945]];
+for (const [hitRate, service, allowed] of caches) {
   test(`a crowd backs off although a cache serves ${100 * hitRate}% of its loads of ${service} ms`, async () => {
     const waits = await simulate(Refetcher, { period: 500, pool: 1, service }, async (topic) => {
       await topic.open(200);

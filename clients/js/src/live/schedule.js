@@ -18,8 +18,8 @@ const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
 const restPerLoad = 3;
-// An older load would have about 1% of its effect left.
-const rememberedLoads = 20;
+// Two slow loads among this many are no single stall. A cache can make all the loads between them fast.
+const rememberedLoads = 60;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
 const longestRetry = 10_000;
