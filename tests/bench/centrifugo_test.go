@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -70,15 +69,12 @@ func describeCentrifugo(t *testing.T, rows []row) string {
 // startCentrifugo starts one node in place of skein serve, and two nodes with Redis in place of a fleet.
 func (w workload) startCentrifugo(t *testing.T, shape layout, apiKey string) *server {
 	t.Helper()
-	startHandler := startPublishProxy
-	if w.grpc {
-		startHandler = startGRPCHandler
-	}
+	target, authority := w.startBackend(t, http.HandlerFunc(allowPublish))
 
 	s, nodes := &server{name: centrifugo.name}, 1
 	env := []string{
 		maxProcs(), "CENTRIFUGO_HTTP_API_KEY=" + apiKey,
-		"CENTRIFUGO_CHANNEL_PROXY_PUBLISH_ENDPOINT=" + startHandler(t),
+		"CENTRIFUGO_CHANNEL_PROXY_PUBLISH_ENDPOINT=" + target, "SSL_CERT_FILE=" + authority,
 		fmt.Sprintf(`CENTRIFUGO_CHANNEL_PROXY_PUBLISH_HTTP_STATIC_HEADERS={"X-Secret":%q}`, rand.Text()),
 	}
 	if shape != oneServer {
@@ -118,19 +114,14 @@ func centrifugoGRPC(t *testing.T, address, apiKey string) []string {
 	return []string{prefix + "ENABLED=true", prefix + "ADDRESS=" + host, prefix + "PORT=" + port, prefix + "KEY=" + apiKey}
 }
 
-// startPublishProxy returns the URL of a backend that lets Centrifugo publish each message.
-func startPublishProxy(t *testing.T) string {
-	t.Helper()
-	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := io.Copy(io.Discard, r.Body); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprint(w, `{"result":{}}`)
-	}))
-	t.Cleanup(backend.Close)
-	return backend.URL
+// allowPublish is a backend that lets Centrifugo publish each message.
+func allowPublish(w http.ResponseWriter, r *http.Request) {
+	if _, err := io.Copy(io.Discard, r.Body); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	fmt.Fprint(w, `{"result":{}}`)
 }
 
 // centrifuge is the JSON protocol of Centrifugo's clients, and its API.

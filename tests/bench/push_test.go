@@ -78,9 +78,16 @@ func (a *audience) warmSenders(t *testing.T, s *server) backend {
 
 func handlerSecret() string { return "whsec_" + base64.StdEncoding.EncodeToString([]byte(rand.Text())) }
 
-// startEchoHandler returns the URL of a handler that returns each push as a broadcast.
+// startEchoHandler returns the URL of an [echoHandler].
 func startEchoHandler(t *testing.T) string {
 	t.Helper()
+	handler := httptest.NewServer(echoHandler())
+	t.Cleanup(handler.Close)
+	return handler.URL
+}
+
+// echoHandler returns each push as a broadcast.
+func echoHandler() http.Handler {
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /push", func(w http.ResponseWriter, r *http.Request) {
 		var push struct {
@@ -93,9 +100,7 @@ func startEchoHandler(t *testing.T) string {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"reply":{"status":"ok"},"broadcasts":[{"event":{"name":"bench","payload":%s}}]}`, push.Payload)
 	})
-	handler := httptest.NewServer(routes)
-	t.Cleanup(handler.Close)
-	return handler.URL
+	return routes
 }
 
 // sender is a client with one channel that waits for the reply to each push.

@@ -5,7 +5,14 @@ package bench
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/pem"
 	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -17,6 +24,7 @@ type workload struct {
 	window          int  // pushes that one socket of each topic has under way; 0 if a backend publishes instead
 	rate            int  // messages per second; 0 for as many as the server takes
 	grpc            bool // the backend uses gRPC instead of HTTP
+	tls, http2      bool // what its HTTP server offers
 }
 
 // layout says which processes serve a workload.
@@ -55,6 +63,8 @@ func workloads() []row {
 		{"serve-rooms", chat.on(oneServer)},
 		{"serve-handler-calm", calmHandler.on(oneServer)},
 		{"serve-handler", handler.on(oneServer)},
+		{"serve-handler-https", handler.withTLS().on(oneServer)},
+		{"serve-handler-http2", handler.withHTTP2().on(oneServer)},
 		{"serve-notify-grpc", notify.withGRPC().on(oneServer)},
 		{"serve-handler-grpc", handler.withGRPC().on(oneServer)},
 		{"fleet-notify", notify.on(fleetInMemory)},
@@ -71,6 +81,40 @@ func workloads() []row {
 func (w workload) withGRPC() workload {
 	w.grpc = true
 	return w
+}
+
+func (w workload) withTLS() workload {
+	w.tls = true
+	return w
+}
+
+func (w workload) withHTTP2() workload {
+	w.http2 = true
+	return w.withTLS()
+}
+
+// startBackend returns the target of the handler, and the file of its certificate authority, if it has one.
+func (w workload) startBackend(t *testing.T, overHTTP http.Handler) (target, authority string) {
+	t.Helper()
+	if w.grpc {
+		return startGRPCHandler(t), ""
+	}
+
+	backend := httptest.NewUnstartedServer(overHTTP)
+	t.Cleanup(backend.Close)
+	if !w.tls {
+		backend.Start()
+		return backend.URL, ""
+	}
+
+	backend.EnableHTTP2 = w.http2
+	backend.Config.ErrorLog = log.New(io.Discard, "", 0) // health checks end during the handshake
+	backend.StartTLS()
+
+	authority = filepath.Join(t.TempDir(), "ca.pem")
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: backend.Certificate().Raw})
+	check(t, os.WriteFile(authority, certificate, 0o600))
+	return backend.URL, authority
 }
 
 func (w workload) hasHistory() bool { return w.namespace == "kept" || w.namespace == "inbox" }
@@ -109,12 +153,12 @@ func (w workload) on(shape layout) steady {
 
 func (w workload) startSkein(t *testing.T, c contender, shape layout, apiKey string) *server {
 	t.Helper()
-	startHandler := startEchoHandler
-	if w.grpc {
-		startHandler = startGRPCHandler
+	target, authority := w.startBackend(t, echoHandler())
+	config := fmt.Sprintf(workloadRules, handlerSecret(), sha256.Sum256([]byte(apiKey)), target)
+	if authority != "" {
+		config += fmt.Sprintf("handler_tls_ca: %q\n", authority)
 	}
 
-	config := fmt.Sprintf(workloadRules, handlerSecret(), sha256.Sum256([]byte(apiKey)), startHandler(t))
 	switch shape {
 	case fleetInMemory:
 		return twoOfEach(t, c, config)
