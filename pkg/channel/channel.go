@@ -62,7 +62,10 @@ type Connection struct {
 // Text returns the id of the connection for clients and backends, such as
 // "edge-1/mjd1q2k8/42".
 func (c Connection) Text() string {
-	return c.Edge + "/" + strconv.FormatUint(c.Incarnation, base) + "/" + strconv.FormatUint(c.ID, 10)
+	numbers := make([]byte, 0, 40) // stays on the stack
+	numbers = strconv.AppendUint(append(numbers, '/'), c.Incarnation, base)
+	numbers = strconv.AppendUint(append(numbers, '/'), c.ID, 10)
+	return c.Edge + string(numbers)
 }
 
 // Errors of [ValidateTopic], [ValidateEvent] and [Broadcast.Validate].
