@@ -2,5 +2,7 @@
 // compares what the backend receives, what the client gets, and the spans and metrics. The backends run in Node,
 // Gunicorn, Puma, nginx and grpc-go, and the payload of each call tells them how to respond.
 //
+// The calls are joins and pushes. The tests of services/edge/callout have leaves, connects and origins.
+//
 // SKEIN_RELEASED_BIN selects other programs to compare with.
 package handlers

@@ -28,13 +28,40 @@ const (
 
 // Each push makes the server close its connection a moment later, at about the time of the next push.
 func TestPushesRaceWithClosingConnections(t *testing.T) {
+	var mu sync.Mutex
+	var all failures
+	t.Cleanup(func() { all.compare(t, "all servers") }) // a few hundred races show only a large difference
+
 	for _, s := range servers {
 		if s.scheme != "grpc" && !s.closes {
 			t.Run(s.name, func(t *testing.T) {
 				t.Parallel()
-				compareRaces(t, s.start(t))
+				found := runRaces(t, s.start(t))
+				found.compare(t, s.name)
+
+				mu.Lock()
+				defer mu.Unlock()
+				for i := range all.pushes {
+					all.pushes[i] += found.pushes[i]
+					all.failed[i] += found.failed[i]
+				}
 			})
 		}
+	}
+}
+
+// failures has the numbers of the released side and of the current one.
+type failures struct{ pushes, failed [2]float64 }
+
+func (f failures) compare(t *testing.T, name string) {
+	t.Logf("%s: %.0f of %.0f pushes failed in the release, and %.0f of %.0f now",
+		name, f.failed[0], f.pushes[0], f.failed[1], f.pushes[1])
+
+	// Chance decides each race, so two runs of one release differ too, but hardly by four standard errors.
+	share := (f.failed[0] + f.failed[1]) / (f.pushes[0] + f.pushes[1])
+	standardError := math.Sqrt(share * (1 - share) * (1/f.pushes[0] + 1/f.pushes[1]))
+	if f.failed[1]/f.pushes[1] > f.failed[0]/f.pushes[0]+4*standardError {
+		t.Errorf("%s: more pushes fail than in the release", name)
 	}
 }
 
@@ -65,34 +92,26 @@ func raceRound(t *testing.T, b *backend, round int, results *[2]sync.Map) [2]*si
 	return sides
 }
 
-func compareRaces(t *testing.T, b *backend) {
+func runRaces(t *testing.T, b *backend) (found failures) {
 	var results [2]sync.Map
 	var sides [2]*side
 	for round := range raceRounds {
 		sides = raceRound(t, b, round, &results)
 	}
 
-	var pushes, failed [2]float64
 	for i, s := range sides {
-		pushes[i], failed[i] = checkArrivals(t, b.requests(t, s), &results[i])
-		t.Logf("%s, %s: %.0f of %.0f pushes failed", b.name, s.name, failed[i], pushes[i])
+		found.pushes[i], found.failed[i] = checkArrivals(t, b.requests(t, s), &results[i])
 	}
-
-	// Chance decides each race, so two runs of one release differ too, but hardly by four standard errors.
-	share := (failed[0] + failed[1]) / (pushes[0] + pushes[1])
-	standardError := math.Sqrt(share * (1 - share) * (1/pushes[0] + 1/pushes[1]))
-	if failed[1]/pushes[1] > failed[0]/pushes[0]+4*standardError {
-		t.Error("more pushes fail than in the release")
-	}
+	return found
 }
 
-// together runs both sides at the same time, so that they meet the same load of the machine.
-func together(pair []*client, run func(int, *client)) {
-	var both sync.WaitGroup
-	for i, c := range pair {
-		both.Go(func() { run(i, c) })
+// together runs clients at the same time. Those of both sides then meet the same load of the machine.
+func together(clients []*client, run func(int, *client)) {
+	var running sync.WaitGroup
+	for i, c := range clients {
+		running.Go(func() { run(i, c) })
 	}
-	both.Wait()
+	running.Wait()
 }
 
 // race pushes until the first failure.

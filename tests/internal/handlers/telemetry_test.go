@@ -129,7 +129,7 @@ var (
 	ofCalls = regexp.MustCompile(
 		`^skein_(edge|router)\w*(handler|call|push|join|publish|deliver|drop|message)|^rpc_.*Handler/`)
 	// counted matches those among them whose values do not depend on time.
-	counted = regexp.MustCompile(`^\w+_(total|count)\b`)
+	counted = regexp.MustCompile(`^\w+_(total|count|in_flight|waiting)\b`)
 )
 
 // metrics returns the series of calls. Those that depend on time have the value 0, so only their labels count.
