@@ -21,7 +21,7 @@ import (
 // job is a call from its arrival until its outcome. Its pool calls either refuse or start. After start, the job
 // makes an attempt, which tries one router after the other until one may have called the handler.
 //
-// A job has no goroutine, except while it sleeps. Each step passes it on as its last action, so it needs no lock. It
+// No goroutine waits for a job, except while it sleeps. Each step passes it on as its last action, so it needs no lock. It
 // never finishes within start, or a queue of failing jobs would become one deep recursion.
 type job struct {
 	callSpec
@@ -92,8 +92,17 @@ func (j *job) refuse(err error) {
 	j.done(err)
 }
 
-// start does not block.
+// start does not block. Unless [Deps.NonBlocking] is set, it calls no dependency in the goroutine of its caller, which
+// may hold a lock that the dependency needs.
 func (j *job) start() {
+	if j.callout.inline {
+		j.begin()
+		return
+	}
+	go j.begin()
+}
+
+func (j *job) begin() {
 	waited := j.endWait(nil)
 	j.watch.starts()
 

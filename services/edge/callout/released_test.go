@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -23,6 +24,26 @@ func TestFlushStandsInForFlushUntil(t *testing.T) {
 	if want := []string{"r1", "done"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestCallerMayHoldALockThatDialNeeds(t *testing.T) {
+	inWorld(t, defaults(), func(t *testing.T, w *world) {
+		w.inline = false // the default
+		w.serve("a", &router{})
+
+		returned := make(chan struct{})
+		dial := w.Callout.routers.dial
+		w.Callout.routers.dial = func(address string) (*callstream.Client, error) {
+			<-returned
+			return dial(address)
+		}
+
+		result := w.push(room("room:*"), "room:1", "e")
+		close(returned)
+		if got := <-result; got.err != nil {
+			t.Errorf("got %v, want a response", got.err)
+		}
+	})
 }
 
 func TestBlockingCallbackDelaysNoOtherPush(t *testing.T) {
