@@ -21,6 +21,9 @@ import (
 // TestErasureUnderFaults clears and reads histories all the time, in each site of the worlds of
 // [TestContinuityUnderFaults], during its changes and outages of the bridge, and while an outbox repeats its rows.
 // No erased message returns, and no subscriber misses a message silently.
+//
+// Seed 5129 fails in about half of its runs: a router loses both the bridge and its only peer, which reports it as
+// crashed. docs/decisions/0052-erasure.md says why the other site does not wait for it.
 func TestErasureUnderFaults(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
