@@ -21,8 +21,8 @@ import (
 // job is a call from its arrival until its outcome. Its pool calls either refuse or start. After start, the job
 // makes an attempt, which tries one router after the other until one may have called the handler.
 //
-// No goroutine waits for a job, except while it sleeps. Each step passes it on as its last action, so it needs no lock. It
-// never finishes within start, or a queue of failing jobs would become one deep recursion.
+// No goroutine waits for a job, except while it sleeps. Each step passes it on as its last action, so it needs no
+// lock. It never finishes within start, or a queue of failing jobs would become one deep recursion.
 type job struct {
 	callSpec
 

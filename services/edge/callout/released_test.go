@@ -32,8 +32,8 @@ func TestCallerMayHoldALockThatDialNeeds(t *testing.T) {
 		w.serve("a", &router{})
 
 		returned := make(chan struct{})
-		dial := w.Callout.routers.dial
-		w.Callout.routers.dial = func(address string) (*callstream.Client, error) {
+		dial := w.routers.dial
+		w.routers.dial = func(address string) (*callstream.Client, error) {
 			<-returned
 			return dial(address)
 		}
