@@ -1469,7 +1469,7 @@ var LoadSchedule = class {
     this.endedAt = Infinity;
     this.slowdown = 0;
     this.fastest = Infinity;
-    this.durations = [];
+    this.pastLoads = [];
     this.penalty = 0;
     this.wasOutage = false;
     this.failures = 0;
@@ -1558,8 +1558,8 @@ var LoadSchedule = class {
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
-    this.durations = [...this.durations, duration].slice(-rememberedLoads);
-    this.slowdown = slowdownAfter(withoutSingleStall(this.durations, this.fastest), this.fastest);
+    this.pastLoads = [...this.pastLoads, { duration, fastest: this.fastest }].slice(-rememberedLoads);
+    this.slowdown = slowdownAfter(withoutSingleStall(this.pastLoads));
   }
   count(time) {
     const gap = time - this.latestChangeAt;
@@ -1587,22 +1587,23 @@ var LoadSchedule = class {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
 };
-function withoutSingleStall(durations, fastest) {
-  const [, secondSlowest = 0] = [...durations].sort((a, b) => b - a);
-  const hasStalledTwice = pauseFor(secondSlowest, fastest) >= longestRest;
-  if (hasStalledTwice) return durations;
-  const limit = Math.max(secondSlowest, durations[durations.length - 1]);
-  return durations.map((duration) => Math.min(duration, limit));
+function withoutSingleStall(loads) {
+  const [, secondSlowest] = [...loads].sort((a, b) => b.duration - a.duration);
+  if (!secondSlowest) return loads;
+  const hasStalledTwice = pauseFor(secondSlowest) >= longestRest;
+  if (hasStalledTwice) return loads;
+  const limit = Math.max(secondSlowest.duration, loads[loads.length - 1].duration);
+  return loads.map((load) => ({ ...load, duration: Math.min(load.duration, limit) }));
 }
-function slowdownAfter(durations, fastest) {
+function slowdownAfter(loads) {
   let slowdown = 0;
-  for (const duration of durations) {
-    const wanted = pauseFor(duration, fastest);
-    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * duration, longestRest);
+  for (const load of loads) {
+    const wanted = pauseFor(load);
+    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * load.duration, longestRest);
   }
   return slowdown;
 }
-function pauseFor(duration, fastest) {
+function pauseFor({ duration, fastest }) {
   const queued = Math.max(duration - fastest - normalVariation, 0);
   return restPerLoad * duration + queued ** 2 / 25;
 }

@@ -93,3 +93,19 @@ for (const seed of seeds) {
     }
   }
 }
+
+for (const seed of seeds) {
+  test(`pages that open while the app is slow get no slower when it recovers, with seed ${seed}`, async () => {
+    const longestPause = (pages) => Math.max(...pages.flat().map(({ pause }) => pause));
+    let duration = 2000;
+
+    await simulate(Refetcher, { seed, period: periods.busy, service: 1, network: () => duration }, async (topic) => {
+      await topic.open(20);
+      const whileSlow = longestPause(await topic.nextLoads(10));
+
+      duration = 50;
+      const afterwards = longestPause(await topic.nextLoads(watchedLoads));
+      assert.ok(afterwards <= 1.2 * whileSlow, `the longest pause rises from ${whileSlow} to ${afterwards} ms`);
+    });
+  });
+}

@@ -27,6 +27,12 @@ const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
 
 /**
+ * A load keeps the duration of the fastest one before it. Otherwise, the first fast load after a slow start would turn
+ * all earlier ones into time in a queue, and slow the page down just when its app has recovered.
+ * @typedef {{duration: number, fastest: number}} PastLoad
+ */
+
+/**
  * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it
  * takes slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy,
  * or as its Crowd has found a queue.
@@ -71,11 +77,11 @@ export class LoadSchedule {
      */
     this.fastest = Infinity;
     /**
-     * The durations of the latest loads, oldest first.
+     * The latest loads, oldest first.
      * @private
-     * @type {number[]}
+     * @type {PastLoad[]}
      */
-    this.durations = [];
+    this.pastLoads = [];
     /**
      * The part of the pause that failed loads have caused. It doubles with a failure, and shrinks slowly.
      * @private
@@ -265,8 +271,8 @@ export class LoadSchedule {
   ended(time, duration) {
     this.endedAt = time;
     if (duration === null) return;
-    this.durations = [...this.durations, duration].slice(-rememberedLoads);
-    this.slowdown = slowdownAfter(withoutSingleStall(this.durations, this.fastest), this.fastest);
+    this.pastLoads = [...this.pastLoads, { duration, fastest: this.fastest }].slice(-rememberedLoads);
+    this.slowdown = slowdownAfter(withoutSingleStall(this.pastLoads));
   }
 
   /**
@@ -333,36 +339,38 @@ export class LoadSchedule {
 /**
  * withoutSingleStall counts the slowest load as no slower than the second slowest, once another load has followed it.
  * A later slow load restores it, because a cache or a healthy replica can serve most requests of an overloaded app.
- * @type {(durations: number[], fastest: number) => number[]}
+ * @type {(loads: PastLoad[]) => PastLoad[]}
  */
-function withoutSingleStall(durations, fastest) {
-  const [, secondSlowest = 0] = [...durations].sort((a, b) => b - a);
-  const hasStalledTwice = pauseFor(secondSlowest, fastest) >= longestRest;
-  if (hasStalledTwice) return durations;
+function withoutSingleStall(loads) {
+  const [, secondSlowest] = [...loads].sort((a, b) => b.duration - a.duration);
+  if (!secondSlowest) return loads;
 
-  const limit = Math.max(secondSlowest, durations[durations.length - 1]);
-  return durations.map((duration) => Math.min(duration, limit));
+  const hasStalledTwice = pauseFor(secondSlowest) >= longestRest;
+  if (hasStalledTwice) return loads;
+
+  const limit = Math.max(secondSlowest.duration, loads[loads.length - 1].duration);
+  return loads.map((load) => ({ ...load, duration: Math.min(load.duration, limit) }));
 }
 
 /**
  * slowdownAfter returns the pause that a series of loads asks for.
- * @type {(durations: number[], fastest: number) => number}
+ * @type {(loads: PastLoad[]) => number}
  */
-function slowdownAfter(durations, fastest) {
+function slowdownAfter(loads) {
   let slowdown = 0;
-  for (const duration of durations) {
-    const wanted = pauseFor(duration, fastest);
+  for (const load of loads) {
+    const wanted = pauseFor(load);
     // The pause moves there in steps, so that the pages do not swing together.
-    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * duration, longestRest);
+    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * load.duration, longestRest);
   }
   return slowdown;
 }
 
 /**
  * pauseFor counts time in a queue quadratically: half a second of it asks for a pause of 10 s, and a second for 40 s.
- * @type {(duration: number, fastest: number) => number}
+ * @type {(load: PastLoad) => number}
  */
-function pauseFor(duration, fastest) {
+function pauseFor({ duration, fastest }) {
   const queued = Math.max(duration - fastest - normalVariation, 0);
   return restPerLoad * duration + queued ** 2 / 25;
 }
