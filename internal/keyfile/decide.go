@@ -13,6 +13,10 @@ import (
 // This file decides whether a text can be a secret. Skein and a backend that read the same wrong text
 // work together, so nobody else would notice. But a wrong rejection stops a server, so only a text that
 // is clearly something else is an error, and a doubt is a warning. Neither quotes the text.
+//
+// The danger is that a file in which [Find] sees no key counts as a shared secret. If a failed download leaves an error
+// page in place of a public key, everybody who knows that page can sign tokens. The functions whose names begin with
+// Check return the errors, and [Doubt] and [FileDoubt] return the warnings.
 
 var (
 	errPlaceholder = errors.New("has an unexpanded placeholder instead of a secret; " +
@@ -33,7 +37,8 @@ func CheckSecret(value string) error {
 	return nil
 }
 
-// expectation is what the name or the past of a file says about its content.
+// expectation is what the name or the past of a file says about its content. The more it points to public
+// keys, the fewer texts pass as a secret.
 type expectation int
 
 const (
@@ -42,6 +47,9 @@ const (
 	publicKeys             // A secret is unlikely.
 )
 
+// These patterns match the names of files. publicKeyName leaves no doubt, as with "jwt.pub", so it alone can forbid
+// every secret. publishedName only suggests what an identity provider publishes, as with "jwks.json" or "certs".
+// formatName tells nothing but the format, as with "key.pem".
 var (
 	publicKeyName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem|hex|b64|bin)\b`)
 	secretName    = regexp.MustCompile(`(?i)secret|pass(w|phrase)|hmac|hs(256|384|512)`)
@@ -61,7 +69,9 @@ func expectedIn(path string) expectation {
 	return anything
 }
 
-// otherText names what a value is instead of a key, or returns "".
+// otherText names what a value is instead of a key, or returns "" if it may be a secret. A long line of random
+// characters makes it a secret, whatever surrounds that line. A sentence can be a passphrase, so it is suspect only
+// where public keys are expected.
 func otherText(value string, expected expectation) string {
 	value = plain(value)
 	switch {
@@ -78,7 +88,9 @@ func otherText(value string, expected expectation) string {
 	return ""
 }
 
-// CheckFile returns an error if the content of a file is no key, and as a whole cannot be a secret either.
+// CheckFile returns an error if the content of a file is no key, and as a whole cannot be a secret either. A file
+// with a key passes, whatever text surrounds it. For a damaged key, the error of [Find] says more than a guess about
+// the text, so it takes precedence.
 func CheckFile(path string, data []byte) error {
 	value, expected := Value(data), expectedIn(path)
 	problem := CheckSecret(value)
@@ -115,9 +127,9 @@ func Unattended(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unattendedKey{}, true)
 }
 
-// CheckReplacement returns an error if the secret in data must not replace the public keys of its file. It always does
-// so if ctx is [Unattended]. A requested reload fails only if the text does not look like a secret, because scripts
-// also request a reload after a failed download.
+// CheckReplacement is for a file that had public keys, and now has the secret in data. An [Unattended] reload always
+// fails, because somebody must confirm such a change. A requested reload is that confirmation, but it still fails if
+// the text does not look like a secret, because scripts also request a reload after a failed download.
 func CheckReplacement(ctx context.Context, data []byte) error {
 	if found, _ := Find(data); !found.Found() { // A JWK says itself that it is a secret.
 		if other := otherText(Value(data), publicKeys); other != "" {

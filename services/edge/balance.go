@@ -19,7 +19,7 @@ import (
 func (e *Edge) handleReportResponse(from string, r *meshv1.ReportResponse) {
 	now := time.Now()
 	e.hints.Take(from, r, now)
-	if r.GetPolled() {
+	if r.GetPolled() { // A load balancer such as Envoy gets the weights from this instance, not from the agent port.
 		e.discovered.Store(&now)
 	}
 	e.followHints()
@@ -31,7 +31,8 @@ func (e *Edge) followHints() {
 	e.drain.Wake()
 }
 
-// relayedOverrides implements [uplink.Overrides].
+// relayedOverrides implements [uplink.Overrides]. Routers pass overrides from edge to edge, so that an edge learns
+// them even without a presence instance.
 type relayedOverrides struct{ edge *Edge }
 
 // Overrides implements [uplink.Overrides].
@@ -49,12 +50,18 @@ func (e *Edge) moveTarget(now time.Time) (movedUntil uint64, rate float64) {
 	return a.MovedUntil, a.Rate
 }
 
-// agentStatus returns the current status for load balancers.
+// agentStatus returns the current status for load balancers. A weight of 0 asks them to send no new clients.
+//
+// The status also says since when the weight has applied, because the planner waits until load balancers have had
+// time to read a minimum weight. Several inputs determine the weight, so the latest change of any of them counts.
 func (e *Edge) agentStatus(now time.Time) agentStatus {
 	draining, since := e.drain.Draining()
 	if draining {
 		return agentStatus{since: since}
 	}
+
+	// An edge is held if it has only the built-in namespaces, and would admit clients that a router's rules keep out.
+	// It has never served clients then, so its weight has been 0 from the start.
 	if e.uplink.Conflict().Held {
 		return agentStatus{since: e.startTime}
 	}
@@ -67,6 +74,8 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 		// The planner moves clients away from edges with the minimum weight.
 		return agentStatus{weight: hints.MinWeight, since: changed, full: true}
 	}
+
+	// The advised weight has applied only since the last drain or overload ended.
 	if changed.After(since) {
 		since = changed
 	}

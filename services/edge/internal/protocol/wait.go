@@ -6,6 +6,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
+// This file estimates for traces how long a message has waited. A pause is a time in which the edge does not read a
+// client's socket, for example because the client sends too fast or has too many messages pending; see limits.go.
+
 // Wait is the time that a message has spent before its turn, for its trace. The zero value is no wait.
 type Wait struct {
 	Unread time.Duration // at most, while the edge did not read the client
@@ -19,15 +22,18 @@ const unreadTime = minPause
 // Settings.Start.
 type pauses struct {
 	// A pause also delays the client's heartbeats, so [step.throttle] gives all pauses one budget of time.
-	// budgetAt tracks how much of maxThrottle is left. While the client has a backlog, it is the time at which all is
-	// used up. While the client is flowing, it is the time at which all is regained.
+	// That budget is maxThrottle. It shrinks in real time while the client has a backlog, and grows back at the same
+	// rate while the client is [flowing], so a single time describes it. During a backlog, budgetAt is when the budget
+	// will be empty, and otherwise it is when the budget will be full again.
 	budgetAt time.Duration
 
 	// began and ended enclose the latest run of pauses that followed each other directly, as they do while a fast
-	// client has a backlog. They are set only if the edge records spans.
+	// client has a backlog. They are set only if the edge records spans. ended is 0 until the first pause is over.
 	began, ended time.Duration
 }
 
+// ensurePauses allocates the state on first use. It has nothing to do with who the client is, but lives in [identity]
+// because that struct holds what an idle client does not need.
 func (s *step) ensurePauses() *pauses {
 	if s.identity == nil {
 		s.identity = new(identity)
@@ -38,7 +44,9 @@ func (s *step) ensurePauses() *pauses {
 	return s.identity.pauses
 }
 
-// notePause records that the edge stops or continues reading.
+// notePause records that the edge stops or continues reading. It runs after the change, so paused reports the new
+// state. A pause within unreadTime of the previous one continues its run, because frames from before the previous
+// pause may still be unread.
 func (s *step) notePause() {
 	p := s.ensurePauses()
 	now := s.Now.Sub(s.Start)

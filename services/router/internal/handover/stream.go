@@ -14,6 +14,14 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
+// This file serves the streams of sessions. It uses these terms:
+//
+//   - The confirmation is the response Subscribed. It begins each stream, and tells the backend whether the stream
+//     continues without a loss. A backend gets only one on a stream, so a later loss may have to end that stream.
+//   - An erasure is the clearing of a topic's history, which also removes its messages from backlogs; see erase.go.
+//   - A reader is the number that a backlog gives to a stream. Only the latest reader can take responses.
+//   - In a relay, a stopping router keeps the stream of its backend open, and feeds it from the session's new router.
+
 const (
 	// HeartbeatTime is the longest silence of a stream.
 	HeartbeatTime = 5 * time.Second
@@ -48,7 +56,7 @@ func (s *Sessions) Subscribe(request *routerv1.SubscribeRequest, out Stream) err
 	return s.serve(&call{request: request, out: out})
 }
 
-// Relay implements skein.mesh.v1.
+// Relay implements skein.mesh.v1. It is the successor's end of the stream that [Sessions.relay] opens.
 func (s *Sessions) Relay(req *meshv1.RelayRequest, stream meshv1.HandoverService_RelayServer) error {
 	if s.isStopping() || !s.config.Settled() { // two stopping routers must not relay to each other
 		return errNotReady
@@ -69,6 +77,8 @@ func (s *Sessions) serve(c *call) error {
 	c.at, _ = parseToken(c.request.GetResumeToken()) // package api has checked it
 	err := s.serveHere(c)
 
+	// A session also moves away from a router that keeps running, when its backend sends the token to another one.
+	// The backend has a new stream then, so this one needs no relay.
 	mustRelay := errors.Is(err, errStopping)
 	if !mustRelay && errors.Is(err, errMoved) {
 		mustRelay = s.isStopping()
@@ -91,7 +101,7 @@ func (s *Sessions) serveHere(c *call) error {
 		if ok {
 			return s.send(c, se, reader, true)
 		}
-		se.end(errLost)
+		se.end(errLost) // The backlog does not have the responses that follow the token.
 	} else if !errors.Is(err, errUnknown) {
 		return err
 	}
@@ -127,13 +137,15 @@ func (s *Sessions) attach(se *session, seen uint64) (reader int, ok bool) {
 	return reader, ok
 }
 
-// detach ends a session with its stream, unless an erasure or the stop of a router may have ended that stream.
+// detach ends a session with its stream, unless an erasure or the stop of a router may have ended that stream. In those
+// cases the backend is expected to return with its token, so the session waits for [HoldTime].
 func (s *Sessions) detach(c *call, se *session, reader int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	switch {
 	case !se.backlog.current(reader) || se.ctx.Err() != nil:
+		// A later stream is responsible for the session, or it has ended already.
 	case c.recalled || c.relayed || s.stopping || se.giving:
 		se.expiry.Reset(HoldTime)
 	default:
@@ -141,7 +153,9 @@ func (s *Sessions) detach(c *call, se *session, reader int) {
 	}
 }
 
-// keep returns which sent responses a session keeps. A relay has more of them in flight, and hides a slow backend.
+// keep returns how many sent responses a session keeps, in case the stream breaks before the backend has read them.
+// Behind a relay, they pass the buffers of two streams, and this router cannot tell whether the backend keeps up. The
+// session therefore keeps a whole queue of them, regardless of their age.
 func (s *Sessions) keep(c *call) retention {
 	if c.relayed {
 		return retention{bytes: s.config.QueueBytes}
@@ -153,6 +167,7 @@ func (s *Sessions) keep(c *call) retention {
 func (s *Sessions) send(c *call, se *session, reader int, continued bool) error {
 	defer s.detach(c, se, reader)
 
+	// The backlog waits on a sync.Cond, which notices neither the end of a context nor a deadline by itself.
 	ctx := c.out.Context()
 	defer context.AfterFunc(ctx, se.backlog.wake)()
 	alarm := time.AfterFunc(HeartbeatTime, se.backlog.wake)
@@ -163,7 +178,9 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 		return se.backlog.await(ctx, reader, deadline)
 	}
 
-	if !c.confirmed { // otherwise the relay drops this confirmation
+	// A confirmation announces the losses that erasures have left in the backlog. If the backend has one already, the
+	// relay drops this one. The losses then stay unannounced, so the stream ends with errErased at the first of them.
+	if !c.confirmed {
 		lost := se.backlog.announceLosses(reader)
 		continued = continued && !lost
 	}
@@ -195,7 +212,7 @@ func (s *Sessions) relay(c *call) error {
 	defer s.relays.Add(-1)
 	relays := s.relays.Add(1)
 	if relays > maxRelays {
-		if c.confirmed {
+		if c.confirmed { // Moving tells the backend that the error which follows means no loss.
 			return cmp.Or(c.send(moving(nil)), errStopping)
 		}
 		return errStopping
@@ -213,7 +230,7 @@ func (s *Sessions) relay(c *call) error {
 		switch status.Code(err) { //nolint:exhaustive // another router may accept it
 		case codes.OK:
 			return c.forward(first, stream)
-		case codes.Aborted:
+		case codes.Aborted: // The session is lost, so no other successor could continue it.
 			return err
 		}
 	}
