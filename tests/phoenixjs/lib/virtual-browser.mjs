@@ -2,6 +2,7 @@
 // and the network. Each line of the input is an event. The response is one line with its effects.
 
 import { readSync, writeSync } from "node:fs";
+import { setImmediate as settlePromises } from "node:timers/promises";
 import { LongPoll, Socket } from "phoenix";
 import { backoff, resume, send } from "../../../clients/js/index.js";
 
@@ -202,6 +203,7 @@ for (let line = "", size; (size = readSync(0, buffer)) > 0; ) {
     timers.delete(timer.id);
     await timer.run();
   }
+  await settlePromises(); // reading blocks, so an acknowledgement would wait for the next timer, or the next seed
   if (timers.size > 0) effects.push({ kind: "wake", n: nextTimer().due - now });
   writeSync(1, JSON.stringify(effects) + "\n");
 }
