@@ -55,7 +55,7 @@ func slowClients(t *testing.T, f *fleet, random *rand.Rand) {
 	t.Helper()
 	order := random.Perm(len(f.edges))
 	slow, stuck := f.edges[order[0]].proxy, f.edges[order[1]].proxy
-	clients := traffic.Start(t, "--edge", addresses(f.edges, "4000")+","+slow.address+","+stuck.address, "--router", addresses(f.routers, "5000"),
+	readers := traffic.Start(t, "--edge", addresses(f.edges, "4000")+","+slow.address+","+stuck.address, "--router", addresses(f.routers, "5000"),
 		"--subscribers", fmt.Sprint(len(f.edges)+2), "--rate", fmt.Sprint(*rate), "--via", "grpc",
 		"--topic-prefix", strings.Repeat("long", 50)+":")
 	resume := stuck.hang(gateway)
@@ -66,7 +66,10 @@ func slowClients(t *testing.T, f *fleet, random *rand.Rand) {
 		pass(t, 250*time.Millisecond)
 	}
 	resume()
-	r := clients.Finish(t)
+
+	// The stuck client may have had no message before its pause, so the traffic continues until it is back.
+	f.recovers(t, clients+len(f.edges)+2)
+	r := readers.Finish(t)
 	for _, s := range r.Subscribers {
 		switch {
 		case s.Edge == stuck.address:
