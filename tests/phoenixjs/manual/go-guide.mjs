@@ -139,19 +139,25 @@ step("messages are checked and stored, and a bug fails only its message", async 
   assert.match(reader.output("app"), /SQLSTATE 23514/);
 });
 
+// A lock would not do: PostgreSQL can stop its holder first, and the insert would then succeed.
+async function stallInsertsUntilRestart() {
+  const started = await sql("SELECT pg_postmaster_start_time()");
+  await sql(`
+    CREATE OR REPLACE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
+    CREATE OR REPLACE TRIGGER stall BEFORE INSERT ON messages
+    FOR EACH ROW WHEN (pg_postmaster_start_time() = '${started}') EXECUTE FUNCTION stall()`);
+}
+
 for (const [outage, signal, seconds, error] of [
   ["a stop", "SIGINT", 10, /SQLSTATE 57P01/],
   ["a crash", "SIGQUIT", 1, /unexpected EOF/],
 ]) {
   step(`every message arrives after ${outage} of PostgreSQL`, async () => {
-    const someWaitFor = (event) => sql(`SELECT 1 FROM pg_stat_activity WHERE wait_event = '${event}'`);
-    const lock = assert.rejects(sql("LOCK messages IN EXCLUSIVE MODE; SELECT pg_sleep(600)"));
-    await eventually("the table is locked", () => someWaitFor("PgSleep"));
+    await stallInsertsUntilRestart();
     await post(`before ${outage}`);
-    await eventually("the insert is under way", () => someWaitFor("relation"));
+    await eventually("the insert is under way", () => sql("SELECT 1 FROM pg_stat_activity WHERE wait_event='PgSleep'"));
 
     await stopPostgres(signal);
-    await lock;
     for (let second = 0; second < seconds; second++) {
       await post(`second ${second} of ${outage}`);
       await sleep(1000);
