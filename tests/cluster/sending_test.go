@@ -16,9 +16,9 @@ import (
 // TestSendingUnderFaults runs the episodes of [TestContinuityUnderFaults] while pages call send of
 // clients/js. One room has a handler. The histories are long enough to know every key.
 //
-// Two of the seeds 7000 to 7199 fail in about half of their runs. In 7126, a backlog with four slow messages outlasts
-// [repairTime]. In 7153, Redis loses a history, and a page repeats a message from before a subscription without
-// cursors began. That subscriber gets no notice (docs/reference/delivery-exceptions.md), so the message looks swapped.
+// Two seeds often fail. In 7126, a backlog with four slow messages outlasts [repairTime]. In 7153, Redis loses a
+// history with its keys, so a retry is published again (docs/reference/delivery-exceptions.md). A subscriber without
+// cursors has begun after the original, and takes the repetition for a swapped message.
 func TestSendingUnderFaults(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
