@@ -18,11 +18,11 @@ const (
 
 // Validate returns an error for an unknown level.
 func (l Level) Validate() error {
-	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12", "0.13"}, l) {
+	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12", "0.13", "0.14"}, l) {
 		return nil
 	}
 	// Tools that read YAML, such as Helm, turn the number 0.10 into 0.1.
-	return fmt.Errorf(`compatibility: %q is no release from 0.3 to 0.13; use 0.3 for earlier ones, and write "0.10" in quotes`, string(l))
+	return fmt.Errorf(`compatibility: %q is no release from 0.3 to 0.14; use 0.3 for earlier ones, and write "0.10" in quotes`, string(l))
 }
 
 // Unanswered returns the HTTP status for a client whose handler was down, slow or overloaded.
