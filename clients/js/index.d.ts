@@ -73,6 +73,10 @@ export type RequestHeaders = Readonly<Record<string, string | null | undefined>>
 export interface QueryOptions<Data = any> extends Pick<JoinOptions, "params" | "onError"> {
   /** The URL of any JSON, or a function that returns it. It must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => Data | PromiseLike<Data>);
+  /** The result of `load` as your server has rendered it into the page. It is `stale` until the first load, and is dropped for another user. */
+  initialData?: Data | undefined;
+  /** Loads at once, without waiting for the connection and the joins. That result is `stale`, so it costs a second request. */
+  loadEarly?: boolean | undefined;
   /** The milliseconds from one load to the next if nothing changes. The default is 60,000, and `Infinity` means never. */
   refresh?: number;
   /** Further headers for the URL in `load`. A function is called for each request. */
@@ -105,11 +109,13 @@ export interface SkeinQuery<Data = any> {
 }
 
 /** Each item has an `id`. It can have a numeric `version`, of which the higher wins, and `deleted: true`. */
-export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "onRestore" | "onError">, Pick<QueryOptions, "headers" | "credentials"> {
+export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "onRestore" | "onError">, Pick<QueryOptions, "headers" | "credentials" | "loadEarly"> {
   /** The event whose payload is one item. */
   event: string;
   /** The URL of a JSON array of the items, or a function that returns them. They must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
+  /** The result of `load` as your server has rendered it into the page. It is `stale` until the first load, and is dropped for another user. */
+  initialData?: readonly (Item | Deletion)[] | undefined;
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
   /** The milliseconds from one load to the next, which repairs changes that nobody has published. Without it, a list neither refreshes nor refills after deletions. */
@@ -123,7 +129,7 @@ export interface Deletion {
   readonly deleted: true;
 }
 
-/** A list or a query is `loading` until its first load has succeeded, and later `stale` whenever it may lack a change. */
+/** A list or a query is `loading` until it has data, and later `stale` whenever it may lack a change. */
 export type ListStatus = "loading" | "current" | "stale";
 
 /**

@@ -105,7 +105,7 @@ async function within(milliseconds, name, result) {
 
 // src/base/options.js
 var ofLoads = ["onLoad", "onGap", "since", "onError"];
-var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", "initialData", "loadEarly"];
 var ofList = ["event", "sort", ...ofQuery, "onRestore"];
 var optionNames = {
   SkeinClient: [
@@ -142,7 +142,9 @@ var synonyms = [
   [/interval|poll/, "refresh"],
   [/url|fetch|queryfn/, "load"],
   [/order|compar/, "sort"],
-  [/abort/, "signal"]
+  [/abort/, "signal"],
+  [/initial|fallback/, "initialData"],
+  [/eager|immediate/, "loadEarly"]
 ];
 var currentParams = (params) => ({ ...typeof params === "function" ? params() : params });
 var warnings = /* @__PURE__ */ new Set();
@@ -1054,6 +1056,112 @@ var SharedTopic = class {
   }
 };
 
+// src/login/logins.js
+var labelOf = (login) => login.appName ?? login.subject;
+var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
+var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
+var storedGuest = { knownUser: "", isGuest: true };
+var Logins = class {
+  constructor() {
+    this.current = {};
+    this.expected = null;
+    this.connectName = null;
+    this.isActive = false;
+    this.isOver = false;
+    this.first = this.current;
+    this.getUser = null;
+  }
+  get isFirst() {
+    return this.current === this.first;
+  }
+  expect(user) {
+    this.expected = user;
+    this.learn({ appName: user, knownUser: user });
+  }
+  useNames(getUser) {
+    this.getUser = getUser;
+  }
+  nameNext(name) {
+    if (!this.isActive) this.connectName = name;
+  }
+  begin() {
+    if (this.isOver) {
+      Object.assign(this.current, { isFollowed: true });
+      this.current = {};
+    }
+    this.isActive = true;
+    this.isOver = false;
+  }
+  end() {
+    this.isOver ||= this.isActive && this.expected === null;
+    this.isActive = false;
+  }
+  newAppName() {
+    const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
+    if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
+    return { appName: name, lastAppName: name };
+  }
+  learn(facts) {
+    const { current } = this;
+    const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
+    const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
+    if (subjectsDiffer || namesDiffer) this.replace();
+    Object.assign(this.current, facts);
+    return subjectsDiffer || namesDiffer;
+  }
+  replace() {
+    Object.assign(this.current, { isReplaced: true });
+    this.current = { lastAppName: this.current.lastAppName };
+  }
+  compare(login) {
+    const { current } = this;
+    if (login === current) return "same";
+    if (login === storedGuest && !current.isGreeted) return "undecided";
+    if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
+    if (login.isReplaced) return "other";
+    if (differ(login.appName, current.appName)) return "other";
+    const bothAreKnown = login.knownUser !== void 0 && current.knownUser !== void 0;
+    if (bothAreKnown && (login.knownUser || current.knownUser)) {
+      return login.knownUser === current.knownUser ? "same" : "other";
+    }
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    if (login.knownUser && !current.isGreeted) return "undecided";
+    return "other";
+  }
+  mayShow(login) {
+    if (this.isOver) return false;
+    const { current } = this;
+    const verdict = this.compare(login);
+    if (verdict !== "undecided") return verdict === "same";
+    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
+    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
+  }
+};
+var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
+function seemSame(a, b) {
+  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
+  return labelOf(a) === labelOf(b) && (labelOf(a) !== void 0 || a.fingerprint === b.fingerprint);
+}
+
+// src/live/initial-data.js
+var owners = /* @__PURE__ */ new WeakMap();
+function checkStartOptions(caller, { initialData, loadEarly }) {
+  if (typeof initialData === "function" || isPromise(initialData)) {
+    throw new TypeError(`${caller}: initialData must be the data itself, not a function or a promise`);
+  }
+  if (typeof (loadEarly ?? false) !== "boolean") throw new TypeError(`${caller}: loadEarly must be true or false`);
+}
+function claimInitialData(identity, data) {
+  if (data === void 0) return null;
+  const key = Object(data);
+  const owner = owners.get(key) ?? identity.current;
+  owners.set(key, owner);
+  if (!identity.mayShowEarlyData(owner)) return null;
+  return isNamed(owner) ? owner : identity.current;
+}
+
 // src/base/effect.js
 function returnableFromEffect(promise) {
   const { apply, bind, call } = Function.prototype;
@@ -1927,18 +2035,36 @@ function checkListOptions(topic, options) {
   if (!["function", "string"].includes(typeof (sort ?? ""))) {
     throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
   }
+  checkStartOptions(`list "${topic}"`, options);
+}
+function initialRows(topic, data) {
+  const source = `initialData of "${topic}"`;
+  if (!Array.isArray(data)) throw new TypeError(`${source}: it must be an array; pass [] for an empty list`);
+  const rows = new Rows();
+  rows.replace(Array.from(data, (item) => rowOf(item, source)));
+  return rows;
+}
+function initialItems(topic, { initialData, sort }) {
+  const rows = initialRows(topic, initialData);
+  try {
+    rows.sort(orderOf(sort), { anew: true });
+  } catch {
+    rows.sort(byId, { anew: true });
+  }
+  return rows.sorted.map(({ item }) => item);
 }
 var LiveList = class {
-  constructor(connection, options, join) {
+  constructor(connection, topic, options, join) {
+    const owner = claimInitialData(connection.identity, options.initialData);
     this.connection = connection;
     this.options = options;
-    this.rows = new Rows();
+    this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
     this.items = /** @type {readonly any[]} */
     [];
     this.sortedBy = options.sort;
     this.loads = 0;
-    this.hasLoaded = false;
-    this.loginOfData = null;
+    this.hasLoaded = owner !== null;
+    this.loginOfData = owner;
     this.reloads = new Reloads();
     this.owesLoad = false;
     this.interrupted = false;
@@ -1964,8 +2090,8 @@ var LiveList = class {
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
       refresh: () => options.refresh ?? Infinity,
-      mayLoad: () => this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never",
-      load: (signal) => this.refetch(signal),
+      mayLoad: () => this.mayLoadEarly || this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never",
+      load: (signal) => this.hasJoined ? this.refetch(signal) : this.loadEarly(signal),
       onChange: () => {
         connection.probeIfSlept();
         this.update();
@@ -1997,6 +2123,16 @@ var LiveList = class {
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
+    if (options.loadEarly) this.refetcher.request();
+  }
+  get hasJoined() {
+    return this.screen.reader.started;
+  }
+  get mayLoadEarly() {
+    const { connector, identity } = this.connection;
+    const isWanted = Boolean(this.options.loadEarly) && !this.hasJoined && this.refetcher.error === null;
+    const awaitsJoin = connector.state !== "closed" && ["waiting", "joining"].includes(this.channel.state);
+    return isWanted && awaitsJoin && identity.mayShowEarlyData(identity.current);
   }
   get isLive() {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
@@ -2020,6 +2156,15 @@ var LiveList = class {
     this.refetcher.reset();
     this.badMessage = this.refusal = null;
     this.notifyLater();
+  }
+  async loadEarly(signal) {
+    this.loginOfData ??= this.connection.identity.current;
+    const rows = await this.fetchRows(signal);
+    return () => {
+      this.rows.replace(rows);
+      this.hasLoaded = true;
+      this.notifyLater();
+    };
   }
   async refetch(signal) {
     const { puts } = this.rows;
@@ -2157,13 +2302,17 @@ var LiveList = class {
     if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (this.screen.left) for (const end of this.subscriptions) end();
-    if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
+    const isLoadUnwanted = this.hasJoined ? state === "closed" || connection.identity.hasLostLogin : !this.mayLoadEarly;
+    if (isLoadUnwanted) this.refetcher.abort();
     this.refetcher.update();
     this.settleReloads();
     this.reporter.notifySoon();
   }
   followUser() {
-    if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
+    const { connection: { identity }, loginOfData } = this;
+    if (!loginOfData) return;
+    const mustForget = this.hasJoined ? identity.mustForget(loginOfData) : !identity.mayShowEarlyData(loginOfData);
+    if (!mustForget) return;
     this.loginOfData = null;
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
     this.loads++;
@@ -2428,6 +2577,7 @@ var loadPermissions = (
     "left": "never",
     "disconnected": "never",
     "other login": "never",
+    "early": "now",
     "unreachable": "now",
     "unconfirmed": "soon",
     "joining": "soon",
@@ -2447,13 +2597,18 @@ function deniesAccess(rejection) {
   const { reason, retry_after_ms: pause } = Object(rejection);
   return !isTemporary(reason) && pause === void 0 && reason !== "token invalid" && reason !== "join crashed";
 }
+function initialResult(connection, data) {
+  const login = claimInitialData(connection.identity, data);
+  return login && { data, text: comparableText(data), login, confirmed: false, isEarly: true };
+}
 var LiveQuery = class {
   constructor(connection, topics, options, join) {
     this.connection = connection;
     this.options = options;
     this.join = join;
     this.joins = /* @__PURE__ */ new Map();
-    this.result = null;
+    this.result = initialResult(connection, options.initialData);
+    this.earlyLoad = options.loadEarly ? "due" : "none";
     this.refusal = null;
     this.login = connection.identity.current;
     this.invalidations = 0;
@@ -2501,9 +2656,12 @@ var LiveQuery = class {
     if (this.hasLeft) return "left";
     if (this.connection.connector.state === "closed") return "disconnected";
     if (this.hasOtherLogin) return "other login";
-    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
-    const isSettled = this.channels.every(({ state, loaded, error }) => state === "joined" ? loaded : error);
-    return isSettled ? "settled" : "joining";
+    const { channels, isConfirmed } = this;
+    const hasAllReplies = channels.every(({ state, loaded, error }) => state === "joined" ? loaded : error);
+    if (isConfirmed && hasAllReplies) return "settled";
+    if (this.earlyLoad === "due") return "early";
+    if (isConfirmed) return "joining";
+    return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
   }
   reload(argument) {
     this.change(argument);
@@ -2602,12 +2760,14 @@ var LiveQuery = class {
   restart() {
     this.invalidations++;
     this.refetcher.reset();
+    this.earlyLoad = this.options.loadEarly ? "due" : "none";
     if (this.result === null) this.refusal = null;
   }
   followUser() {
     const { identity } = this.connection;
     const { result } = this;
     if (result && identity.mustForget(result.login)) this.result = null;
+    this.checkEarlyResult();
     if (this.login !== identity.current) {
       this.login = identity.current;
       this.restart();
@@ -2615,8 +2775,14 @@ var LiveQuery = class {
     }
     this.updateSoon();
   }
+  checkEarlyResult() {
+    const { connection, result } = this;
+    if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
+  }
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
+    const isEarly = this.state === "early";
+    this.earlyLoad = "none";
     this.owesLoad = !confirmed;
     const data = await runLoad(connection, this.options, signal, anyJSON);
     if (data === void 0 || typeof Object(data).json === "function") {
@@ -2624,7 +2790,8 @@ var LiveQuery = class {
     }
     return () => {
       const text = comparableText(data);
-      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
+      this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
+      if (isEarly) this.earlyLoad = "shown";
       this.repaired = invalidations;
       const hasAccessAgain = this.refusal !== null;
       if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
@@ -2642,6 +2809,7 @@ var LiveQuery = class {
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
+    this.checkEarlyResult();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
@@ -2654,6 +2822,7 @@ var LiveQuery = class {
       this.owesLoad = false;
     }
     this.wasConfirmed = this.isConfirmed;
+    if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
     for (const { screen, channel } of this.joins.values()) {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
@@ -3006,92 +3175,6 @@ var FallbackUserCheck = class {
   }
 };
 
-// src/login/logins.js
-var labelOf = (login) => login.appName ?? login.subject;
-var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
-var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
-var storedGuest = { knownUser: "", isGuest: true };
-var Logins = class {
-  constructor() {
-    this.current = {};
-    this.expected = null;
-    this.connectName = null;
-    this.isActive = false;
-    this.isOver = false;
-    this.first = this.current;
-    this.getUser = null;
-  }
-  get isFirst() {
-    return this.current === this.first;
-  }
-  expect(user) {
-    this.expected = user;
-    this.learn({ appName: user, knownUser: user });
-  }
-  useNames(getUser) {
-    this.getUser = getUser;
-  }
-  nameNext(name) {
-    if (!this.isActive) this.connectName = name;
-  }
-  begin() {
-    if (this.isOver) this.current = {};
-    this.isActive = true;
-    this.isOver = false;
-  }
-  end() {
-    this.isOver ||= this.isActive && this.expected === null;
-    this.isActive = false;
-  }
-  newAppName() {
-    const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
-    if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
-    return { appName: name, lastAppName: name };
-  }
-  learn(facts) {
-    const { current } = this;
-    const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
-    const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
-    if (subjectsDiffer || namesDiffer) this.replace();
-    Object.assign(this.current, facts);
-    return subjectsDiffer || namesDiffer;
-  }
-  replace() {
-    Object.assign(this.current, { isReplaced: true });
-    this.current = { lastAppName: this.current.lastAppName };
-  }
-  compare(login) {
-    const { current } = this;
-    if (login === current) return "same";
-    if (login === storedGuest && !current.isGreeted) return "undecided";
-    if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
-    if (login.isReplaced) return "other";
-    if (differ(login.appName, current.appName)) return "other";
-    const bothAreKnown = login.knownUser !== void 0 && current.knownUser !== void 0;
-    if (bothAreKnown && (login.knownUser || current.knownUser)) {
-      return login.knownUser === current.knownUser ? "same" : "other";
-    }
-    if (isBlank(current)) return "undecided";
-    if (seemSame(login, current)) return "same";
-    if (login.knownUser && !current.isGreeted) return "undecided";
-    return "other";
-  }
-  mayShow(login) {
-    if (this.isOver) return false;
-    const { current } = this;
-    const verdict = this.compare(login);
-    if (verdict !== "undecided") return verdict === "same";
-    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
-    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
-  }
-};
-var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
-function seemSame(a, b) {
-  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
-  return labelOf(a) === labelOf(b) && (labelOf(a) !== void 0 || a.fingerprint === b.fingerprint);
-}
-
 // src/login/identity.js
 var userEvent = "skein:user";
 function checkedUser(caller, user) {
@@ -3108,6 +3191,7 @@ var Identity = class {
     this.credentials = "";
     this.firstFrameArrived = false;
     this.edgeNamesUsers = false;
+    this.isClosed = false;
   }
   // What other parts ask.
   get current() {
@@ -3150,6 +3234,12 @@ var Identity = class {
   }
   mustForget(login) {
     return !isBlank(login) && this.logins.compare(login) === "other";
+  }
+  mayShowEarlyData(login) {
+    const isAdmitted = this.owner.isOpen && this.firstFrameArrived;
+    const hasOtherCookie = this.hasLostLogin || !isAdmitted && this.hasTokenOfAnotherUser();
+    const hasEndedUnknown = Boolean(login.isFollowed) && !isNamed(login) && !login.isGreeted;
+    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
   }
   isCertainlyOther(login) {
     return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
@@ -3219,6 +3309,9 @@ var Identity = class {
     this.logins.end();
     this.admission.reset();
     this.authenticator?.forget();
+  }
+  close() {
+    this.isClosed = true;
   }
   // What happens to the connection.
   prepare() {
@@ -5513,6 +5606,11 @@ var SkeinClient = class {
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
+    const acceptsInitialData = (data) => claimInitialData(identity, data) !== null;
+    Object.defineProperty(this, "acceptsInitialData", { value: acceptsInitialData });
+  }
+  static initialItems(topic, options) {
+    return initialItems(topic, options);
   }
 };
 var Client = class {
@@ -5615,7 +5713,7 @@ var Client = class {
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
-    const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
+    const list = new LiveList(this.connection, name, hook ? options : { ...options }, (joinOptions) => {
       const screen = this.addScreen(name, joinOptions, hook);
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
@@ -5633,6 +5731,7 @@ var Client = class {
     const names = checkedTopics(topics);
     warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
     checkLoadOptions(`query "${names}"`, options ?? {}, "JSON");
+    checkStartOptions(`query "${names}"`, options);
     checkJSON([options.params], `query "${names}": a parameter`);
     if (this.closed && !hook) throw new Error(`query "${names}": the client is closed; create a new one`);
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
@@ -5657,6 +5756,7 @@ var Client = class {
   async close() {
     const { connection, store } = this;
     this.closed = true;
+    connection.identity.close();
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
     if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);

@@ -84,7 +84,8 @@ export interface Reloadable {
 
 /**
  * Keeps a live list while the component is mounted. Another client, topic or event begins a new list,
- * and another URL in `load` loads again. Without a client or a topic, the list is empty and `loading`.
+ * and another URL in `load` loads again. Without a client or a topic, the list is empty and `loading`,
+ * unless it has `initialData`.
  */
 export function useList<Item = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
@@ -96,7 +97,8 @@ export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "statu
 
 /**
  * Keeps the result of a route fresh while the component is mounted. The array of topics can be new in each render.
- * Another URL in `load` loads again. Without a client, or with null for the topics, the query is `loading`.
+ * Another URL in `load` loads again. Without a client, or with null for the topics, the query is `loading`,
+ * unless it has `initialData`.
  */
 export function useQuery<Data = SkeinQuery["data"]>(
   client: SkeinClient | ChannelSocket | null | undefined,

@@ -3,7 +3,7 @@
 
 // src/react/index.js
 import * as React from "react";
-import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
+import { useEffect, useInsertionEffect as useInsertionEffect2, useMemo, useSyncExternalStore as useSyncExternalStore2 } from "react";
 
 // src/react/arguments.js
 import { SkeinClient } from "./index.js";
@@ -14,11 +14,50 @@ function clientOf(source) {
   clients.set(source, client);
   return client;
 }
+var existingClientOf = (source) => "join" in source ? source : clients.get(source);
 var keyOf = (topics) => JSON.stringify([...new Set([topics].flat())].sort());
 var currentParams = ({ params }) => (typeof params === "function" ? params() : params) ?? {};
 var urlOf = (load) => typeof load === "string" ? load : Object(load).href;
 
+// src/react/initial-data.js
+import { useInsertionEffect, useRef, useSyncExternalStore } from "react";
+var subscribeToNothing = () => () => {
+};
+function useInitialData(source, topics, options) {
+  const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
+  const render = { source: topics ? source : null, key, given: options?.initialData };
+  const committed = useRef(
+    null
+  );
+  const data = committed.current ? dataAfter(committed.current, render) : render.given;
+  useInsertionEffect(() => {
+    committed.current = { ...render, data };
+  });
+  const isAllowed = useSyncExternalStore(subscribeToNothing, () => mayShow(source, data), () => true);
+  return isAllowed ? data : void 0;
+}
+function dataAfter(previous, next) {
+  const isSameQuery = previous.source === next.source && previous.key === next.key;
+  if (isSameQuery) return previous.data;
+  if (!seemEqual(previous.given, next.given)) return next.given;
+  const hasOnlyWaited = !previous.source && (previous.key ?? next.key) === next.key;
+  return hasOnlyWaited ? previous.data : void 0;
+}
+function seemEqual(a, b) {
+  try {
+    return a === b || JSON.stringify(a) === JSON.stringify(b);
+  } catch {
+    return true;
+  }
+}
+function mayShow(source, data) {
+  if (!source || data === void 0) return true;
+  const client = Object(existingClientOf(source));
+  return client.acceptsInitialData?.(data) ?? true;
+}
+
 // src/react/state.js
+import { SkeinClient as SkeinClient2 } from "./index.js";
 var idle = (
   { status: "idle", error: null, loaded: false, loadError: null }
 );
@@ -34,6 +73,14 @@ var noData = (
 var catchingUp = (
   { status: "stale", error: { reason: "catching up" } }
 );
+var notConnected = (
+  { status: "stale", error: { reason: "not connected" } }
+);
+var firstQueryState = (data) => data === void 0 ? noData : { data, ...notConnected };
+function firstListState(topic, options) {
+  if (options.initialData === void 0) return loading;
+  return { items: Object(SkeinClient2).initialItems(topic, options), ...notConnected };
+}
 function keptIfEqual(before, next) {
   return Object.entries(next).every(([name, value]) => value === Object(before)[name]) ? before : next;
 }
@@ -176,9 +223,10 @@ var ChangeThrottle = class {
 // src/react/view.js
 var deniesData = (error) => [403, 404, 410].includes(error?.status);
 var View = class {
-  constructor(blank) {
+  constructor(blank, first) {
     this.blank = blank;
-    this.state = blank;
+    this.first = first;
+    this.state = first;
     this.render = () => {
     };
     this.actual = blank;
@@ -227,7 +275,7 @@ var ListMember = class extends Member {
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
-    this.view = new View(loading);
+    this.view = new View(loading, firstListState(topic, options));
     this.controls = /** @type {HookControls | null} */
     null;
     this.list = null;
@@ -240,10 +288,10 @@ var ListMember = class extends Member {
       [this.list, this.channel] = [list, list.channel];
       this.view.render = render;
       list.onChange(() => {
-        const { items, status, error } = list;
-        const isBlank = status === "loading" && items.length === 0;
-        this.view.show({ items: isBlank ? loading.items : items, status, error });
+        this.listOptions.initialData = void 0;
+        this.copyState(list);
       });
+      if (this.listOptions.initialData !== void 0) this.copyState(list);
       return () => {
         this.list = this.channel = null;
         this.view.keep(this.controls);
@@ -251,6 +299,10 @@ var ListMember = class extends Member {
         list.leave();
       };
     };
+  }
+  copyState({ items, status, error }) {
+    const isBlank = status === "loading" && items.length === 0;
+    this.view.show({ items: isBlank ? loading.items : items, status, error });
   }
   open(source, topic) {
     const client = clientOf(source);
@@ -293,9 +345,12 @@ var QueryMember = class {
     this.query = null;
     this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
     this.controls = null;
-    this.view = new View(noData);
+    this.hasReported = false;
+    this.view = new View(noData, firstQueryState(options.initialData));
     this.reload = () => reloadSoon(() => this.query);
     this.subscribe = (render) => {
+      if (!source) return () => {
+      };
       this.view.render = render;
       this.open();
       return () => {
@@ -319,10 +374,10 @@ var QueryMember = class {
     this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
   }
   followOptions() {
-    const { load, refresh, headers, credentials, onError } = this.latest.options ?? {};
+    const { load, loadEarly, refresh, headers, credentials, onError } = this.latest.options;
     const params = () => currentParams(this.latest.options);
     const isNewRefresh = !Object.is(refresh, this.options.refresh);
-    Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
+    Object.assign(this.options, { load, loadEarly, refresh, headers, credentials, onError, params });
     if (isNewRefresh) this.controls?.showOptions();
   }
   applyChange() {
@@ -343,13 +398,21 @@ var QueryMember = class {
     if (!this.source) return;
     const client = clientOf(this.source);
     const { topics, options } = this.latest;
-    if (this.changeTo(topics, options) === "other data") this.view.forget();
+    if (this.changeTo(topics, options) === "other data") {
+      this.view.forget();
+      this.hasReported = false;
+    }
     this.topicsKey = keyOf(topics);
     this.followOptions();
+    this.options.initialData = this.hasReported ? void 0 : options.initialData;
     const onOpen = (controls) => this.controls = controls;
     const hook = { caller: "useQuery", options, component: {}, stock: false, onOpen };
     this.query = client.query(topics, this.options, hook);
-    this.query.onChange(() => this.copyState());
+    this.query.onChange(() => {
+      this.hasReported = true;
+      this.copyState();
+    });
+    if (this.options.initialData !== void 0) this.copyState();
   }
   close() {
     this.query?.leave();
@@ -369,11 +432,16 @@ var canHideComponents = "Activity" in React || "unstable_Activity" in React;
 function useChannel(source, topic, options = {}) {
   const member = useMember("useChannel", source, topic, options);
   const initial = topic ? joining : idle;
-  const state = useSyncExternalStore(member.subscribe, () => member.state ?? initial, () => initial);
+  const state = useSyncExternalStore2(member.subscribe, () => member.state ?? initial, () => initial);
   return useMemo(() => ({ ...state, send: member.send, push: member.push }), [state, member]);
 }
-function useList(source, topic, options) {
-  const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
+function useList(source, topic, given) {
+  const initialData = (
+    useInitialData(source, topic, given)
+  );
+  const options = { ...given, initialData };
+  const dataWithoutList = source && topic ? void 0 : initialData;
+  const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
   const state = useView(member);
   const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load);
@@ -382,20 +450,25 @@ function useList(source, topic, options) {
     return { ...state, ...isOfOtherURL && catchingUp, send, push, reload };
   }, [state, isOfOtherURL, member]);
 }
-function useQuery(source, topics, options) {
-  const member = useMemo(() => new QueryMember(topics ? source : null, topics ?? [], options), [source, !topics]);
+function useQuery(source, topics, given) {
+  const initialData = useInitialData(source, topics, given);
+  const options = { ...given, initialData };
+  const dataWithoutQuery = source && topics ? void 0 : initialData;
+  const member = useMemo(() => {
+    return new QueryMember(topics ? source : null, topics ?? [], options);
+  }, [source, !topics, dataWithoutQuery]);
   useEffect(() => member.rendered(topics ?? [], options));
   const state = useView(member);
   const change = member.changeTo(topics ?? [], options);
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
-    const shown = change === "other data" ? noData : { ...state, ...isOutdated && catchingUp };
+    const shown = change === "other data" ? firstQueryState(initialData) : { ...state, ...isOutdated && catchingUp };
     return { ...shown, reload: member.reload };
-  }, [state, change, member]);
+  }, [state, change, member, initialData]);
 }
 function usePresence(source, topic, options = {}) {
   const member = useMember("usePresence", source, topic, { params: options.params }, options);
-  return useSyncExternalStore(member.subscribe, () => member.channel?.presence ?? nobody, () => nobody);
+  return useSyncExternalStore2(member.subscribe, () => member.channel?.presence ?? nobody, () => nobody);
 }
 function useMember(caller, source, topic, options, given = options) {
   const member = useMemo(() => new Member({ caller, options: given }, source, topic, options), [source, topic]);
@@ -405,8 +478,8 @@ function useMember(caller, source, topic, options, given = options) {
   return member;
 }
 function useView({ view, subscribe }) {
-  useInsertionEffect(() => canHideComponents ? view.mount() : void 0, [view]);
-  return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
+  useInsertionEffect2(() => canHideComponents ? view.mount() : void 0, [view]);
+  return useSyncExternalStore2(subscribe, () => view.state, () => view.first);
 }
 export {
   useChannel,

@@ -3,7 +3,8 @@ import { currentParams, warnOfSimilarEvent, warnOfUnknown } from "./base/options
 import { checkJSON } from "./channel/message.js";
 import { Screen, handleOf, subscribe } from "./channel/screen.js";
 import { SharedTopic } from "./channel/topic.js";
-import { LiveList, checkListOptions, handleOfList } from "./live/list.js";
+import { checkStartOptions, claimInitialData } from "./live/initial-data.js";
+import { LiveList, checkListOptions, handleOfList, initialItems } from "./live/list.js";
 import { checkLoadOptions } from "./live/load.js";
 import { LiveQuery, checkedTopics, handleOfQuery } from "./live/query.js";
 import { checkedUser } from "./login/identity.js";
@@ -46,6 +47,21 @@ export class SkeinClient {
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
+
+    /**
+     * The hooks ask this while they render. It is no part of the API.
+     * @type {(data: unknown) => boolean}
+     */
+    const acceptsInitialData = (data) => claimInitialData(identity, data) !== null;
+    Object.defineProperty(this, "acceptsInitialData", { value: acceptsInitialData });
+  }
+
+  /**
+   * initialItems lets useList render on a server, where it may have no client. It is no part of the API.
+   * @type {typeof initialItems}
+   */
+  static initialItems(topic, options) {
+    return initialItems(topic, options);
   }
 }
 
@@ -181,7 +197,7 @@ class Client {
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
-    const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
+    const list = new LiveList(this.connection, name, hook ? options : { ...options }, (joinOptions) => {
       const screen = this.addScreen(name, joinOptions, hook);
       screen.onUnheard = (event) => warnOfSimilarEvent(`list "${name}"`, event, options.event);
       return screen;
@@ -201,6 +217,7 @@ class Client {
     const names = checkedTopics(topics);
     warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);
     checkLoadOptions(`query "${names}"`, options ?? {}, "JSON");
+    checkStartOptions(`query "${names}"`, options);
     checkJSON([options.params], `query "${names}": a parameter`);
     if (this.closed && !hook) throw new Error(`query "${names}": the client is closed; create a new one`);
     const query = new LiveQuery(this.connection, names, hook ? options : { ...options }, (name, joinOptions) => {
@@ -230,6 +247,7 @@ class Client {
   async close() {
     const { connection, store } = this;
     this.closed = true;
+    connection.identity.close();
     for (const topic of this.topics.values()) topic.close();
     connection.disconnect();
     if (store) await within(usualTimeLimit, "close: the store", writesOf(store)).catch(connection.report);

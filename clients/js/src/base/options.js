@@ -1,7 +1,7 @@
 // Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
 
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError"];
+const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", "initialData", "loadEarly"];
 const ofList = ["event", "sort", ...ofQuery, "onRestore"];
 
 /** @type {Record<string, string[]>} */
@@ -33,6 +33,7 @@ const optionNames = {
 const synonyms = [
   [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
   [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
+  [/initial|fallback/, "initialData"], [/eager|immediate/, "loadEarly"],
 ];
 
 /** @type {(params: import("../../index.js").Params | undefined) => import("../../phoenix.js").Params} */

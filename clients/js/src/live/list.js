@@ -5,6 +5,7 @@ import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { anotherUser } from "../login/admission.js";
+import { checkStartOptions, claimInitialData } from "./initial-data.js";
 import { ListRefetchRules } from "./list-refetch.js";
 import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
 import { byId, orderOf } from "./order.js";
@@ -36,6 +37,34 @@ export function checkListOptions(topic, options) {
   if (!["function", "string"].includes(typeof (sort ?? ""))) {
     throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
   }
+  checkStartOptions(`list "${topic}"`, options);
+}
+
+/**
+ * initialRows throws unless the data is what a load may return.
+ * @type {(topic: string, data: unknown) => Rows}
+ */
+function initialRows(topic, data) {
+  const source = `initialData of "${topic}"`;
+  if (!Array.isArray(data)) throw new TypeError(`${source}: it must be an array; pass [] for an empty list`);
+
+  const rows = new Rows();
+  rows.replace(Array.from(data, (item) => rowOf(item, source)));
+  return rows;
+}
+
+/**
+ * initialItems returns the items with which a list would begin.
+ * @type {(topic: string, options: Pick<api.ListOptions, "initialData" | "sort">) => unknown[]}
+ */
+export function initialItems(topic, { initialData, sort }) {
+  const rows = initialRows(topic, initialData);
+  try {
+    rows.sort(orderOf(sort), { anew: true });
+  } catch {
+    rows.sort(byId, { anew: true }); // the list itself reports the error
+  }
+  return rows.sorted.map(({ item }) => item);
 }
 
 /**
@@ -46,22 +75,24 @@ export function checkListOptions(topic, options) {
 export class LiveList {
   /**
    * @param {Connection} connection
+   * @param {string} topic
    * @param {api.ListOptions} options those of a hook follow its renders
    * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
    */
-  constructor(connection, options, join) {
+  constructor(connection, topic, options, join) {
+    const owner = claimInitialData(connection.identity, options.initialData);
     this.connection = connection;
     this.options = options;
-    this.rows = new Rows();
+    this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
     this.items = /** @type {readonly any[]} */ ([]);
     this.sortedBy = options.sort;
     this.loads = 0;
-    this.hasLoaded = false;
+    this.hasLoaded = owner !== null;
     /**
-     * The login of the latest join, to which the items belong.
+     * The login to which the items belong. It is that of the latest join, unless they have preceded the first one.
      * @type {import("../login/logins.js").Login | null}
      */
-    this.loginOfData = null;
+    this.loginOfData = owner;
     this.reloads = new Reloads();
     /** Whether a load must begin as soon as the list is live. */
     this.owesLoad = false;
@@ -98,8 +129,8 @@ export class LiveList {
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
       refresh: () => options.refresh ?? Infinity,
-      mayLoad: () => (this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never"),
-      load: (signal) => this.refetch(signal),
+      mayLoad: () => (this.mayLoadEarly || (this.isLive && this.hasLoaded && this.channel.loaded) ? "now" : "never"),
+      load: (signal) => (this.hasJoined ? this.refetch(signal) : this.loadEarly(signal)),
       onChange: () => {
         connection.probeIfSlept();
         this.update();
@@ -134,6 +165,26 @@ export class LiveList {
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
+    if (options.loadEarly) this.refetcher.request();
+  }
+
+  /**
+   * Whether an edge has ever confirmed the list's user, by accepting a join.
+   * @returns {boolean}
+   */
+  get hasJoined() {
+    return this.screen.reader.started;
+  }
+
+  /**
+   * Whether the load of the option loadEarly may run. The load after the join takes its place, also after a failure.
+   * @returns {boolean}
+   */
+  get mayLoadEarly() {
+    const { connector, identity } = this.connection;
+    const isWanted = Boolean(this.options.loadEarly) && !this.hasJoined && this.refetcher.error === null;
+    const awaitsJoin = connector.state !== "closed" && ["waiting", "joining"].includes(this.channel.state);
+    return isWanted && awaitsJoin && identity.mayShowEarlyData(identity.current);
   }
 
   /**
@@ -171,6 +222,20 @@ export class LiveList {
     this.refetcher.reset();
     this.badMessage = this.refusal = null;
     this.notifyLater();
+  }
+
+  /**
+   * loadEarly needs no merge, because no message precedes the first join.
+   * @type {(signal: AbortSignal) => Promise<() => void>}
+   */
+  async loadEarly(signal) {
+    this.loginOfData ??= this.connection.identity.current;
+    const rows = await this.fetchRows(signal);
+    return () => {
+      this.rows.replace(rows);
+      this.hasLoaded = true;
+      this.notifyLater();
+    };
   }
 
   /**
@@ -363,7 +428,8 @@ export class LiveList {
     if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
     if (state === "joined") connection.heartbeats.request(this.replayMark());
     if (this.screen.left) for (const end of this.subscriptions) end();
-    if (state === "closed" || connection.identity.hasLostLogin) this.refetcher.abort();
+    const isLoadUnwanted = this.hasJoined ? state === "closed" || connection.identity.hasLostLogin : !this.mayLoadEarly;
+    if (isLoadUnwanted) this.refetcher.abort();
     this.refetcher.update();
     this.settleReloads();
     this.reporter.notifySoon();
@@ -374,7 +440,11 @@ export class LiveList {
    * @returns {void}
    */
   followUser() {
-    if (!this.loginOfData || !this.connection.identity.mustForget(this.loginOfData)) return;
+    const { connection: { identity }, loginOfData } = this;
+    if (!loginOfData) return;
+
+    const mustForget = this.hasJoined ? identity.mustForget(loginOfData) : !identity.mayShowEarlyData(loginOfData);
+    if (!mustForget) return;
 
     this.loginOfData = null;
     [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];

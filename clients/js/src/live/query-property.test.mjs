@@ -54,7 +54,8 @@ class World {
   open() {
     const { client } = this.site;
     const screen = { isQuery: this.random(3) > 0, name: 0 };
-    const options = { load: this.loaderOf(screen, 0), refresh };
+    const options = { load: this.loaderOf(screen, 0), refresh, loadEarly: this.random(3) === 0 };
+    if (this.random(3) === 0) options.initialData = [{ id: 1, name: "rendered", user: this.site.user }];
     screen.topics = screen.isQuery ? Array.from({ length: this.random(4) }, () => this.pick(topics)) : [];
     screen.live = screen.isQuery
       ? client.query(screen.topics, options)

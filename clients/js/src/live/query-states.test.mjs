@@ -18,6 +18,7 @@ const states = {
   "left": (site, query) => query.leave(),
   "disconnected": (site) => site.client.disconnect(),
   "other login": reconnectWith({ user: "bob" }),
+  "early": outage,
   "unreachable": outage,
   "unconfirmed": outage,
   "joining": joinsGet(null),
@@ -29,13 +30,13 @@ for (const [name, , permission] of stateRows) {
     const reloads = t.mock.method(LiveQuery.prototype, "reload").mock;
     const site = new Site(t, { expectedUser: "ada" });
     site.failure = name === "unreachable" ? new Error("no data") : null;
-    const query = site.query();
+    const query = site.query("project:1", { loadEarly: name === "early" });
     await site.pass(100);
     states[name](site, query);
     await site.pass(1100);
 
     const [before, calledAt] = [site.loads.length, Date.now()];
-    query.reload();
+    query.reload(name === "early" ? { load: site.load } : {});
     assert.equal(reloads.calls[0].this.state, name);
     await site.pass(5000);
     const wait = (site.loads[before]?.time ?? Infinity) - calledAt;

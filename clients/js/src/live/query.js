@@ -5,6 +5,7 @@ import { failure, jsonIn } from "../base/request.js";
 import { checkJSON } from "../channel/message.js";
 import { isTemporary } from "../channel/outbox.js";
 import { handleOf, subscribe } from "../channel/screen.js";
+import { claimInitialData } from "./initial-data.js";
 import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
@@ -14,6 +15,15 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
 /** @import { Screen } from "../channel/screen.js" */
 /** @import { Connection } from "../connection/connection.js" */
 /** @import { Login } from "../login/logins.js" */
+
+/**
+ * @typedef {object} Result
+ * @property {unknown} data
+ * @property {string | null} text is equal for equal data
+ * @property {Login} login under which its load began
+ * @property {boolean} confirmed an edge had admitted the user when its load began
+ * @property {boolean} isEarly it comes from the option initialData or loadEarly
+ */
 
 const changeEvent = "changed";
 const defaultRefresh = 60_000;
@@ -28,6 +38,7 @@ const loadPermissions = /** @type {const} */ ({
   "left": "never",
   "disconnected": "never",
   "other login": "never",
+  "early": "now",
   "unreachable": "now",
   "unconfirmed": "soon",
   "joining": "soon",
@@ -58,6 +69,12 @@ function deniesAccess(rejection) {
   return !isTemporary(reason) && pause === undefined && reason !== "token invalid" && reason !== "join crashed";
 }
 
+/** @type {(connection: Connection, data: unknown) => Result | null} */
+function initialResult(connection, data) {
+  const login = claimInitialData(connection.identity, data);
+  return login && { data, text: comparableText(data), login, confirmed: false, isEarly: true };
+}
+
 /**
  * LiveQuery keeps the result of a load fresh. It also loads without a connection, but only the server can confirm
  * whose cookie the page has. Such a result is therefore never current, and is loaded again after the next connect.
@@ -82,11 +99,16 @@ export class LiveQuery {
      */
     this.joins = new Map();
     /**
-     * The latest result that was shown, with the login under which its load began.
+     * The latest result that was shown, or null.
      * @private
-     * @type {{ data: unknown, text: string | null, login: Login, confirmed: boolean } | null}
      */
-    this.result = null;
+    this.result = initialResult(connection, options.initialData);
+    /**
+     * The load of the option loadEarly is "due" until it begins, and "shown" from its success until the next load.
+     * @private
+     * @type {"due" | "shown" | "none"}
+     */
+    this.earlyLoad = options.loadEarly ? "due" : "none";
     /**
      * The error with which the route has refused a load, until one succeeds.
      * @private
@@ -182,10 +204,13 @@ export class LiveQuery {
     if (this.hasLeft) return "left";
     if (this.connection.connector.state === "closed") return "disconnected";
     if (this.hasOtherLogin) return "other login";
-    if (!this.isConfirmed) return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
 
-    const isSettled = this.channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
-    return isSettled ? "settled" : "joining";
+    const { channels, isConfirmed } = this;
+    const hasAllReplies = channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
+    if (isConfirmed && hasAllReplies) return "settled";
+    if (this.earlyLoad === "due") return "early";
+    if (isConfirmed) return "joining";
+    return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
   }
 
   /** @type {(argument?: api.QueryChanges) => Promise<void>} */
@@ -361,6 +386,7 @@ export class LiveQuery {
   restart() {
     this.invalidations++;
     this.refetcher.reset();
+    this.earlyLoad = this.options.loadEarly ? "due" : "none";
     if (this.result === null) this.refusal = null;
   }
 
@@ -373,6 +399,7 @@ export class LiveQuery {
     const { identity } = this.connection;
     const { result } = this;
     if (result && identity.mustForget(result.login)) this.result = null;
+    this.checkEarlyResult();
     if (this.login !== identity.current) {
       this.login = identity.current;
       this.restart();
@@ -383,18 +410,31 @@ export class LiveQuery {
 
   /**
    * @private
+   * @returns {void}
+   */
+  checkEarlyResult() {
+    const { connection, result } = this;
+    if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
+  }
+
+  /**
+   * @private
    * @type {(signal: AbortSignal) => Promise<() => void>}
    */
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
+    const isEarly = this.state === "early";
+    this.earlyLoad = "none";
     this.owesLoad = !confirmed;
+
     const data = await runLoad(connection, this.options, signal, anyJSON);
     if (data === undefined || typeof Object(data).json === "function") {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
     }
     return () => {
       const text = comparableText(data);
-      this.result = { data: this.dataToShow(data, text), text, login, confirmed };
+      this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
+      if (isEarly) this.earlyLoad = "shown";
       this.repaired = invalidations;
       const hasAccessAgain = this.refusal !== null;
       if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
@@ -423,6 +463,7 @@ export class LiveQuery {
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
+    this.checkEarlyResult();
     this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
@@ -435,6 +476,8 @@ export class LiveQuery {
       this.owesLoad = false;
     }
     this.wasConfirmed = this.isConfirmed;
+    // The first load after the joins has no pause, with or without an early one.
+    if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
     for (const { screen, channel } of this.joins.values()) {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }

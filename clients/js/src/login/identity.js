@@ -78,6 +78,11 @@ export class Identity {
      * @private
      */
     this.edgeNamesUsers = false;
+    /**
+     * Whether the application has ended the client for good, as it does at a logout.
+     * @private
+     */
+    this.isClosed = false;
   }
 
   // What other parts ask.
@@ -181,6 +186,18 @@ export class Identity {
    */
   mustForget(login) {
     return !isBlank(login) && this.logins.compare(login) === "other";
+  }
+
+  /**
+   * mayShowEarlyData judges data that a page has before its first join. It is stricter than mustForget, because the
+   * login of such data can end before anybody has named its user, and can then never be compared with the next one.
+   * @type {(login: Login) => boolean}
+   */
+  mayShowEarlyData(login) {
+    const isAdmitted = this.owner.isOpen && this.firstFrameArrived;
+    const hasOtherCookie = this.hasLostLogin || (!isAdmitted && this.hasTokenOfAnotherUser());
+    const hasEndedUnknown = Boolean(login.isFollowed) && !isNamed(login) && !login.isGreeted;
+    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
   }
 
   /**
@@ -323,6 +340,11 @@ export class Identity {
     this.logins.end();
     this.admission.reset();
     this.authenticator?.forget();
+  }
+
+  /** @returns {void} */
+  close() {
+    this.isClosed = true;
   }
 
   // What happens to the connection.

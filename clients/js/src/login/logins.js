@@ -12,6 +12,7 @@
  * @property {boolean} [isGuest] The latest edge has named no user, if only because a token had expired.
  * @property {boolean} [isGreeted] A first frame has arrived, so waiting will not reveal more about the user.
  * @property {boolean} [wasOffline] An attempt to connect has failed without a refusal.
+ * @property {boolean} [isFollowed] The application has disconnected, and has connected again. This is final.
  * @property {boolean} [isReplaced] Another user has followed without a disconnect. This is final.
  */
 
@@ -93,7 +94,10 @@ export class Logins {
 
   /** @returns {void} */
   begin() {
-    if (this.isOver) this.current = {};
+    if (this.isOver) {
+      Object.assign(this.current, { isFollowed: true });
+      this.current = {};
+    }
     this.isActive = true;
     this.isOver = false;
   }

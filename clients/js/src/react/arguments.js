@@ -2,7 +2,7 @@
 
 import { SkeinClient } from "../../index.js";
 
-/** @import { ListOptions, Topics } from "../../index.js" */
+/** @import { QueryOptions, Topics } from "../../index.js" */
 
 /** @typedef {SkeinClient | import("../../react.js").ChannelSocket} Source */
 
@@ -21,6 +21,12 @@ export function clientOf(source) {
 }
 
 /**
+ * existingClientOf creates no client, because that would change the Socket during a render.
+ * @type {(source: Source) => SkeinClient | undefined}
+ */
+export const existingClientOf = (source) => ("join" in source ? source : clients.get(source));
+
+/**
  * keyOf returns a text that is equal for the same topics in any order.
  * @type {(topics: Topics) => string}
  */
@@ -29,5 +35,5 @@ export const keyOf = (topics) => JSON.stringify([...new Set([topics].flat())].so
 /** @type {(options: { params?: object }) => object} */
 export const currentParams = ({ params }) => (typeof params === "function" ? params() : params) ?? {};
 
-/** @type {(load: ListOptions["load"]) => string | undefined} */
+/** @type {(load: QueryOptions["load"]) => string | undefined} */
 export const urlOf = (load) => (typeof load === "string" ? load : Object(load).href);

@@ -4,10 +4,11 @@
 import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
 import { urlOf } from "./arguments.js";
+import { useInitialData } from "./initial-data.js";
 import { ListMember } from "./list-member.js";
 import { Member } from "./member.js";
 import { QueryMember } from "./query-member.js";
-import { catchingUp, idle, joining, noData } from "./state.js";
+import { catchingUp, firstQueryState, idle, joining } from "./state.js";
 
 /** @import { ListOptions, QueryOptions, Topics } from "../../index.js" */
 /** @import { ChannelOptions as Options, ChannelState as State, PresenceEntries as List } from "../../react.js" */
@@ -38,11 +39,14 @@ export function useChannel(source, topic, options = {}) {
  * useList keeps a live list while the component is mounted.
  * @param {Source | null | undefined} source
  * @param {string | null | undefined} topic
- * @param {ListOptions} options
+ * @param {ListOptions} given
  * @returns {ListState & Pick<ListMember, "send" | "push" | "reload">}
  */
-export function useList(source, topic, options) {
-  const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
+export function useList(source, topic, given) {
+  const initialData = /** @type {ListOptions["initialData"]} */ (useInitialData(source, topic, given));
+  const options = { ...given, initialData };
+  const dataWithoutList = source && topic ? undefined : initialData; // no list would drop it
+  const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
   const state = useView(member);
 
@@ -58,19 +62,24 @@ export function useList(source, topic, options) {
  * useQuery keeps the result of a route fresh while the component is mounted.
  * @param {Source | null | undefined} source
  * @param {Topics | null | undefined} topics
- * @param {QueryOptions} options
+ * @param {QueryOptions} given
  * @returns {QueryState & Pick<QueryMember, "reload">}
  */
-export function useQuery(source, topics, options) {
-  const member = useMemo(() => new QueryMember(topics ? source : null, topics ?? [], options), [source, !topics]);
+export function useQuery(source, topics, given) {
+  const initialData = useInitialData(source, topics, given);
+  const options = { ...given, initialData };
+  const dataWithoutQuery = source && topics ? undefined : initialData; // no query would drop it
+  const member = useMemo(() => {
+    return new QueryMember(topics ? source : null, topics ?? [], options);
+  }, [source, !topics, dataWithoutQuery]);
   useEffect(() => member.rendered(topics ?? [], options));
   const state = useView(member);
   const change = member.changeTo(topics ?? [], options);
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
-    const shown = change === "other data" ? noData : { ...state, ...(isOutdated && catchingUp) };
+    const shown = change === "other data" ? firstQueryState(initialData) : { ...state, ...(isOutdated && catchingUp) };
     return { ...shown, reload: member.reload };
-  }, [state, change, member]);
+  }, [state, change, member, initialData]);
 }
 
 /**
@@ -110,5 +119,5 @@ function useMember(caller, source, topic, options, given = options) {
 function useView({ view, subscribe }) {
   // <Activity> ends all other kinds of effect when it hides a component, so only this one can tell an unmount.
   useInsertionEffect(() => (canHideComponents ? view.mount() : undefined), [view]);
-  return useSyncExternalStore(subscribe, () => view.state, () => view.blank);
+  return useSyncExternalStore(subscribe, () => view.state, () => view.first);
 }

@@ -1,7 +1,7 @@
 import { clientOf, urlOf } from "./arguments.js";
 import { Member, optionsOf } from "./member.js";
 import { reloadSoon } from "./reload.js";
-import { loading } from "./state.js";
+import { firstListState, loading } from "./state.js";
 import { ChangeThrottle } from "./throttle.js";
 import { View } from "./view.js";
 
@@ -19,7 +19,7 @@ export class ListMember extends Member {
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
-    this.view = new View(loading);
+    this.view = new View(loading, firstListState(topic, options));
     this.controls = /** @type {HookControls | null} */ (null);
     /**
      * It is set while the hook is subscribed.
@@ -36,10 +36,12 @@ export class ListMember extends Member {
       [this.list, this.channel] = [list, list.channel];
       this.view.render = render;
       list.onChange(() => {
-        const { items, status, error } = list;
-        const isBlank = status === "loading" && items.length === 0;
-        this.view.show({ items: isBlank ? loading.items : items, status, error });
+        // The items can now be newer, so the next list begins without these. Strict Mode's first list ends earlier.
+        this.listOptions.initialData = undefined;
+        this.copyState(list);
       });
+      // Waiting for that call would let the items vanish for a moment in Strict Mode.
+      if (this.listOptions.initialData !== undefined) this.copyState(list);
       return () => {
         this.list = this.channel = null;
         this.view.keep(this.controls);
@@ -47,6 +49,12 @@ export class ListMember extends Member {
         list.leave();
       };
     };
+  }
+
+  /** @type {(list: SkeinList) => void} */
+  copyState({ items, status, error }) {
+    const isBlank = status === "loading" && items.length === 0;
+    this.view.show({ items: isBlank ? loading.items : items, status, error });
   }
 
   /** @type {(source: Source, topic: string) => SkeinList} */

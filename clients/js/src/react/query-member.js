@@ -1,6 +1,6 @@
 import { clientOf, currentParams, keyOf, urlOf } from "./arguments.js";
 import { reloadSoon } from "./reload.js";
-import { noData } from "./state.js";
+import { firstQueryState, noData } from "./state.js";
 import { ChangeThrottle } from "./throttle.js";
 import { View } from "./view.js";
 
@@ -45,11 +45,18 @@ export class QueryMember {
      * @type {HookControls | null}
      */
     this.controls = null;
-    this.view = new View(noData);
+    /**
+     * Whether a query has reported its state. Its data can be newer than initialData, so the next query for the same
+     * data begins without that. The first query of Strict Mode ends before its report.
+     * @private
+     */
+    this.hasReported = false;
+    this.view = new View(noData, firstQueryState(options.initialData));
 
     this.reload = () => reloadSoon(() => this.query);
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
+      if (!source) return () => {};
       this.view.render = render;
       this.open();
       return () => {
@@ -86,10 +93,10 @@ export class QueryMember {
    * @returns {void}
    */
   followOptions() {
-    const { load, refresh, headers, credentials, onError } = this.latest.options ?? {};
+    const { load, loadEarly, refresh, headers, credentials, onError } = this.latest.options;
     const params = () => currentParams(this.latest.options);
     const isNewRefresh = !Object.is(refresh, this.options.refresh);
-    Object.assign(this.options, { load, refresh, headers, credentials, onError, params });
+    Object.assign(this.options, { load, loadEarly, refresh, headers, credentials, onError, params });
     if (isNewRefresh) this.controls?.showOptions();
   }
 
@@ -122,14 +129,24 @@ export class QueryMember {
     /** @type {{ query(topics: Topics, options: QueryOptions, hook: Hook): SkeinQuery }} */
     const client = clientOf(this.source);
     const { topics, options } = this.latest;
-    if (this.changeTo(topics, options) === "other data") this.view.forget();
+    if (this.changeTo(topics, options) === "other data") {
+      this.view.forget();
+      this.hasReported = false;
+    }
     this.topicsKey = keyOf(topics);
     this.followOptions();
+    this.options.initialData = this.hasReported ? undefined : options.initialData;
+
     /** @type {Hook["onOpen"]} */
     const onOpen = (controls) => (this.controls = controls);
     const hook = { caller: "useQuery", options, component: {}, stock: false, onOpen };
     this.query = client.query(topics, this.options, hook);
-    this.query.onChange(() => this.copyState());
+    this.query.onChange(() => {
+      this.hasReported = true;
+      this.copyState();
+    });
+    // Waiting for the report would let the data vanish for a moment in Strict Mode.
+    if (this.options.initialData !== undefined) this.copyState();
   }
 
   /**

@@ -1,6 +1,8 @@
 // The states that the hooks return. React renders whenever a state is another object.
 
-/** @import { SkeinList, SkeinQuery } from "../../index.js" */
+import { SkeinClient } from "../../index.js";
+
+/** @import { ListOptions, SkeinList, SkeinQuery } from "../../index.js" */
 /** @import { ChannelState as State } from "../../react.js" */
 
 /** @typedef {Pick<SkeinList, "items" | "status" | "error">} ListState */
@@ -11,6 +13,22 @@ export const joining = /** @type {State} */ ({ ...idle, status: "joining" });
 export const loading = /** @type {ListState} */ ({ items: [], status: "loading", error: null });
 export const noData = /** @type {QueryState} */ ({ data: undefined, status: "loading", error: null });
 export const catchingUp = /** @type {const} */ ({ status: "stale", error: { reason: "catching up" } });
+const notConnected = /** @type {const} */ ({ status: "stale", error: { reason: "not connected" } });
+
+/**
+ * firstQueryState returns the state of a query that has yet to begin. It is the same on a server.
+ * @type {(data: unknown) => QueryState}
+ */
+export const firstQueryState = (data) => (data === undefined ? noData : { data, ...notConnected });
+
+/**
+ * firstListState does the same for a list.
+ * @type {(topic: string | null | undefined, options: ListOptions) => ListState}
+ */
+export function firstListState(topic, options) {
+  if (options.initialData === undefined) return loading;
+  return { items: Object(SkeinClient).initialItems(topic, options), ...notConnected };
+}
 
 /**
  * keptIfEqual keeps the object if nothing has changed, so that React need not render.

@@ -12,10 +12,14 @@ const deniesData = (error) => [403, 404, 410].includes(error?.status);
  * @template {ListState | QueryState} S
  */
 export class View {
-  /** @param {S} blank */
-  constructor(blank) {
+  /**
+   * @param {S} blank the state without data
+   * @param {S} first the state on a server, and until the hook has subscribed
+   */
+  constructor(blank, first) {
     this.blank = blank;
-    this.state = blank;
+    this.first = first;
+    this.state = first;
     this.render = () => {};
     /**
      * The latest state of the list or query, which the kept data covers.
