@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -75,7 +76,8 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 	defer s.mu.Unlock()
 
 	// A site is known if one of its routers counts as running, and late if such a router may still send publishes.
-	var known, late []string
+	// It is overdue if that router has also had the time to respond.
+	var known, late, overdue []string
 	worthWaiting = true
 	for from, other := range s.senders {
 		off := other.status.GetEnded() || other.silence >= maxSilence
@@ -89,9 +91,17 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 		unreachable := other.unresponsive || problem != ""
 		noFenceComes := unreachable || other.ignoresFences()
 		harmless := noFenceComes && s.c.Store != nil && s.senders.allUse(from.site, store)
-		if !harmless && !other.hasPassed(f) {
-			late = append(late, from.site)
-			worthWaiting = worthWaiting && !unreachable
+		if harmless || other.hasPassed(f) {
+			continue
+		}
+
+		late = append(late, from.site)
+		worthWaiting = worthWaiting && !unreachable
+		if other.awaited.IsZero() {
+			other.awaited = f.began
+		}
+		if unreachable || time.Since(other.awaited) >= statusDelay {
+			overdue = append(overdue, from.site)
 		}
 	}
 
@@ -100,14 +110,27 @@ func (s *Sites) checkFence(f fence) (worthWaiting bool, _ error) {
 	switch {
 	case problem != "" && needsBridge:
 		return false, fmt.Errorf("the bridge is down, so the messages may still cross it later: %s", problem)
-	case late != nil:
-		slices.Sort(late)
-		return worthWaiting, fmt.Errorf(
-			"sites that do not respond over the bridge may still send the messages: %s; "+
-				"check their routers and the bridge",
-			strings.Join(slices.Compact(late), ", "))
+	case late == nil:
+		return false, nil
+	case s.ownStatusIsLate(): // then the silence of the others says nothing about them
+		return worthWaiting, errors.New("the bridge is down, so the messages may still cross it later: " +
+			"this router does not receive its own status")
+	case overdue != nil:
+		return worthWaiting, notResponding(overdue)
 	}
-	return false, nil
+	return worthWaiting, notResponding(late)
+}
+
+func notResponding(sites []string) error {
+	slices.Sort(sites)
+	return fmt.Errorf(
+		"sites that do not respond over the bridge may still send the messages: %s; check their routers and the bridge",
+		strings.Join(slices.Compact(sites), ", "))
+}
+
+// ownStatusIsLate reports whether the bridge has stopped returning this router's status. The caller holds mu.
+func (s *Sites) ownStatusIsLate() bool {
+	return s.senders.status(s.self) != nil && time.Since(s.senders[s.self].received) >= statusDelay
 }
 
 // hasPassed reports whether the remote router has sent its publishes from before f. An earlier release returns no
@@ -147,6 +170,7 @@ func (s *Sites) receiveFence(f *meshv1.SiteFence, in *meshv1.SiteMessage) {
 	returned.message = max(returned.message, in.GetNumber())
 	if waiter == s.self {
 		returned.own = max(returned.own, f.GetNumber())
+		other.awaited = time.Time{}
 	}
 	other.fences[int(f.GetGroup())] = returned
 }

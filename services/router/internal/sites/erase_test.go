@@ -2,10 +2,12 @@ package sites_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -97,6 +99,48 @@ func TestErasureBesideASiteThatReturnsNoFence(t *testing.T) {
 	}
 }
 
+// The router of the site "us" returns each fence after 100 ms, so the last and shortest attempt is too short for it.
+func TestFailedErasureNamesOnlyTheSitesThatDoNotRespond(t *testing.T) {
+	const onlyTokyo = "may still send the messages: tokyo;"
+	for name, c := range map[string]struct {
+		heard   []string // the sites whose statuses go on arriving
+		silence time.Duration
+		want    string
+	}{
+		"crashed":             {[]string{"eu", "us"}, 8 * time.Second, onlyTokyo},
+		"crashed just now":    {[]string{"eu", "us"}, 0, onlyTokyo},
+		"returns no fences":   {[]string{"eu", "us", "tokyo"}, 0, onlyTokyo},
+		"this one is cut off": {nil, 0, "the bridge is down"},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			r := start(t, false)
+			hear := func(sites ...string) {
+				for _, site := range sites {
+					id := map[string]string{"eu": "me", "us": "a", "tokyo": "b"}[site]
+					r.hear(site, id, &meshv1.SiteStatus{ReturnsFences: true})
+				}
+			}
+			hear("eu", "us", "tokyo")
+			go func() {
+				for range wait.Ticks(t.Context(), time.Second) {
+					hear(c.heard...)
+				}
+			}()
+			time.Sleep(c.silence) // virtual time
+
+			_ = r.await(t, func() {
+				time.Sleep(100 * time.Millisecond) // virtual time
+				r.hearFence("a", 0, r.fence.Load())
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			defer cancel()
+			if err := r.AwaitPublishes(ctx, "t"); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s: got %v, want %q", name, err, c.want)
+			}
+		})
+	}
+}
+
 func TestSilenceOfASiteOutlastsRestartsButNoOutageCounts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, false)
@@ -139,7 +183,7 @@ func TestQueueIsDroppedOnlyWhenOtherSitesHaveAGapAnyway(t *testing.T) {
 		r.hear("eu", "me", &meshv1.SiteStatus{})
 		synctest.Wait()
 		r.DropQueued("t")
-		r.expect(t, 6, "")
+		r.expect(t, 6, "") // nothing was dropped, and the router's own status is overdue after these seconds
 
 		r.DropQueued("t")
 		r.expect(t, 0, "drop")

@@ -32,6 +32,7 @@ type sender struct {
 
 	silence time.Duration          // since the latest status, without the time in which the bridge was down here
 	fences  map[int]returnedFences // by group
+	awaited time.Time              // since when erasures have waited for its response; zero if it owes none
 
 	punctual time.Time // of the latest status that has followed the previous one in time
 }
@@ -54,6 +55,9 @@ func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) 
 
 	if s.status != nil && s.silence < statusDelay {
 		s.punctual = now
+	}
+	if s.ignoresFences() {
+		s.awaited = time.Time{}
 	}
 	s.status = status
 	s.received = now
