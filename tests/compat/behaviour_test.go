@@ -18,8 +18,8 @@ import (
 // visit is something that a client does, and that makes Skein call a handler.
 type visit struct {
 	name      string
-	since     int    // minor version of the first release that serves it
-	namespace string // without its handler; empty for a visit that needs the connect handler
+	since     releaseNumber // the first one that serves it
+	namespace string        // without its handler; empty for a visit that needs the connect handler
 	result    func(t *testing.T, edge string) string
 }
 
@@ -80,18 +80,18 @@ func replyTo(frames ...string) func(*testing.T, string) string {
 // observe returns the result of each visit that the programs serve. Each namespace has its own
 // handler, so that its result does not depend on the failures of others.
 func observe(t *testing.T, a application, programs, config string) []string {
-	minor := minorOf(t, programs)
+	version := releaseOf(t, programs)
 	config += fmt.Sprintf("mounts: [{path: /guarded, connect: handler}]\nconnect_handler: %q\nconnect_timeout: %s\n", a.start(t), a.timeout())
-	if minor >= 2 {
+	if version >= 2 {
 		config += "supabase: true\n"
 	}
-	if minor >= 3 {
+	if version >= 3 {
 		config += "sse: true\n"
 	}
 	config += "namespaces:\n- {topics: open}\n"
 	byHandler := map[string][]int{}
 	for i, v := range visits {
-		if minor < v.since {
+		if version < v.since {
 			continue
 		}
 		byHandler[v.namespace] = append(byHandler[v.namespace], i)
@@ -122,13 +122,13 @@ func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 			t.Parallel()
 			var all sync.WaitGroup // subtests in goroutines, because they mostly wait
 			begin := func(programs, config string) []string {
-				results, name := make([]string, len(visits)), fmt.Sprint("0.", minorOf(t, programs))
+				results, name := make([]string, len(visits)), releaseOf(t, programs).String()
 				all.Go(func() { t.Run(name, func(t *testing.T) { copy(results, observe(t, a, programs, config)) }) })
 				return results
 			}
 			before, now := map[string][]string{}, map[string][]string{}
 			for _, released := range folders {
-				if a.grpc || minorOf(t, released) >= 2 {
+				if a.grpc || releaseOf(t, released) >= 2 {
 					before[released] = begin(released, "")
 				}
 				if config := like(t, released); now[config] == nil {
@@ -138,7 +138,7 @@ func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 			all.Wait()
 			for released, results := range before {
 				for i, v := range visits {
-					if minorOf(t, released) >= v.since {
+					if releaseOf(t, released) >= v.since {
 						compare(t, released, a.name+": "+v.name, results[i], now[like(t, released)][i])
 					}
 				}

@@ -39,7 +39,7 @@ const driver = "node drivers/js.mjs"
 // releasedDriver returns the [driver] for the client of a release. It skips the test if the release has none.
 func releasedDriver(t *testing.T, released string) string {
 	t.Helper()
-	if minorOf(t, released) < 4 {
+	if releaseOf(t, released) < 4 {
 		t.Skip("the reliable client began with 0.4.0")
 	}
 	return driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"

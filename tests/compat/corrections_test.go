@@ -3,18 +3,15 @@
 package compat
 
 import (
-	"os"
 	"regexp"
-	"strconv"
-	"strings"
 	"testing"
 )
 
 // correction is a result that has changed on purpose, and that the option compatibility does not restore.
 type correction struct {
 	name          string
-	since         int    // minor version of the first release with the new result
-	request       string // these three are regular expressions
+	since         releaseNumber // the first one with the new result
+	request       string        // these three are regular expressions
 	before, after string
 }
 
@@ -34,37 +31,20 @@ func compare(t *testing.T, released, request, before, after string) {
 		return
 	}
 	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
-	minor := minorOf(t, released)
+	earlier := releaseOf(t, released)
 	for _, c := range corrections {
-		if minor < c.since && matches(c.request, request) && matches(c.before, before) && matches(c.after, after) {
-			t.Logf("corrected after 0.%d: %s", minor, c.name)
+		if earlier < c.since && matches(c.request, request) && matches(c.before, before) && matches(c.after, after) {
+			t.Logf("corrected after %v: %s", earlier, c.name)
 			return
 		}
 	}
-	t.Errorf("%.200s\n0.%d: %s\nnow: %s", request, minor, before, after)
-}
-
-// minorOf returns the minor version of the programs in a folder. The first two releases have no file with it.
-func minorOf(t *testing.T, programs string) int {
-	t.Helper()
-	if _, err := os.Stat(programs + "/../tests/compat"); err != nil {
-		return 1
-	}
-	text, err := os.ReadFile(programs + "/../pkg/version/VERSION")
-	if err != nil {
-		return 2
-	}
-	minor, err := strconv.Atoi(strings.Split(string(text), ".")[1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	return minor
+	t.Errorf("%.200s\n%v: %s\nnow: %s", request, earlier, before, after)
 }
 
 // like returns the line of a configuration with which the current programs behave like a release.
 func like(t *testing.T, released string) string {
 	t.Helper()
-	if minorOf(t, released) <= 3 {
+	if releaseOf(t, released) <= 3 {
 		return "compatibility: 0.3\n"
 	}
 	return ""

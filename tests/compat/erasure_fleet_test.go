@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,7 +49,7 @@ func TestErasureBesideARelease(t *testing.T) {
 	t.Parallel()
 	var released string
 	for _, folder := range releases(t) {
-		if minorOf(t, folder) < 12 {
+		if releaseOf(t, folder) < 12 {
 			released = folder
 		}
 	}
@@ -89,12 +88,7 @@ func TestErasureBesideARelease(t *testing.T) {
 
 func firstReleaseWithErasure(t *testing.T) string {
 	t.Helper()
-	all := releases(t)
-	i := slices.IndexFunc(all, func(folder string) bool { return minorOf(t, folder) == 12 })
-	if i < 0 {
-		t.Skip("0.12.0 is not among the releases")
-	}
-	return all[i]
+	return programsOf(t, 12)
 }
 
 // Routers of 0.12.0 clear histories too. Erased keys and positions move between them and this release.

@@ -94,7 +94,7 @@ api_keys:
 
 func TestResponsesOverHTTPStay(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
-		if minorOf(t, released) == 1 {
+		if releaseOf(t, released) == 1 {
 			t.Skip("skein dev of this release has no API keys")
 		}
 		before, now := httpAPI(t, released, ""), httpAPI(t, current(t), like(t, released))

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,6 +37,45 @@ func sampledReleases(t *testing.T) []string {
 		return releases(t)
 	}
 	return releases(t, "--sample")
+}
+
+// releaseNumber orders the releases, without their patch numbers. It is the minor number before 1.0, which is 1000.
+type releaseNumber int
+
+const minorsPerMajor = 1000
+
+func (r releaseNumber) String() string {
+	return fmt.Sprintf("%d.%d", r/minorsPerMajor, r%minorsPerMajor)
+}
+
+// releaseOf returns the release of the programs in a folder. The first two releases have no file with it.
+func releaseOf(t *testing.T, programs string) releaseNumber {
+	t.Helper()
+	if _, err := os.Stat(programs + "/../tests/compat"); err != nil {
+		return 1
+	}
+	text, err := os.ReadFile(programs + "/../pkg/version/VERSION")
+	if err != nil {
+		return 2
+	}
+
+	var major, minor releaseNumber
+	if _, err := fmt.Sscanf(string(text), "%d.%d", &major, &minor); err != nil {
+		t.Fatalf("the version of %s: %v", programs, err)
+	}
+	return major*minorsPerMajor + minor
+}
+
+// programsOf returns the folder with the programs of a release, or skips the test.
+func programsOf(t *testing.T, r releaseNumber) string {
+	t.Helper()
+	for _, folder := range releases(t) {
+		if releaseOf(t, folder) == r {
+			return folder
+		}
+	}
+	t.Skipf("%v is not among the releases", r)
+	return ""
 }
 
 // eachRelease runs a test for each of the [releases].

@@ -121,7 +121,7 @@ func TestStepFewSlowWorkers(t *testing.T) {
 			t.Run(option, func(t *testing.T) {
 				step.check(t, func(t *testing.T, programs string) string {
 					known := option
-					if strings.HasPrefix(option, "compatibility") && minorOf(t, programs) == 4 { // it has no such option
+					if strings.HasPrefix(option, "compatibility") && releaseOf(t, programs) == 4 { // it has no such option
 						known = ""
 					}
 					app := &pool{workers: 4, work: 1200 * time.Millisecond}

@@ -17,7 +17,7 @@ func TestSubscriberLearnsOfEachRestartBesideAnEarlierRouter(t *testing.T) {
 	t.Parallel()
 	var earlier string
 	for _, released := range releases(t) {
-		if minorOf(t, released) < 7 {
+		if releaseOf(t, released) < 7 {
 			earlier = released
 		}
 	}

@@ -48,7 +48,7 @@ func TestUpgradeLosesNoMessage(t *testing.T) {
 func TestFleetsThatReportNumbersUpgrade(t *testing.T) {
 	t.Parallel()
 	all := releases(t)
-	oldest := slices.IndexFunc(all, func(released string) bool { return minorOf(t, released) >= 3 })
+	oldest := slices.IndexFunc(all, func(released string) bool { return releaseOf(t, released) >= 3 })
 	if oldest < 0 {
 		t.Skip("this release reports no number")
 	}
