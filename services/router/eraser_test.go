@@ -1,6 +1,7 @@
 package router_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -161,4 +162,57 @@ func TestClearHistoryTakesOnlyItsMessagesFromASubscription(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The router of a subscription stops, and room:1 gets three messages and is cleared before the backend returns.
+func TestClearHistoryIsReportedToTheConfirmationAndToEachCursor(t *testing.T) {
+	for withCursor, want := range map[string][]string{
+		"room:1": {"continued: false", "room:1 recovered: false", "other"},
+		"room:2": {"continued: false", "room:2 recovered: true", "room:1 erased", "other"},
+	} {
+		inFleetWithHistory(t, func(t *testing.T, f *fleet) {
+			request := since(withCursor, "")
+			request.Topics = append(request.Topics, &routerv1.TopicSubscription{Pattern: "room:*"})
+			request.ResumeToken = new("")
+			f.nodes[0].advance(t, request, 2)
+
+			f.stop(f.nodes[0])
+			for range 3 {
+				f.nodes[0].publishKeyed(t, "room:1", "secret", "")
+			}
+			f.nodes[0].clear(t, "room:1")
+			f.nodes[0].publishKeyed(t, "room:3", "other", "")
+			compare(t, "the next stream", f.nodes[1].advance(t, request, len(want)), want)
+
+			f.nodes[0].publishKeyed(t, withCursor, "next", "")
+			compare(t, "the one after it", f.nodes[0].advance(t, request, 2), []string{"continued: true", "next"})
+		})
+	}
+}
+
+// advance subscribes, describes a number of responses other than heartbeats, and stores the last token in the request.
+func (n *node) advance(t *testing.T, request *routerv1.SubscribeRequest, responses int) (got []string) {
+	t.Helper()
+	stream, err := n.api.Subscribe(t.Context(), request)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for end := time.Now().Add(time.Minute); len(got) < responses && time.Now().Before(end); {
+		r, err := stream.Recv()
+		switch {
+		case err != nil:
+			t.Fatalf("%v after %q", err, got)
+		case r.GetSubscribed() != nil:
+			got = append(got, fmt.Sprint("continued: ", r.GetSubscribed().GetContinued()))
+		case r.GetResumed() != nil:
+			got = append(got, fmt.Sprint(r.GetResumed().GetTopic(), " recovered: ", r.GetResumed().GetRecovered()))
+		case r.GetErased() != nil:
+			got = append(got, r.GetErased().GetTopic()+" erased")
+		case r.GetMessage() != nil:
+			got = append(got, r.GetMessage().GetEvent())
+		}
+		request.ResumeToken = r.ResumeToken
+	}
+	return got
 }

@@ -18,7 +18,8 @@ import (
 var erasedTopics = []string{"room:secret-1", "room:secret-2"}
 
 // TestErasureUnderRollingRestarts clears some topics all the time, while subscriptions and histories are handed over.
-// The subscribers lose no message of another topic, no later stream has an erased one, and each gap is reported.
+// The subscribers lose no message of another topic, no later stream has an erased one, and each gap is reported,
+// both by the confirmation and to its cursor.
 func TestErasureUnderRollingRestarts(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
@@ -33,6 +34,7 @@ func TestErasureUnderRollingRestarts(t *testing.T) {
 
 			b.followErased("prompt", &w.checker, 0)
 			b.followErased("late", &w.checker, time.Duration(random.IntN(3000))*time.Millisecond)
+			b.followCursors("cursors", &w.checker, time.Duration(random.IntN(1500))*time.Millisecond)
 			b.publish(60 * time.Millisecond)
 			stopErasing := b.eraseConstantly(&w.checker, seed)
 
@@ -114,4 +116,121 @@ func (b *backends) followErased(name string, c *checker.Checker, pause time.Dura
 			}
 		}
 	})
+}
+
+// cursorLoop is a backend that sends a token, a prefix and cursors for some topics. It learns of a gap in one of those
+// only from the response Resumed, and checks the promises of each confirmation.
+type cursorLoop struct {
+	t           *testing.T
+	cursors     map[string]string
+	subscribers map[string]*checker.Subscriber // of erasedTopics
+	owed        map[string]bool                // the topics whose Resumed must still come
+	continued   bool
+}
+
+// followCursors is like [backends.followErased], with cursors for the first of erasedTopics and for two other topics.
+func (b *backends) followCursors(name string, c *checker.Checker, pause time.Duration) {
+	b.t.Helper()
+	stub := b.stub(b.seedName())
+	l := &cursorLoop{t: b.t, cursors: map[string]string{erasedTopics[0]: "", "room:0": "", "room:quiet": ""}}
+	l.subscribers = map[string]*checker.Subscriber{}
+	for _, topic := range erasedTopics {
+		l.subscribers[topic] = c.Subscriber(name, topic)
+	}
+
+	b.add(name, func(f *follower) {
+		for token := ""; wait.Sleep(b.ctx, 100*time.Millisecond+pause); {
+			request := requestFor(token, allTopics...)
+			for topic, cursor := range l.cursors {
+				request.Topics = append(request.Topics, &routerv1.TopicSubscription{Pattern: topic, Since: &cursor})
+			}
+
+			found := c.Read("")
+			stream, err := stub.Subscribe(b.ctx, request)
+			for err == nil {
+				var r *routerv1.SubscribeResponse
+				r, err = stream.Recv()
+				if err == nil {
+					l.handle(f, r, found)
+					token = r.GetResumeToken()
+				}
+			}
+		}
+
+		if len(l.owed) > 0 {
+			b.t.Errorf("%s still awaits the Resumed of %v", name, l.owed)
+		}
+	})
+}
+
+func (l *cursorLoop) handle(f *follower, r *routerv1.SubscribeResponse, found func(int)) {
+	switch {
+	case r.GetSubscribed() != nil:
+		f.with(func() { f.routers = append(f.routers, r.GetSubscribed().GetRouter()) })
+		l.confirmed(r.GetSubscribed().GetContinued())
+	case r.GetErased() != nil && l.continued:
+		l.t.Errorf("got %v after continued: true", r)
+	case r.GetResumed() != nil:
+		l.resumed(r.GetResumed())
+	case r.GetMessage() != nil:
+		l.received(f, r.GetMessage(), found)
+	}
+}
+
+func (l *cursorLoop) confirmed(continued bool) {
+	l.continued = continued
+	if continued {
+		return
+	}
+
+	l.subscribers[erasedTopics[1]].Load("")
+	l.owed = map[string]bool{}
+	for topic := range l.cursors {
+		l.owed[topic] = true
+	}
+}
+
+func (l *cursorLoop) resumed(r *routerv1.Resumed) {
+	topic, before := r.GetTopic(), l.cursors[r.GetTopic()]
+	switch {
+	case !l.owed[topic]:
+		l.t.Errorf("got %v, although the stream owes none", r)
+	case !r.GetRecovered() && (l.continued || topic != erasedTopics[0]):
+		l.t.Errorf("got %v after continued: %t", r, l.continued)
+	case r.GetRecovered() && before != "" && l.subscribers[topic] == nil && r.GetCursor() != before:
+		l.t.Errorf("got %v, want the cursor %s", r, before)
+	}
+
+	mustLoad := before == "" || !r.GetRecovered()
+	if s := l.subscribers[topic]; s != nil && mustLoad {
+		s.Load(r.GetCursor())
+	}
+	delete(l.owed, topic)
+	l.cursors[topic] = r.GetCursor()
+}
+
+func (l *cursorLoop) received(f *follower, m *routerv1.Message, found func(int)) {
+	topic := m.GetTopic()
+	if l.owed[topic] {
+		l.t.Errorf("got %v before the Resumed of its topic", m)
+	}
+	_, hasCursor := l.cursors[topic]
+	if hasCursor {
+		l.cursors[topic] = m.GetCursor()
+	}
+
+	s := l.subscribers[topic]
+	if s == nil {
+		f.receive(topic, m.GetEvent())
+		return
+	}
+
+	var n int
+	fmt.Sscan(m.GetEvent(), &n)
+	found(n)
+	if hasCursor {
+		s.Receive(n, m.GetCursor())
+	} else {
+		s.ReceiveByPrefix(n, m.GetCursor())
+	}
 }

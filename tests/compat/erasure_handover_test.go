@@ -4,6 +4,9 @@ package compat
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -35,7 +38,74 @@ func TestEarlierRouterContinuesOnlyAfterAnErasedMessage(t *testing.T) {
 	}
 }
 
-func subscribeWithToken(t *testing.T, router, token string) (next func() *routerv1.SubscribeResponse) {
+// A backend has a token, a prefix and a cursor, and returns to another router after room:1 was cleared. Only a router of
+// 0.12.0 cannot keep the messages of the other topics.
+func TestErasureIsAnnouncedToEachCursor(t *testing.T) {
+	t.Parallel()
+	programs := map[string]string{"0.12": programsOf(t, 12), "0.13": programsOf(t, 13), "now": current(t)}
+	for _, pair := range [][2]string{{"now", "now"}, {"now", "0.13"}, {"0.13", "now"}, {"now", "0.12"}, {"0.12", "now"}} {
+		t.Run(pair[0]+" to "+pair[1], func(t *testing.T) {
+			t.Parallel()
+			f := startFleet(t, programs[pair[0]], withHistory)
+			f.processes[1].Replace(programs[pair[1]])
+			f.processes[1].Restart(t)
+			keepsOthers := !slices.Contains(pair[:], "0.12")
+
+			for _, topic := range []string{"room:1", "room:2"} {
+				got := returnAfterErasure(t, f, topic)
+				want := map[string]int{"continued: false": 1, fmt.Sprint("recovered: ", topic != "room:1"): 1}
+				if keepsOthers {
+					want["room:3"] = 1
+				}
+				if keepsOthers && (topic != "room:1" || pair[1] == "0.13") {
+					want["erased"] = 1
+				}
+				if !maps.Equal(got, want) {
+					t.Errorf("with a cursor for %s: got %v, want %v", topic, got, want)
+				}
+			}
+		})
+	}
+}
+
+// returnAfterErasure counts the responses at the second router, and the messages by their topics.
+func returnAfterErasure(t *testing.T, f *fleet, topic string) map[string]int {
+	t.Helper()
+	skein := current(t) + "/skein"
+	publish := func(topic string) { run(t, skein, "publish", "--router", f.grpc[0], topic, "pasted", "{}") }
+
+	cursor := &routerv1.TopicSubscription{Pattern: topic, Since: new("")}
+	next := subscribeWithToken(t, f.grpc[0], "", cursor)
+	next()
+	last := next()
+	cursor.Since = new(last.GetResumed().GetCursor())
+
+	for _, topic := range []string{"room:1", "room:3", "room:1"} {
+		publish(topic)
+	}
+	run(t, skein, "history", "clear", "room:1", "--router", f.grpc[0])
+
+	got := map[string]int{}
+	next = subscribeWithToken(t, f.grpc[1], last.GetResumeToken(), cursor)
+	for r := next(); r.GetMessage().GetTopic() != "room:last"; r = next() {
+		switch {
+		case r.GetSubscribed() != nil:
+			got[fmt.Sprint("continued: ", r.GetSubscribed().GetContinued())]++
+			publish("room:last")
+		case r.GetResumed() != nil:
+			got[fmt.Sprint("recovered: ", r.GetResumed().GetRecovered())]++
+		case r.GetErased() != nil:
+			got["erased"]++
+		case r.GetMessage() != nil:
+			got[r.GetMessage().GetTopic()]++
+		}
+	}
+	return got
+}
+
+func subscribeWithToken(
+	t *testing.T, router, token string, cursors ...*routerv1.TopicSubscription,
+) (next func() *routerv1.SubscribeResponse) {
 	t.Helper()
 	conn, err := rpc.Dial(router)
 	if err != nil {
@@ -45,7 +115,7 @@ func subscribeWithToken(t *testing.T, router, token string) (next func() *router
 	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	t.Cleanup(cancel)
 
-	topics := []*routerv1.TopicSubscription{{Pattern: "room:*"}}
+	topics := append([]*routerv1.TopicSubscription{{Pattern: "room:*"}}, cursors...)
 	request := &routerv1.SubscribeRequest{Topics: topics, ResumeToken: &token}
 	stream, err := routerv1.NewRouterServiceClient(conn).Subscribe(ctx, request)
 	if err != nil {

@@ -92,12 +92,18 @@ func TestUnreadableHistoryIsNamedAndOthersResume(t *testing.T) {
 	})
 }
 
-func TestErasureEndsAStreamWithoutATokenOrACursor(t *testing.T) {
-	for resumes, want := range map[bool]codes.Code{false: codes.Aborted, true: codes.OK} {
+func TestErasureEndsAStreamWithoutAToken(t *testing.T) {
+	for resumes, want := range map[bool]string{false: "ERASED", true: ""} {
 		stream := &scripted{}
-		err := tokenlessStream{stream}.Send(handover.ErasureNotice("t", "", resumes))
-		if status.Code(err) != want || len(stream.got) != 1 {
-			t.Errorf("with a cursor: %t: got %q and %v, want a notice and %v", resumes, stream.got, err, want)
+		out := tokenlessStream{stream, map[string]bool{}}
+		first := &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{Topic: "t", Recovered: true}}
+		if err := out.Send(&routerv1.SubscribeResponse{Kind: first}); err != nil {
+			t.Fatal(err)
+		}
+
+		err := out.Send(handover.ErasureNotice("t", "", resumes))
+		if got := strings.Join(stream.got, " "); status.Code(err) != codes.Aborted || got != want {
+			t.Errorf("with a cursor: %t: got %q and %v, want %q and ABORTED", resumes, got, err, want)
 		}
 	}
 }

@@ -64,15 +64,26 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 	if err != nil {
 		return err
 	}
-	return source.Run(tokenlessStream{stream}, nil)
+	return source.Run(tokenlessStream{stream, map[string]bool{}}, nil)
 }
 
-// tokenlessStream ends after the response Erased. Its backend may not know that response, and has no other way to
-// learn of a loss.
-type tokenlessStream struct{ handover.Stream }
+// tokenlessStream ends at a notice of erased messages, because its backend may know no other sign of a loss. It may
+// ignore Erased, and expects only one Resumed for each cursor.
+type tokenlessStream struct {
+	handover.Stream
+
+	resumed map[string]bool // by topic
+}
 
 // Send implements [handover.Stream].
 func (s tokenlessStream) Send(resp *routerv1.SubscribeResponse) error {
+	if r := resp.GetResumed(); r != nil {
+		if s.resumed[r.GetTopic()] {
+			return errInterrupted
+		}
+		s.resumed[r.GetTopic()] = true
+	}
+
 	err := s.Stream.Send(resp)
 	if err == nil && resp.GetErased() != nil {
 		return errInterrupted

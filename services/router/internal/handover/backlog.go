@@ -3,6 +3,7 @@ package handover
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -58,7 +61,6 @@ func parseToken(token string) (p position, ok bool) {
 type backlog struct {
 	memory   *memory
 	erasures *erasures // of the router; nil for none
-	request  *routerv1.SubscribeRequest
 
 	mu        sync.Mutex // guards the fields below
 	changed   sync.Cond
@@ -73,20 +75,39 @@ type backlog struct {
 	released  bool   // memory does not count this backlog any more
 	err       error  // why no more items follow
 
-	readerSince uint64 // number of erasures before the reader attached
-	reported    uint64 // the latest erasure of which add has queued a notice
-	announced   uint64 // number of responses whose losses the reader's confirmation has reported
+	readerSince uint64             // number of erasures before the reader attached
+	reported    map[string]erasure // by topic: the latest one whose notice precedes all responses that are added
+	announced   uint64             // number of responses whose losses the reader's confirmation has reported
+
+	// cursors has each topic that was requested with a cursor, and its position after the last response. That is empty
+	// until the topic's first Resumed.
+	cursors map[string]string
 }
 
 // item is a response. Its encoding needs half of the memory, and has no pointers for the garbage collector to follow.
 type item struct {
 	encoded []byte
 	erased  bool      // it is a message that only the current reader may still receive
-	loss    bool      // it is the response Erased, which a backend may not know
+	resumed bool      // it is the response Resumed
+	loss    bool      // it reports missing messages: it is Erased, or Resumed with recovered false
 	sentAt  time.Time // when the reader took it, or it moved to this router
 }
 
-func (it item) bytes() int { return overhead + len(it.encoded) }
+func newItem(r *routerv1.SubscribeResponse) (item, error) {
+	encoded, err := proto.Marshal(r)
+	isResumed := r.GetResumed() != nil
+	isGap := isResumed && !r.GetResumed().GetRecovered()
+	return item{encoded: encoded, resumed: isResumed, loss: isGap || r.GetErased() != nil}, err
+}
+
+func (it item) bytes() int   { return overhead + len(it.encoded) }
+func (it item) isLoss() bool { return it.loss }
+
+func (it item) decoded() *routerv1.SubscribeResponse {
+	r := &routerv1.SubscribeResponse{}
+	_ = proto.Unmarshal(it.encoded, r) // this process has encoded it
+	return r
+}
 
 // response returns a message that is only good for sending: its getters find nothing. Protobuf copies unknown fields
 // as they are, so the receiver gets the original, and this router neither decodes it nor encodes it again.
@@ -98,7 +119,7 @@ func (it item) response() *routerv1.SubscribeResponse {
 
 // newBacklog returns a backlog that counts towards m until it is released.
 func newBacklog(m *memory) *backlog {
-	b := &backlog{memory: m}
+	b := &backlog{memory: m, reported: map[string]erasure{}, cursors: map[string]string{}}
 	b.changed.L = &b.mu
 	m.backlogs.Add(1)
 	return b
@@ -143,7 +164,7 @@ func (b *backlog) update(change func()) {
 // add appends a response. It waits while the reader is behind.
 func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	r.ResumeToken = nil // After a move it has one, and sending adds another.
-	encoded, err := proto.Marshal(r)
+	it, err := newItem(r)
 	if err != nil {
 		return status.Errorf(codes.Internal, "encode a response: %v", err)
 	}
@@ -159,7 +180,9 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	if b.hurried && b.memory.exceeded(b.counted) {
 		return errTooLarge
 	}
-	it := b.screen(r.GetMessage(), item{encoded: encoded, loss: r.GetErased() != nil})
+
+	b.follow(r)
+	it = b.screen(r.GetMessage(), it)
 	b.items = append(b.items, it)
 	b.unsent += it.bytes()
 	b.count()
@@ -222,8 +245,8 @@ type retention struct {
 	ages  bool // old ones may go earlier
 }
 
-// take returns the next response, or nil if there is none yet.
-func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse, error) {
+// take returns the next response, or nil if there is none yet. awaited is as in [backlog.admit], and may be nil.
+func (b *backlog) take(reader int, keep retention, awaited map[string]bool) (*routerv1.SubscribeResponse, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -234,9 +257,12 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 		b.forget(keep)
 		return nil, b.err
 	}
-	if b.unannouncedLoss() {
+
+	admitted := b.admit(awaited)
+	if !admitted {
 		return nil, errErased
 	}
+
 	b.items[b.sent].sentAt = time.Now()
 	it := b.items[b.sent]
 	b.sent++
@@ -293,19 +319,29 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 // contents is a copy of a backlog for another router. It has no erased message.
 type contents struct {
 	items           []item
-	forgotten, sent uint64 // numbers of responses
+	forgotten, sent uint64            // numbers of responses
+	cursors         map[string]string // as in the backlog
 }
 
 func (b *backlog) contents() contents {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.replaceErased()
-	return contents{slices.Clone(b.items), b.forgotten, b.forgotten + uint64(b.sent)} //nolint:gosec // an index
+	sent := b.forgotten + uint64(b.sent) //nolint:gosec // an index
+	return contents{slices.Clone(b.items), b.forgotten, sent, maps.Clone(b.cursors)}
 }
 
-// restore numbers the responses that a new backlog has received from another router, as in [contents].
-func (b *backlog) restore(forgotten, sent uint64) {
+// restore numbers the responses that a new backlog has received from another router, as in [contents]. It needs the
+// positions for the topics whose responses that router has forgotten.
+func (b *backlog) restore(forgotten, sent uint64, positions []*meshv1.TopicPosition) {
 	b.update(func() {
+		for _, p := range positions {
+			if _, hasCursor := b.cursors[p.GetTopic()]; hasCursor {
+				b.cursors[p.GetTopic()] = channel.Position{Epoch: p.GetEpoch(), Offset: p.GetOffset()}.String()
+			}
+		}
+
 		b.forgotten, b.hurried = forgotten, false
 		b.seek(sent)
 		for i := range b.sent {

@@ -33,7 +33,7 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 				}
 			},
 			"take": func(t *rapid.T) {
-				r, err := b.take(reader, retention{bytes: keep * mostBytes})
+				r, err := b.take(reader, retention{bytes: keep * mostBytes}, nil)
 				if err != nil || (r == nil) != (seen == added) {
 					t.Fatalf("after %d of %d responses: got %v and %v", seen, added, r, err)
 				}
@@ -67,7 +67,7 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				b.restore(copied.forgotten, copied.sent)
+				b.restore(copied.forgotten, copied.sent, nil)
 				var ok bool
 				if reader, ok = b.attach(seen); !ok {
 					t.Fatalf("position %d is rejected after a move", seen)
@@ -86,7 +86,7 @@ func TestBacklogDoesNotDecodeWhatItSends(t *testing.T) {
 	r := &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: message}}
 	got := testing.AllocsPerRun(1000, func() {
 		added := b.add(r)
-		if _, err := b.take(0, retention{bytes: keptBytes}); added != nil || err != nil {
+		if _, err := b.take(0, retention{bytes: keptBytes}, nil); added != nil || err != nil {
 			t.Fatal(errors.Join(added, err))
 		}
 	})

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -10,7 +11,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -25,11 +25,10 @@ var errErased = status.Error(codes.Aborted, "a history was cleared before its me
 
 // ErasureNotice returns the response that takes the place of a topic's erased messages up to a cursor. resumes says
 // whether the request has a cursor for the topic. Otherwise Resumed is not safe: released clients add its topic to
-// their next request, which then does not match their token.
+// their next request, which then does not match their token. See confirm.go for when a stream may pass on a notice.
 func ErasureNotice(topic, cursor string, resumes bool) *routerv1.SubscribeResponse {
 	if resumes {
-		gap := &routerv1.Resumed{Topic: topic, Cursor: cursor}
-		return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: gap}}
+		return resumed(topic, cursor, false)
 	}
 	return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Erased{Erased: &routerv1.Erased{Topic: topic}}}
 }
@@ -92,45 +91,38 @@ func (es *erasures) total() uint64 {
 	return es.count.Load()
 }
 
-// find returns the number of the erasure that has removed a message, or 0. Both es and m may be nil.
-func (es *erasures) find(m *routerv1.Message) uint64 {
+// find returns the erasure that has removed a message. Both es and m may be nil.
+func (es *erasures) find(m *routerv1.Message) (_ erasure, found bool) {
 	if es.total() == 0 {
-		return 0
+		return erasure{}, false
 	}
 
 	es.mu.RLock()
 	e, found := es.byTopic[m.GetTopic()]
 	es.mu.RUnlock()
 	if !found || e.expired() {
-		return 0
+		return erasure{}, false
 	}
 
 	at, _ := channel.ParsePosition(m.GetCursor())
-	if at.Epoch != e.head.Epoch || at.Offset > e.head.Offset {
-		return 0
-	}
-	return e.number
+	return e, at.Epoch == e.head.Epoch && at.Offset <= e.head.Offset
 }
 
 // erase marks the erased messages that the backlog has already.
 func (b *backlog) erase(topic string, head channel.Position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.markErased(topic, head)
+}
 
+func (b *backlog) markErased(topic string, head channel.Position) {
 	name := []byte(topic)
 	for i, it := range b.items {
 		mayMatch := !it.erased && bytes.Contains(it.encoded, name) // this saves most of the decoding
-		if mayMatch && isErased(it.message(), topic, head) {
+		if mayMatch && isErased(it.decoded().GetMessage(), topic, head) {
 			b.items[i].erased = true
 		}
 	}
-}
-
-// message returns nil for another kind of response.
-func (it item) message() *routerv1.Message {
-	var r routerv1.SubscribeResponse
-	_ = proto.Unmarshal(it.encoded, &r) // this process has encoded it
-	return r.GetMessage()
 }
 
 // isErased reports whether m is from the history of a topic, and does not follow head. m may be nil.
@@ -142,78 +134,81 @@ func isErased(m *routerv1.Message, topic string, head channel.Position) bool {
 
 // screen returns the item to add for a response, whose message m may be nil. The caller holds mu.
 func (b *backlog) screen(m *routerv1.Message, it item) item {
-	number := b.erasures.find(m)
-	erasedBeforeReader := number != 0 && number <= b.readerSince
-	if !erasedBeforeReader {
-		it.erased = number != 0
+	e, erased := b.erasures.find(m)
+	switch {
+	case !erased:
 		return it
+	case e.number > b.readerSince: // the stream was open before the erasure
+		it.erased = true
+		return it
+	case b.reported[m.GetTopic()].number == e.number: // each notice makes a backend refetch
+		return standIn(heartbeat())
 	}
 
-	standIn := b.standIn(m, number == b.reported)
-	b.reported = number
-	return standIn
+	b.reported[m.GetTopic()] = e
+	return b.notice(m.GetTopic(), e.head.String())
 }
 
-// replaceErased removes the marked messages for good. The notice takes the place of each topic's last one, so that
-// every token from before that message leads to it. The caller holds mu.
+// replaceErased removes the marked messages for good, and leaves each topic at most one response Resumed or Erased.
+// That is its last one, or a notice in the place of its last marked message, so that every token from before the
+// loss leads to it. The caller holds mu.
 func (b *backlog) replaceErased() {
-	reported := map[string]bool{}
+	maps.DeleteFunc(b.reported, func(_ string, e erasure) bool { return e.expired() })
+
+	noticeFollows := map[string]bool{}
 	for i, it := range slices.Backward(b.items) {
-		if !it.erased {
+		if !it.erased && !it.loss && !it.resumed {
 			continue
 		}
-		m := it.message()
-		b.items[i] = b.standIn(m, reported[m.GetTopic()])
-		b.items[i].sentAt = it.sentAt
-		reported[m.GetTopic()] = true
 
-		growth := b.items[i].bytes() - it.bytes()
-		if i < b.sent {
-			b.kept += growth
-		} else {
-			b.unsent += growth
+		r := it.decoded()
+		topic := topicOf(r)
+		if noticeFollows[topic] {
+			b.replace(i, standIn(heartbeat()))
+		} else if it.erased {
+			b.replaceWithNotice(i, r.GetMessage())
 		}
+		noticeFollows[topic] = true
 	}
 	b.count()
 }
 
-// standIn returns the response that takes the number of an erased message. Each notice makes a backend refetch, so
-// it is only a heartbeat if another response reports the erasure.
-func (b *backlog) standIn(m *routerv1.Message, reported bool) item {
-	r := heartbeat()
-	if !reported {
-		resumes := patterns(b.request)[m.GetTopic()]
-		r = ErasureNotice(m.GetTopic(), m.GetCursor(), resumes)
+func (b *backlog) replaceWithNotice(i int, m *routerv1.Message) {
+	// A backend that has the message never comes to the notice, so it needs another one for any later message.
+	cursor := m.GetCursor()
+	e, found := b.erasures.find(m)
+	if found && i >= b.sent {
+		cursor = e.head.String()
+		b.reported[m.GetTopic()] = e
 	}
-	encoded, _ := proto.Marshal(r) // its texts were encoded before
-	return item{encoded: encoded, loss: r.GetErased() != nil}
+	b.replace(i, b.notice(m.GetTopic(), cursor))
 }
 
-// announceLosses reports whether the reader will come to a response Erased, and lets it take those that are queued.
-// Its confirmation must then say that messages are lost, because many backends check nothing else.
-func (b *backlog) announceLosses(reader int) (found bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	if b.reader == reader {
-		b.announced = b.forgotten + uint64(len(b.items))
+// replace gives the number of a response to another one.
+func (b *backlog) replace(i int, with item) {
+	growth := with.bytes() - b.items[i].bytes()
+	if i < b.sent {
+		b.kept += growth
+	} else {
+		b.unsent += growth
 	}
-	return slices.ContainsFunc(b.items[b.sent:], func(it item) bool { return it.loss })
+
+	with.sentAt = b.items[i].sentAt
+	b.items[i] = with
 }
 
-// unannouncedLoss reports whether the next response needs another confirmation first. The caller holds mu.
-func (b *backlog) unannouncedLoss() bool {
-	return b.items[b.sent].loss && b.forgotten+uint64(b.sent) >= b.announced //nolint:gosec // an index
+func (b *backlog) notice(topic, cursor string) item {
+	_, resumes := b.cursors[topic]
+	return standIn(ErasureNotice(topic, cursor, resumes))
 }
 
-// afterLosses forgets the responses up to the last Erased, for a router that would pass it on unannounced. That router
-// then cannot continue from an earlier token, and tells the backend so.
-func (c contents) afterLosses() contents {
-	for i, it := range slices.Backward(c.items) {
-		if it.loss {
-			forgotten := c.forgotten + uint64(i) + 1 //nolint:gosec // an index
-			return contents{c.items[i+1:], forgotten, max(c.sent, forgotten)}
-		}
-	}
-	return c
+// standIn returns the item of a response that this package has made.
+func standIn(r *routerv1.SubscribeResponse) item {
+	it, _ := newItem(r) // its texts were encoded before
+	return it
+}
+
+// topicOf returns the topic of a response, or "" if it has none.
+func topicOf(r *routerv1.SubscribeResponse) string {
+	return cmp.Or(r.GetMessage().GetTopic(), r.GetResumed().GetTopic(), r.GetErased().GetTopic())
 }

@@ -16,18 +16,21 @@ import (
 func TestErasedMessagesReachOnlyAnEarlierStream(t *testing.T) {
 	for name, c := range map[string]struct {
 		steps, want string
-		since       *string
+		hasCursor   bool
 	}{
 		"an open stream":          {steps: "attach a1 b1 clear a2 a4", want: "a1 b1 a2 a4"},
 		"a new stream":            {steps: "a1 b1 a2 clear a3 b2 a4 attach", want: "- b1 - erased b2 a4"},
-		"a new one with a cursor": {steps: "a1 b1 clear attach", since: new(""), want: "gap b1"},
+		"a new one with a cursor": {steps: "a1 b1 clear attach", hasCursor: true, want: "gap b1"},
 		"sent to an earlier one":  {steps: "attach a1 b1 take take clear attach", want: "erased b1"},
 		"late for a new stream":   {steps: "clear attach a1 b1 a2 a4", want: "erased b1 - a4"},
+		"partly late":             {steps: "a1 b1 clear attach a2 a3 a4", want: "erased b1 - - a4"},
 		"a move":                  {steps: "attach a1 b1 clear move", want: "erased b1"},
 	} {
 		b := newBacklog(newMemory(1 << 20))
 		b.erasures = &erasures{}
-		b.request = &routerv1.SubscribeRequest{Topics: []*routerv1.TopicSubscription{{Pattern: "a", Since: c.since}}}
+		if c.hasCursor {
+			b.cursors["a"] = ""
+		}
 		for step := range strings.FieldsSeq(c.steps) {
 			play(t, b, step)
 		}
@@ -86,16 +89,19 @@ func play(t *testing.T, b *backlog, step string) {
 			t.Error("the first token does not continue")
 		}
 	case "take":
-		_, err = b.take(b.reader, retention{bytes: 1 << 20})
+		_, err = b.take(b.reader, retention{bytes: 1 << 20}, nil)
 	case "move":
 		b.items = b.contents().items
+	case "resume-a", "resume-b":
+		err = b.add(resumed(strings.TrimPrefix(step, "resume-"), cursorAt(0), true))
+	case "skip": // the source has noticed the erasure itself
+		err = b.add(ErasureNotice("a", cursorAt(3), true))
 	case "clear":
 		head := channel.Position{Epoch: 1, Offset: 3}
 		b.erasures.add("a", head)
 		b.erase("a", head)
 	default:
-		at := channel.Position{Epoch: 1, Offset: uint64(step[1] - '0')}
-		m := &routerv1.Message{Topic: step[:1], Event: step, Cursor: at.String()}
+		m := &routerv1.Message{Topic: step[:1], Event: step, Cursor: cursorAt(uint64(step[1] - '0'))}
 		err = b.add(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: m}})
 	}
 	if err != nil {
@@ -118,3 +124,5 @@ func describe(t *testing.T, it item) string {
 	}
 	return cmp.Or(r.GetMessage().GetEvent(), "-")
 }
+
+func cursorAt(offset uint64) string { return channel.Position{Epoch: 1, Offset: offset}.String() }

@@ -217,7 +217,11 @@ func (s *Sessions) start(from origin, request *routerv1.SubscribeRequest) (se *s
 
 	se.backlog = newBacklog(s.memory)
 	se.backlog.erasures = &s.erasures
-	se.backlog.request = request
+	for topic, hasCursor := range patterns(request) {
+		if hasCursor {
+			se.backlog.cursors[topic] = ""
+		}
+	}
 	se.ctx, se.end = context.WithCancelCause(context.Background()) //nolint:forbidigo // it outlives the call
 
 	s.byID[se.id] = se

@@ -348,14 +348,15 @@ func request(token string, patterns ...string) *routerv1.SubscribeRequest {
 func (r *router) subscribe(token string, patterns ...string) *backend {
 	b := &backend{t: r.fleet.t}
 	b.ctx, b.cancel = context.WithCancel(b.t.Context())
-	go func() {
-		err := r.Subscribe(request(token, patterns...), b)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.err, b.got = err, append(b.got, status.Code(err).String())
-	}()
+	go func() { b.ended(r.Subscribe(request(token, patterns...), b)) }()
 	synctest.Wait()
 	return b
+}
+
+func (b *backend) ended(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err, b.got = err, append(b.got, status.Code(err).String())
 }
 
 func (b *backend) Context() context.Context { return b.ctx }
@@ -384,6 +385,8 @@ func (b *backend) Send(r *routerv1.SubscribeResponse) error {
 		text = "heartbeat"
 	case r.GetErased() != nil:
 		text = "erased"
+	case r.GetResumed() != nil && !r.GetResumed().GetRecovered():
+		text = "gap"
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

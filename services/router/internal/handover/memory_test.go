@@ -66,7 +66,7 @@ func sendAll(t *testing.T, m *memory, bytes, keep int) (b *backlog, reader int) 
 	reader, _ = b.attach(0)
 	err := fill(bytes, func(r *routerv1.SubscribeResponse) error {
 		added := b.add(r)
-		_, taken := b.take(reader, retention{bytes: keep})
+		_, taken := b.take(reader, retention{bytes: keep}, nil)
 		return errors.Join(added, taken)
 	})
 	if err != nil {
@@ -77,7 +77,7 @@ func sendAll(t *testing.T, m *memory, bytes, keep int) (b *backlog, reader int) 
 
 func TestQuietStreamGivesUpWhatExceedsItsShare(t *testing.T) {
 	b, reader := sendAll(t, newMemory(0), keptBytes, keptBytes)
-	if r, err := b.take(reader, retention{bytes: keptBytes / 4}); r != nil || err != nil || b.kept != keptBytes/4 {
+	if r, err := b.take(reader, retention{bytes: keptBytes / 4}, nil); r != nil || err != nil || b.kept != keptBytes/4 {
 		t.Errorf("got %v and %v, and it keeps %d bytes; want nothing, and %d", r, err, b.kept, keptBytes/4)
 	}
 }
@@ -121,7 +121,7 @@ func TestSentResponsesExpire(t *testing.T) {
 			if tc.behind {
 				_ = fill(1, b.add)
 			}
-			if _, err := b.take(reader, s.keep(&call{relayed: tc.keep})); err != nil || b.kept != tc.want {
+			if _, err := b.take(reader, s.keep(&call{relayed: tc.keep}), nil); err != nil || b.kept != tc.want {
 				t.Errorf("%s: got %v, and it keeps %d bytes; want %d", name, err, b.kept, tc.want)
 			}
 		})
@@ -144,10 +144,10 @@ func TestResponsesThatHaveMovedAreNew(t *testing.T) {
 		b := newBacklog(newMemory(0))
 		b.hurry()
 		_ = fill(sent, b.add)
-		b.restore(0, sent/largeBytes)
+		b.restore(0, sent/largeBytes, nil)
 		first := &b.items[0]
 		for _, want := range []int{sent, bufferedBytes} {
-			if _, err := b.take(0, retention{keptBytes, true}); err != nil || b.kept != want {
+			if _, err := b.take(0, retention{keptBytes, true}, nil); err != nil || b.kept != want {
 				t.Errorf("got %v, and it keeps %d bytes; want %d", err, b.kept, want)
 			}
 			time.Sleep(keptTime) // virtual time

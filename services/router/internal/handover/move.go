@@ -171,7 +171,7 @@ func (s *Sessions) search(ctx context.Context, se *session, holder string) error
 // takeFromAny calls each router once.
 func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) error {
 	req := &meshv1.TakeRequest{Id: se.id, Request: se.request, Cut: rand.Uint64()} //nolint:gosec // no secret
-	req.AnnouncesErased = true
+	req.AnnouncesErased, req.AnnouncesResumed = true, true
 	req.Routers = se.source.Gate().Expect(req.GetCut())
 	routers := req.GetRouters()
 	if holder != "" {
@@ -221,7 +221,7 @@ func (s *Sessions) take(
 
 		positions = append(positions, part.GetPositions()...)
 		if part.GetLast() {
-			se.backlog.restore(part.GetForgotten(), part.GetSent())
+			se.backlog.restore(part.GetForgotten(), part.GetSent(), positions)
 			se.source.Continue(positions)
 			return true, nil
 		}
@@ -291,11 +291,7 @@ func (s *Sessions) give(
 		return err
 	}
 
-	copied := se.backlog.contents()
-	if !req.GetAnnouncesErased() {
-		copied = copied.afterLosses()
-	}
-
+	copied := s.contentsFor(se, req)
 	at := position{se.id, copied.forgotten}
 	for _, part := range inParts(copied.items, item.bytes) {
 		if err := sendItems(stream, part, &at); err != nil {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,7 +19,8 @@ import (
 // This file serves the streams of sessions. It uses these terms:
 //
 //   - The confirmation is the response Subscribed. It begins each stream, and tells the backend whether the stream
-//     continues without a loss. A backend gets only one on a stream, so a later loss may have to end that stream.
+//     continues without a loss. A backend gets only one on a stream, so a later loss may have to end that stream;
+//     see confirm.go.
 //   - An erasure is the clearing of a topic's history, which also removes its messages from backlogs; see erase.go.
 //   - A reader is the number that a backlog gives to a stream. Only the latest reader can take responses.
 //   - In a relay, a stopping router keeps the stream of its backend open, and feeds it from the session's new router.
@@ -43,6 +46,8 @@ type call struct {
 	confirmed bool     // the backend has received Subscribed on its stream
 	recalled  bool     // the stream has ended only so that the backend gets another confirmation
 	at        position // after the last response
+
+	awaited map[string]bool // the topics whose Resumed must still follow the confirmation
 }
 
 func (c *call) send(r *routerv1.SubscribeResponse) error {
@@ -61,7 +66,13 @@ func (s *Sessions) Relay(req *meshv1.RelayRequest, stream meshv1.HandoverService
 	if s.isStopping() || !s.config.Settled() { // two stopping routers must not relay to each other
 		return errNotReady
 	}
-	return s.serve(&call{request: req.GetRequest(), out: relayed{stream}, relayed: true, confirmed: req.GetConfirmed()})
+
+	c := &call{request: req.GetRequest(), out: relayed{stream}, relayed: true, confirmed: req.GetConfirmed()}
+	c.awaited = map[string]bool{}
+	for _, topic := range req.GetAwaited() {
+		c.awaited[topic] = true
+	}
+	return s.serve(c)
 }
 
 type relayed struct {
@@ -178,18 +189,10 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 		return se.backlog.await(ctx, reader, deadline)
 	}
 
-	// A confirmation announces the losses that erasures have left in the backlog. If the backend has one already, the
-	// relay drops this one. The losses then stay unannounced, so the stream ends with errErased at the first of them.
-	if !c.confirmed {
-		lost := se.backlog.announceLosses(reader)
-		continued = continued && !lost
-	}
-	subscribed := &routerv1.Subscribed{Router: s.config.ID, Continued: &continued}
-	err := c.send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}})
-
+	err := s.confirm(c, se, reader, continued)
 	for err == nil && ctx.Err() == nil {
 		var r *routerv1.SubscribeResponse
-		r, err = se.backlog.take(reader, s.keep(c))
+		r, err = se.backlog.take(reader, s.keep(c), c.awaited)
 		switch {
 		case r != nil:
 			c.at.seen++
@@ -204,6 +207,25 @@ func (s *Sessions) send(c *call, se *session, reader int, continued bool) error 
 
 	c.recalled = errors.Is(err, errErased)
 	return cmp.Or(err, status.FromContextError(ctx.Err()).Err())
+}
+
+// confirm begins a stream. If the backend has a confirmation already, the relay drops this one. The losses in the
+// backlog then stay unannounced, so the stream ends with errErased at the first of them.
+func (s *Sessions) confirm(c *call, se *session, reader int, continues bool) error {
+	first := confirmation{continued: continues, awaited: c.awaited}
+	if !c.confirmed {
+		first = se.backlog.confirm(reader, continues)
+	}
+	c.awaited = first.awaited
+
+	subscribed := &routerv1.Subscribed{Router: s.config.ID, Continued: &first.continued}
+	err := c.send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Subscribed{Subscribed: subscribed}})
+	for _, r := range first.resumed {
+		if err == nil {
+			err = c.send(r)
+		}
+	}
+	return err
 }
 
 // relay serves a stream of this stopping router from the first successor that accepts it. Streams above
@@ -223,6 +245,7 @@ func (s *Sessions) relay(c *call) error {
 	req := &meshv1.RelayRequest{Request: proto.CloneOf(c.request), Confirmed: c.confirmed}
 	if c.confirmed {
 		req.Request.ResumeToken = c.at.token()
+		req.Awaited = slices.Collect(maps.Keys(c.awaited))
 	}
 
 	for _, router := range s.successors() {

@@ -137,8 +137,11 @@ type TakeRequest struct {
 	// AnnouncesErased is set by routers since 0.13.0, which confirm a stream with continued false
 	// before the response Erased. Other callers get only the responses after the last such one.
 	AnnouncesErased bool `protobuf:"varint,5,opt,name=announces_erased,json=announcesErased,proto3" json:"announces_erased,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// AnnouncesResumed is set by routers since 0.14.0, which do the same for a Resumed with recovered
+	// false, and follow each such confirmation with one Resumed for each cursor.
+	AnnouncesResumed bool `protobuf:"varint,6,opt,name=announces_resumed,json=announcesResumed,proto3" json:"announces_resumed,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TakeRequest) Reset() {
@@ -202,6 +205,13 @@ func (x *TakeRequest) GetRouters() []string {
 func (x *TakeRequest) GetAnnouncesErased() bool {
 	if x != nil {
 		return x.AnnouncesErased
+	}
+	return false
+}
+
+func (x *TakeRequest) GetAnnouncesResumed() bool {
+	if x != nil {
+		return x.AnnouncesResumed
 	}
 	return false
 }
@@ -378,7 +388,10 @@ type RelayRequest struct {
 	Request *v1.SubscribeRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
 	// Confirmed is set if the backend has a confirmed stream. If the subscription cannot
 	// continue, the call then fails with ABORTED instead of beginning a new one.
-	Confirmed     bool `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	Confirmed bool `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// Awaited are the topics whose Resumed has not yet followed that confirmation. Routers before
+	// 0.14.0 send none.
+	Awaited       []string `protobuf:"bytes,3,rep,name=awaited,proto3" json:"awaited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,6 +438,13 @@ func (x *RelayRequest) GetConfirmed() bool {
 		return x.Confirmed
 	}
 	return false
+}
+
+func (x *RelayRequest) GetAwaited() []string {
+	if x != nil {
+		return x.Awaited
+	}
+	return nil
 }
 
 // RelayResponse is a response for the backend.
@@ -482,13 +502,14 @@ const file_skein_mesh_v1_handover_proto_rawDesc = "" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x03 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\"\x0f\n" +
-	"\rAdoptResponse\"\xb1\x01\n" +
+	"\rAdoptResponse\"\xde\x01\n" +
 	"\vTakeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\x12\x10\n" +
 	"\x03cut\x18\x03 \x01(\x06R\x03cut\x12\x18\n" +
 	"\arouters\x18\x04 \x03(\tR\arouters\x12)\n" +
-	"\x10announces_erased\x18\x05 \x01(\bR\x0fannouncesErased\"\xd2\x01\n" +
+	"\x10announces_erased\x18\x05 \x01(\bR\x0fannouncesErased\x12+\n" +
+	"\x11announces_resumed\x18\x06 \x01(\bR\x10announcesResumed\"\xd2\x01\n" +
 	"\fTakeResponse\x12@\n" +
 	"\tresponses\x18\x01 \x03(\v2\".skein.router.v1.SubscribeResponseR\tresponses\x12:\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1c.skein.mesh.v1.TopicPositionR\tpositions\x12\x12\n" +
@@ -501,10 +522,11 @@ const file_skein_mesh_v1_handover_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x1f\n" +
 	"\vstart_epoch\x18\x04 \x01(\x06R\n" +
 	"startEpoch\x12!\n" +
-	"\fstart_offset\x18\x05 \x01(\x04R\vstartOffset\"i\n" +
+	"\fstart_offset\x18\x05 \x01(\x04R\vstartOffset\"\x83\x01\n" +
 	"\fRelayRequest\x12;\n" +
 	"\arequest\x18\x01 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\x12\x1c\n" +
-	"\tconfirmed\x18\x02 \x01(\bR\tconfirmed\"O\n" +
+	"\tconfirmed\x18\x02 \x01(\bR\tconfirmed\x12\x18\n" +
+	"\aawaited\x18\x03 \x03(\tR\aawaited\"O\n" +
 	"\rRelayResponse\x12>\n" +
 	"\bresponse\x18\x01 \x01(\v2\".skein.router.v1.SubscribeResponseR\bresponse2\xde\x01\n" +
 	"\x0fHandoverService\x12B\n" +

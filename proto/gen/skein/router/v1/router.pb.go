@@ -715,7 +715,7 @@ type SubscribeResponse_Message struct {
 type SubscribeResponse_Resumed struct {
 	// Resumed comes once for each topic that was requested with since, before its messages.
 	// Those for empty cursors directly follow Subscribed, with a position from before it.
-	// It comes again, with recovered false, in place of messages that ClearHistory has erased.
+	// If Subscribed has continued true, none comes but those that the last stream still owed.
 	Resumed *Resumed `protobuf:"bytes,3,opt,name=resumed,proto3,oneof"`
 }
 
@@ -942,7 +942,7 @@ type Subscribed struct {
 	Router string `protobuf:"bytes,1,opt,name=router,proto3" json:"router,omitempty"`
 	// Continued is true if the stream continues exactly after the resume_token of the request.
 	// No message is lost or repeated then, and the cursors in since are ignored. Otherwise earlier
-	// messages may be lost, as after a crash or an erasure.
+	// messages may be lost, as after a crash or an erasure, and each cursor gets one Resumed.
 	Continued *bool `protobuf:"varint,2,opt,name=continued,proto3,oneof" json:"continued,omitempty"`
 	// Warning says why a pattern probably matches no topic, as with a star before its end.
 	Warning       *string `protobuf:"bytes,3,opt,name=warning,proto3,oneof" json:"warning,omitempty"`

@@ -1,0 +1,122 @@
+package handover
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// Backends check either the confirmation of a stream, or the responses Resumed that follow it. So each stream keeps
+// two promises:
+//
+//   - After a confirmation with continued true, it reports no loss.
+//   - After one with continued false, each topic with a cursor gets exactly one Resumed, before its messages. That also
+//     holds if the session continues, and has only lost erased messages.
+//
+// A stream that comes to any other loss ends with errErased, and the next confirmation announces that loss.
+
+// confirmation is the beginning of a stream.
+type confirmation struct {
+	continued bool
+	resumed   []*routerv1.SubscribeResponse // for the cursors of which the backlog reports nothing
+	awaited   map[string]bool               // the other topics with a cursor
+}
+
+// confirm announces the losses that a reader will come to. continues is false for a new session.
+func (b *backlog) confirm(reader int, continues bool) confirmation {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if b.reader == reader {
+		b.replaceErased() // the writer may have added a notice since the reader attached
+		b.announced = b.forgotten + uint64(len(b.items))
+	}
+
+	ahead := b.items[b.sent:]
+	if continues && !slices.ContainsFunc(ahead, item.isLoss) {
+		return confirmation{continued: true}
+	}
+
+	var c confirmation
+	c.resumed, c.awaited = resumeCursors(b.cursors, ahead)
+	return c
+}
+
+// resumeCursors makes a response Resumed for each topic with a cursor, with its position before the items. It leaves
+// out the awaited topics, whose Resumed is among the items or will follow them. last has the positions after the items.
+func resumeCursors(last map[string]string, items []item) (made []*routerv1.SubscribeResponse, awaited map[string]bool) {
+	if len(last) == 0 {
+		return nil, nil
+	}
+
+	before := maps.Clone(last)
+	awaited = map[string]bool{}
+	for _, it := range slices.Backward(items) {
+		r := it.decoded()
+		topic := topicOf(r)
+		at, inHistory := channel.ParsePosition(r.GetMessage().GetCursor())
+		switch {
+		case it.resumed:
+			awaited[topic] = true
+		case inHistory && before[topic] != "":
+			at.Offset--
+			before[topic] = at.String()
+		}
+	}
+
+	for _, topic := range slices.Sorted(maps.Keys(before)) {
+		if before[topic] == "" {
+			awaited[topic] = true
+		}
+		if !awaited[topic] {
+			made = append(made, resumed(topic, before[topic], true))
+		}
+	}
+	return made, awaited
+}
+
+// follow advances the cursor of the topic of a response that is about to be added. The caller holds mu.
+func (b *backlog) follow(r *routerv1.SubscribeResponse) {
+	if len(b.cursors) == 0 {
+		return
+	}
+
+	topic := topicOf(r)
+	last, hasCursor := b.cursors[topic]
+	switch {
+	case !hasCursor:
+	case r.GetMessage().GetCursor() != "":
+		b.cursors[topic] = r.GetMessage().GetCursor()
+	case r.GetResumed() != nil:
+		b.cursors[topic] = r.GetResumed().GetCursor()
+
+		// A source can learn of an erasure before Erase is called. No message may precede the next stream's Resumed.
+		if last != "" {
+			head, _ := channel.ParsePosition(r.GetResumed().GetCursor())
+			b.markErased(topic, head)
+		}
+	}
+}
+
+// admit reports whether the next response keeps the promises of a stream, and removes its topic from those whose
+// Resumed the stream awaits. The caller holds mu.
+func (b *backlog) admit(awaited map[string]bool) bool {
+	it := b.items[b.sent]
+	if !it.resumed {
+		announced := b.forgotten+uint64(b.sent) < b.announced //nolint:gosec // an index
+		return !it.loss || announced
+	}
+
+	// A Resumed without a loss is the first one of the session. An earlier stream has awaited it, if this one does not.
+	topic := topicOf(it.decoded())
+	isAwaited := awaited[topic]
+	delete(awaited, topic)
+	return isAwaited || !it.loss
+}
+
+func resumed(topic, cursor string, recovered bool) *routerv1.SubscribeResponse {
+	kind := &routerv1.Resumed{Topic: topic, Recovered: recovered, Cursor: cursor}
+	return &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: kind}}
+}
