@@ -5,12 +5,14 @@ package handlers
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -20,6 +22,7 @@ type server struct {
 	name, scheme string
 	command      string // with ADDRESS for the address on which it listens
 	nginx        string // if nginx stands in front, its directive listen
+	directives   string // further ones for nginx
 	closes       bool   // it closes each connection after one response
 }
 
@@ -64,40 +67,70 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (s server) start(t *testing.T) *backend {
-	addresses := process.Addresses(t, 2)
-	b := &backend{server: s, address: addresses[0], folder: t.TempDir()}
+// install prepares the folder of a server, with a certificate for a host.
+func (s server) install(t *testing.T, host string) *backend {
+	b := &backend{server: s, address: process.Addresses(t, 1)[0], folder: t.TempDir()}
 	must(t, os.CopyFS(b.folder, os.DirFS("testdata")))
 
 	certify := exec.Command("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-		"-subj", "/CN=app", "-addext", "subjectAltName=IP:"+process.Host(),
+		"-subj", "/CN=app", "-addext", "subjectAltName=IP:"+host,
 		"-keyout", b.file("key.pem"), "-out", b.file("cert.pem"))
 	if output, err := certify.CombinedOutput(); err != nil {
 		t.Fatalf("openssl: %v: %s", err, output)
 	}
+	return b
+}
 
+func (s server) start(t *testing.T) *backend {
+	b := s.install(t, process.Host())
 	switch {
 	case s.scheme == "grpc":
 		b.serveGRPC(t)
 	case s.nginx == "":
 		b.launch(t, s.command, b.address)
 	default:
-		template, err := os.ReadFile(b.file("nginx.conf"))
-		must(t, err)
-		listen := strings.ReplaceAll(s.nginx, "ADDRESS", b.address)
-		config := strings.NewReplacer("LISTEN", listen, "UPSTREAM", addresses[1]).Replace(string(template))
-		must(t, os.WriteFile(b.file("nginx.conf"), []byte(config), 0o600))
-
-		b.launch(t, s.command, addresses[1])
-		b.launch(t, "/usr/sbin/nginx -e stderr -p . -c nginx.conf", b.address)
+		upstream := process.Addresses(t, 1)[0]
+		b.launch(t, s.command, upstream)
+		b.launchNginx(t, upstream)
 	}
 	return b
 }
 
 func (b *backend) file(name string) string { return filepath.Join(b.folder, name) }
 
-func (b *backend) launch(t *testing.T, command, address string) {
-	words := strings.Fields(strings.ReplaceAll(command, "ADDRESS", address))
+// configure fills in a file. The arguments are placeholders and values in turn.
+func (b *backend) configure(t *testing.T, name string, values ...string) {
+	template, err := os.ReadFile(filepath.Join("testdata", name))
+	must(t, err)
+	must(t, os.WriteFile(b.file(name), []byte(strings.NewReplacer(values...).Replace(string(template))), 0o600))
+}
+
+func (b *backend) launchNginx(t *testing.T, upstream string) {
+	listen := strings.ReplaceAll(b.nginx, "ADDRESS", b.address)
+	b.configure(t, "nginx.conf", "LISTEN", listen, "UPSTREAM", upstream, "DIRECTIVES", b.directives)
+	b.launch(t, "/usr/sbin/nginx -e stderr -p . -c nginx.conf", b.address)
+}
+
+func (b *backend) launchApache(t *testing.T, upstream string) {
+	b.configure(t, "apache.conf", "LISTEN", b.address, "UPSTREAM", upstream)
+	b.launch(t, "/usr/sbin/apache2 -D FOREGROUND -d "+b.folder+" -f apache.conf", b.address)
+}
+
+// launchBalancer passes TCP connections to random servers, and closes those that have been idle for too long.
+func (b *backend) launchBalancer(t *testing.T, idle time.Duration, upstreams []string) {
+	var lines []string
+	for n, address := range upstreams {
+		lines = append(lines, fmt.Sprintf("server app%d %s", n, address))
+	}
+	b.configure(t, "haproxy.cfg",
+		"LISTEN", b.address, "IDLE", fmt.Sprint(idle.Milliseconds()), "SERVERS", strings.Join(lines, "\n  "))
+	b.launch(t, "/usr/sbin/haproxy -db -f haproxy.cfg", b.address)
+}
+
+func (b *backend) launch(t *testing.T, command, address string) *process.Process {
+	host, port, err := net.SplitHostPort(address)
+	must(t, err)
+	words := strings.Fields(strings.NewReplacer("ADDRESS", address, "HOST", host, "PORT", port).Replace(command))
 	program := process.New(t, filepath.Base(words[0]), words[0], "", words[1:]...).In(b.folder).AsGroup()
 	program.Launch(t)
 	t.Cleanup(func() { program.Kill(t) }) // a graceful stop would wait for the requests that hang
@@ -109,6 +142,7 @@ func (b *backend) launch(t *testing.T, command, address string) {
 		}
 		return err == nil
 	})
+	return program
 }
 
 // target returns the address of the handler for a namespace. Each URL has its own connections in a router, so a

@@ -86,3 +86,17 @@ func (c *client) prepare(b *backend) {
 	}
 	c.frames = nil
 }
+
+// rest makes no call for some time, but keeps the socket open.
+func (c *client) rest(pause time.Duration) {
+	over := time.After(pause)
+	for {
+		select {
+		case <-over:
+			return
+		case <-time.After(20 * time.Second):
+			c.conn.SetDeadline(time.Now().Add(process.Patience))
+			must(c.t, c.conn.Text(`[null,"beat","phoenix","heartbeat",{}]`))
+		}
+	}
+}

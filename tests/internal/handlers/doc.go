@@ -4,5 +4,9 @@
 //
 // The calls are joins and pushes. The tests of services/edge/callout have leaves, connects and origins.
 //
-// SKEIN_RELEASED_BIN selects other programs to compare with.
+// It also aims calls at the moments when servers and load balancers close idle connections, across a distant link, and
+// counts the failures beside those of 0.13.0.
+//
+// The tests run in network namespaces of their own, and need root. SKEIN_RELEASED_BIN selects other programs
+// to compare with.
 package handlers

@@ -11,11 +11,38 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/skein-mesh/skein/tests/internal/rerun"
+	"github.com/skein-mesh/skein/tests/namespaces"
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// reference is release 0.12.0, the last one that has left all requests to net/http.
-const reference = "b0ae7f0c"
+const (
+	beforeOwnClient = "b0ae7f0c" // 0.12.0, the last release that has left all requests to net/http
+	beforeWarmth    = "23d25bcd" // 0.13.0, the last one that has closed each connection after 1.5 idle seconds
+)
+
+// The tests have a network of their own, so the releases are built first.
+func TestMain(m *testing.M) {
+	if os.Getenv(rerun.Inside) == "" && os.Getenv("SKEIN_RELEASED_BIN") == "" {
+		for _, commit := range []string{beforeOwnClient, beforeWarmth} {
+			if _, err := programsOf(commit); err != nil {
+				fmt.Fprintln(os.Stderr, "build", commit, err)
+				os.Exit(1)
+			}
+		}
+	}
+	os.Exit(namespaces.Run(m))
+}
+
+func programsOf(commit string) (string, error) {
+	if chosen := os.Getenv("SKEIN_RELEASED_BIN"); chosen != "" {
+		return chosen, nil
+	}
+	build := exec.Command(process.Root()+"/.ci/baselines", commit)
+	build.Stderr = os.Stderr
+	folder, err := build.Output()
+	return strings.TrimSpace(string(folder)) + "/bin", err
+}
 
 // setup is a way to run Skein.
 type setup struct {
@@ -41,41 +68,50 @@ type side struct {
 // mark is the value of a header by which the backend's records show the sender.
 func (s *side) mark() string { return "side-" + s.name }
 
-// start returns the released side and the current one.
-func (how setup) start(t *testing.T, b *backend, namespaces []string) [2]*side {
-	released := os.Getenv("SKEIN_RELEASED_BIN")
-	if released == "" {
-		build := exec.Command(process.Root()+"/.ci/baselines", reference)
-		build.Stderr = t.Output()
-		folder, err := build.Output()
-		must(t, err)
-		released = strings.TrimSpace(string(folder)) + "/bin"
-	}
-
-	return [2]*side{
-		how.startSide(t, "released", released, b, namespaces),
-		how.startSide(t, "current", filepath.Dir(process.Built(t, "skein")), b, namespaces),
-	}
+// routes has the address of the handler for each namespace, and the file with the certificates to trust.
+type routes struct {
+	targets map[string]string
+	trusted string
 }
 
-func (how setup) startSide(t *testing.T, name, bin string, b *backend, namespaces []string) *side {
+// start returns the sides of 0.12.0 and of the current programs.
+func (how setup) start(t *testing.T, b *backend, namespaces []string) [2]*side {
+	to := routes{targets: map[string]string{}, trusted: b.file("cert.pem")}
+	for _, namespace := range namespaces {
+		to.targets[namespace] = b.target(namespace)
+	}
+	return how.startBeside(t, beforeOwnClient, to)
+}
+
+// startBeside returns the released side and the current one.
+func (how setup) startBeside(t *testing.T, commit string, to routes) [2]*side {
+	released, err := programsOf(commit)
+	must(t, err)
+	return [2]*side{how.startSide(t, "released", released, to), how.startCurrent(t, to)}
+}
+
+func (how setup) startCurrent(t *testing.T, to routes) *side {
+	return how.startSide(t, "current", filepath.Dir(process.Built(t, "skein")), to)
+}
+
+func (how setup) startSide(t *testing.T, name, bin string, to routes) *side {
 	a := process.Addresses(t, 5)
 	s := &side{name: name, address: a[0], collector: newCollector(t)}
 
 	var rules []string
-	for _, namespace := range namespaces {
+	for namespace, target := range to.targets {
 		timeout := "30s"
 		if namespace == "hang" {
 			timeout = "4s"
 		}
 		rules = append(rules, fmt.Sprintf(`{topics: "%s:*", join: handler, push: handler, timeout: %s, handler: %q}`,
-			namespace, timeout, b.target(namespace)))
+			namespace, timeout, target))
 	}
 	env := []string{
 		"SKEIN_NAMESPACES=[" + strings.Join(rules, ",") + "]",
 		"SKEIN_HANDLER_HEADERS=X-Side: " + s.mark(),
 		"SKEIN_HANDLER_SECRET=" + secret,
-		"SKEIN_HANDLER_TLS_CA=" + b.file("cert.pem"),
+		"SKEIN_HANDLER_TLS_CA=" + to.trusted,
 		"SKEIN_HANDLER_MIN_CALLS=64",
 		"SKEIN_OTLP_ENDPOINT=" + s.collector.url,
 		fmt.Sprint("SKEIN_TRACE_RATIO=", how.traceRatio),

@@ -5,7 +5,8 @@ import http2 from "node:http2"
 import https from "node:https"
 import { buffer } from "node:stream/consumers"
 
-const [protocol, address] = process.argv.slice(2)
+// keeps is the keep-alive time in seconds. states is another time for the header Keep-Alive, or "nothing".
+const [protocol, address, keeps, states] = process.argv.slice(2)
 
 async function handle(request, response) {
   if (request.url.includes("/early/") && request.headers["content-length"] > 100_000) {
@@ -21,10 +22,12 @@ async function handle(request, response) {
   const call = JSON.parse(body)
   const script = call.payload ?? call.params ?? {}
   const connection = request.stream?.session ?? request.socket
+  if (states) response.setHeader("Connection", "keep-alive") // Node then adds no Keep-Alive
+  if (states && states !== "nothing") response.setHeader("Keep-Alive", `timeout=${states}`)
   if (script.hang) return
   if (script.peer) {
     const peer = request.headers["x-peer"] ?? request.socket.remotePort
-    response.end(JSON.stringify({ reply: { status: "ok", response: { peer } } }))
+    response.end(JSON.stringify({ reply: { status: "ok", response: { peer, address } } }))
     return
   }
   if (script.raw) return connection.end(script.raw)
@@ -40,4 +43,7 @@ async function handle(request, response) {
 const tls = { key: readFileSync("key.pem"), cert: readFileSync("cert.pem") }
 const create = { http: http.createServer, https: https.createServer, h2: http2.createSecureServer }[protocol]
 const [host, port] = address.split(":")
-create(tls, (request, response) => handle(request, response).catch(console.error)).listen(Number(port), host)
+const server = create(tls, (request, response) => handle(request, response).catch(console.error))
+if (keeps && protocol === "h2") server.setTimeout(keeps * 1000)
+else if (keeps) server.keepAliveTimeout = keeps * 1000
+server.listen(Number(port), host)

@@ -1,4 +1,4 @@
-"""The handler of app.mjs, for Gunicorn."""
+"""The handler of app.mjs, for Gunicorn and Uvicorn."""
 
 import base64
 import contextlib
@@ -17,21 +17,21 @@ def close(connection: socket.socket) -> None:
 def application(environ: dict[str, Any], respond: Callable[..., object]) -> list[bytes]:
     body = environ["wsgi.input"].read().decode()
     headers = [f"{name}: {value}" for name, value in environ.items() if name.startswith(("HTTP_", "CONTENT_"))]
+    path = environ.get("RAW_URI", environ["PATH_INFO"])
     with open("requests", "ab", buffering=0) as log:
-        log.write(json.dumps({"path": environ["RAW_URI"], "headers": headers, "body": body}).encode() + b"\n")
+        log.write(json.dumps({"path": path, "headers": headers, "body": body}).encode() + b"\n")
 
     call = json.loads(body)
     script = call.get("payload") or call.get("params") or {}
-    connection = environ["gunicorn.socket"]
     if script.get("hang"):
         threading.Event().wait()
     if script.get("peer"):
         respond("200 OK", [])
         return [json.dumps({"reply": {"status": "ok", "response": {"peer": environ["REMOTE_PORT"]}}}).encode()]
     if script.get("drop"):
-        close(connection)
+        close(environ["gunicorn.socket"])
     if script.get("close_after"):
-        threading.Timer(script["close_after"], close, [connection]).start()
+        threading.Timer(script["close_after"], close, [environ["gunicorn.socket"]]).start()
 
     respond(f"{script.get('status', 204)} Scripted", list(script.get("headers", {}).items()))
     return [base64.b64decode(part) for part in script.get("parts", [])]
