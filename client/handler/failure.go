@@ -68,7 +68,7 @@ func (s *service) codeOf(ctx context.Context, id messageID, err error) codes.Cod
 		return codes.ResourceExhausted
 	case ctx.Err() != nil, anyCause(err, isTemporary):
 		return codes.Unavailable
-	case anyCause(err, isAmbiguous):
+	case anyCause(err, isAmbiguous), wasCutShort(err):
 		allowed := s.ambiguous.allowRetry(id)
 		if allowed {
 			return codes.Unavailable

@@ -65,6 +65,7 @@ func TestErrorsAreClassifiedLoggedAndHidden(t *testing.T) {
 			errors.New("a bug"), sql.ErrNoRows, missingFile,
 			&url.Error{Op: "parse", Err: url.EscapeError("%")}, &net.OpError{Err: &net.AddrError{}},
 			state("23505"), state("22021"), state("42P01"), state("P0001"), state(""),
+			errors.Join(state("23503"), sql.ErrTxDone),
 			status.Error(codes.PermissionDenied, "wrong API key"),
 			status.Error(codes.ResourceExhausted, "grpc: received message larger than max (5 vs. 4)"),
 		},
@@ -90,6 +91,7 @@ func TestDoubtfulErrorsOutlastAnOutageButBlockNoSenderForever(t *testing.T) {
 	for cause, atLast := range map[error]codes.Code{
 		io.EOF:              codes.Internal,
 		io.ErrUnexpectedEOF: codes.Internal,
+		sql.ErrTxDone:       codes.Internal,
 
 		&pgconn.PgError{Severity: "ERROR", Code: "08P01"}: codes.Internal,
 		&pgconn.PgError{Severity: "FATAL", Code: "08P01"}: codes.Unavailable,

@@ -10,6 +10,33 @@ import (
 // This file recognizes the errors of drivers by the names of their types and by their texts, because importing a
 // driver would make every backend depend on it. The module .ci/pinned/stores tests it with the real drivers.
 
+type (
+	hasSQLState interface{ SQLState() string }  // pgx and lib/pq
+	hasFields   interface{ Field(byte) string } // Bun's pgdriver and go-pg
+)
+
+// postgresState returns the SQL state of an error from the server, or "".
+func postgresState(err error) string {
+	const stateField = 'C' // of an ErrorResponse
+
+	switch cause := err.(type) { //nolint:errorlint // anyCause unwraps
+	case hasSQLState:
+		return cause.SQLState()
+	case hasFields:
+		return cause.Field(stateField)
+	}
+	return ""
+}
+
+// isTemporaryInPostgres recognizes the outages that a driver reports without a state.
+func isTemporaryInPostgres(err error) bool {
+	texts := []string{
+		"pg: connection pool timeout",                           // go-pg
+		"session is read-only", "server is in hot standby mode", // lib/pq finds no primary
+	}
+	return slices.Contains(texts, err.Error())
+}
+
 // mysqlNumber returns the number of an error from the server, or 0. Its SQL state would not do, because an oversized
 // value has that of a broken connection.
 func mysqlNumber(err error) int {

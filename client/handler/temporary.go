@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -24,8 +25,8 @@ import (
 //   - network errors, timeouts and ended contexts;
 //   - the gRPC statuses UNAVAILABLE, DEADLINE_EXCEEDED, ABORTED and RESOURCE_EXHAUSTED, except for a size limit;
 //   - a failure of pgx to connect, and [driver.ErrBadConn];
-//   - errors whose method SQLState reports a shutdown, a start, a failover, a lack of resources, a timeout, a deadlock
-//     or a serialization failure;
+//   - a shutdown, a start, a failover, a lack of resources, a timeout, a deadlock or a serialization failure of
+//     PostgreSQL, with pgx, lib/pq, Bun's pgdriver, go-pg, or any error that has the method SQLState;
 //   - the errors of go-sql-driver/mysql for the same situations, and for a server that is read-only;
 //   - a database that is busy, full, read-only or inaccessible, with the SQLite drivers of mattn, modernc and ncruces;
 //   - the errors of go-redis for a full pool, a conflict in a transaction, a failover, and a server that is loading,
@@ -34,7 +35,9 @@ import (
 // [io.EOF] and [io.ErrUnexpectedEOF] can mean that a database has crashed, or that the message has truncated data.
 // Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
 // applies to MySQL's "invalid connection", to a statement that an option of MySQL forbids, to a locked table of SQLite,
-// to EXECABORT of Redis, and to a protocol violation that PostgreSQL reports without closing the connection.
+// to EXECABORT of Redis, and to a protocol violation that PostgreSQL reports without closing the connection. It also
+// applies to [sql.ErrTxDone] and its like, which can mean that a deadline has ended a transaction, or that the handler
+// commits twice.
 func Temporary(err error) error {
 	if err == nil {
 		return nil
@@ -73,8 +76,8 @@ func isTemporary(err error) bool {
 		return !malformed
 	case *url.Error:
 		return cause.Timeout() || isAny(cause, io.EOF, io.ErrUnexpectedEOF)
-	case interface{ SQLState() string }:
-		return isTemporaryState(cause.SQLState()) && !isProtocolViolation(err)
+	case hasSQLState, hasFields:
+		return isTemporaryState(postgresState(err)) && !isProtocolViolation(err)
 	case interface{ GRPCStatus() *status.Status }:
 		code := cause.GRPCStatus().Code()
 		return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Aborted
@@ -88,7 +91,8 @@ func isTemporary(err error) bool {
 	// importing its type would make every backend depend on pgx.
 	cannotConnect := fmt.Sprintf("%T", err) == "*pgconn.ConnectError"
 	broken := isAny(err, driver.ErrBadConn, net.ErrClosed, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE)
-	storeIsOut := isTemporaryInMySQL(err) || isTemporaryInSQLite(err) || isTemporaryInRedis(err)
+	storeIsOut := isTemporaryInPostgres(err) || isTemporaryInMySQL(err) || isTemporaryInSQLite(err) ||
+		isTemporaryInRedis(err)
 	return cannotConnect || broken || storeIsOut || isAny(err, context.Canceled, context.DeadlineExceeded)
 }
 
@@ -96,6 +100,8 @@ func isTemporaryState(state string) bool {
 	prefixes := []string{
 		"08",    // the connection has failed; PgBouncer reports all its errors in this class
 		"25006", // the server is read-only, as after a failover
+		"25P03", // the transaction has been idle for too long
+		"25P04", // transaction timeout
 		"40001", // serialization failure
 		"40003", // the result of the statement is unknown
 		"40P01", // deadlock
@@ -114,10 +120,27 @@ func isAmbiguous(err error) bool {
 }
 
 // isProtocolViolation recognizes the error for a NUL in the text of a query, or for a missing parameter. PgBouncer
-// reports an outage with the same state, but usually as FATAL. Only the text of pgx shows the severity.
+// reports an outage with the same state, but usually as FATAL. The text of lib/pq does not show the severity.
 func isProtocolViolation(err error) bool {
-	cause, ok := err.(interface{ SQLState() string })
-	return ok && cause.SQLState() == "08P01" && !strings.HasPrefix(err.Error(), "FATAL")
+	return postgresState(err) == "08P01" && !strings.HasPrefix(err.Error(), "FATAL")
+}
+
+// wasCutShort reports whether a handler has failed only because its transaction or connection had ended. After a
+// deadline or a lost connection, database/sql ends them itself, and later reports nothing else. A second commit has the
+// same error. So does the rollback after a commit that the database has rejected, but that rejection is the cause then.
+func wasCutShort(err error) bool {
+	hasEnded := func(err error) bool {
+		texts := []string{
+			"sql: statement is closed", "sql: Rows are closed",
+			"tx is closed", // pgx
+			"pg: transaction has already been committed or rolled back",
+		}
+		return isAny(err, sql.ErrTxDone, sql.ErrConnDone) || slices.Contains(texts, err.Error())
+	}
+	isFromDatabase := func(err error) bool {
+		return postgresState(err) != "" || mysqlNumber(err) != 0 || sqliteCode(err) != 0
+	}
+	return anyCause(err, hasEnded) && !anyCause(err, isFromDatabase)
 }
 
 // isOverload excludes gRPC's size limits, which have the same code.

@@ -79,6 +79,13 @@ func outcome(t *testing.T, situation string, cause error) string {
 	return got
 }
 
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // start runs a server, and returns a function that kills it.
 func start(t *testing.T, program string, args ...string) (kill func()) {
 	t.Helper()
