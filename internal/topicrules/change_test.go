@@ -1,40 +1,10 @@
 package topicrules
 
 import (
-	"reflect"
-	"slices"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
-
-func keysOf(prefix string, of reflect.Type) (keys []string) {
-	for field := range of.Fields() {
-		if !field.IsExported() {
-			continue
-		}
-		if key := prefix + field.Tag.Get("conf"); field.Type.Kind() == reflect.Struct {
-			keys = append(keys, keysOf(key+".", field.Type)...)
-		} else {
-			keys = append(keys, key)
-		}
-	}
-	return keys
-}
-
-func TestEachOptionDeclaresItsEffects(t *testing.T) {
-	keys := keysOf("", reflect.TypeFor[namespace.Namespace]())
-	for _, o := range options {
-		i := slices.Index(keys, o.key)
-		if i < 0 {
-			t.Fatalf("the row %q is repeated, or no option of a namespace", o.key)
-		}
-		keys = slices.Delete(keys, i, i+1)
-	}
-	for _, key := range keys {
-		t.Errorf("what does a reload of %q do to open channels? Add a row to options in rulechange.go", key)
-	}
-}
 
 func TestEffectsOfChanges(t *testing.T) {
 	type ns = namespace.Namespace

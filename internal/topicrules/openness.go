@@ -23,21 +23,10 @@ func Restriction(all []*namespace.Namespace) string {
 }
 
 func restrictionOf(n *namespace.Namespace) string {
-	switch {
-	case n.Join != namespace.JoinOpen:
-		return "has join: " + string(n.Join)
-	case n.Bound():
-		return "is bound to a claim"
-	case n.Push == namespace.PushDeny, n.Push == namespace.PushHandler:
-		return "has push: " + string(n.Push)
-	case n.ClientEvents != nil:
-		return "has client_events"
-	case n.Sender != "":
-		return "has a sender"
-	case n.CallsHandler():
-		return "has a handler"
-	case n.Presence.UsesClaims():
-		return "takes presence from claims"
+	for _, o := range options {
+		if rule := o.restriction(n); rule != "" {
+			return rule
+		}
 	}
 	return ""
 }

@@ -39,7 +39,7 @@ func eachOption(t *testing.T, options reflect.Value, visit func(name string)) {
 	}
 }
 
-// A row in rulechange can be wrong, and would then leave channels open that the new rule refuses.
+// A row in internal/topicrules can be wrong, and would then leave channels open that the new rule refuses.
 func TestAnOptionThatDecidesAboutJoinsSaysSoForReloads(t *testing.T) {
 	tokens := map[string]*Token{"no token": nil}
 	for _, claims := range []string{`{}`, `{"sub":"a"}`, `{"sub":"a","topics":["a"]}`, `{"topics":[],"push":["a"]}`} {
@@ -69,6 +69,6 @@ func TestAnOptionThatDecidesAboutJoinsSaysSoForReloads(t *testing.T) {
 		})
 	}
 	for option, problem := range wrong {
-		t.Errorf("%s %s: correct its row in internal/rulechange", option, problem)
+		t.Errorf("%s %s: correct its row in internal/topicrules/options.go", option, problem)
 	}
 }
