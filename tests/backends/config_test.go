@@ -2,9 +2,13 @@ package backends
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -45,6 +49,64 @@ func TestServiceConfigNamesMethodsThatExist(t *testing.T) {
 	}
 }
 
+// A generated client would call a forgotten method without a timeout or retries. The protos are read as text, because
+// the registry has only the packages that this test imports.
+func TestServiceConfigNamesEachUnaryMethodForBackends(t *testing.T) {
+	notForBackends := []string{
+		"skein.admin.", "skein.fleet.", // for operators
+		"skein.mesh.", "skein.router.v1.OutboxReaderService", // for Skein's own processes
+		"skein.handler.", // backends implement it
+	}
+	declaration := regexp.MustCompile(`(?m)^\s*(package|service|rpc) +([\w.]+)(\s*\([^)]*\)\s*returns\s*\([^)]*\))?`)
+	files, _ := filepath.Glob("../../proto/skein/*/*/*.proto")
+
+	var want []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		latest := map[string]string{}
+		for _, d := range declaration.FindAllStringSubmatch(string(text), -1) {
+			latest[d[1]] = d[2]
+			service := latest["package"] + "." + latest["service"]
+			isUnary := d[1] == "rpc" && !strings.Contains(d[3], "stream ") // a timeout would end a stream
+			excluded := slices.ContainsFunc(notForBackends, func(p string) bool { return strings.HasPrefix(service, p) })
+			if isUnary && !excluded {
+				want = append(want, service+"/"+d[2])
+			}
+		}
+	}
+
+	var config struct {
+		MethodConfig []struct {
+			Name        []struct{ Service, Method string }
+			Timeout     string
+			RetryPolicy map[string]any
+		}
+	}
+	if err := json.Unmarshal([]byte(serviceConfig(t)), &config); err != nil {
+		t.Fatal(err)
+	}
+
+	var got []string
+	for _, c := range config.MethodConfig {
+		if c.Timeout == "" || c.RetryPolicy == nil {
+			t.Errorf("%v have no timeout, or no retries", c.Name)
+		}
+		for _, name := range c.Name {
+			got = append(got, name.Service+"/"+name.Method)
+		}
+	}
+
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("service_config.json has\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
 func TestServiceConfigRetriesNoPublishThatMayHaveHappened(t *testing.T) {
 	config := serviceConfig(t)
 	for _, test := range []struct {
@@ -58,6 +120,7 @@ func TestServiceConfigRetriesNoPublishThatMayHaveHappened(t *testing.T) {
 		{routerv1.RouterService_Publish_FullMethodName, codes.Internal, 1},
 		{routerv1.RouterService_PublishBatch_FullMethodName, codes.ResourceExhausted, 5},
 		{routerv1.RouterService_PublishBatch_FullMethodName, codes.Unavailable, 1},
+		{routerv1.OutboxService_PublishInOrder_FullMethodName, codes.Unavailable, 1},
 		{routerv1.RouterService_History_FullMethodName, codes.Unavailable, 5},
 		{routerv1.RouterService_History_FullMethodName, codes.InvalidArgument, 1},
 		{presencev1.PresenceService_Count_FullMethodName, codes.Unknown, 5},
