@@ -90,7 +90,11 @@ func (c *Counter) Report() *adminv1.Step {
 	now := time.Now()
 	total := c.total + c.fresh.Swap(0)
 	if c.Attempts != nil {
-		total = max(c.total+c.failed, c.Attempts()) - c.failed
+		// The successes are the attempts without the failures. A failure is counted before its attempt, so that
+		// difference can be too small for a moment, but the successes must not decrease.
+		attemptsAtLeast := c.total + c.failed
+		attempts := max(attemptsAtLeast, c.Attempts())
+		total = attempts - c.failed
 	}
 	c.worked.add(now, total-c.total)
 	c.total = total

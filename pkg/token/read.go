@@ -56,7 +56,9 @@ func readContent(data []byte) (content, error) {
 		return content{}, err
 	}
 
-	for _, k := range c.keys { // A part of the file can be a key, and so can a text that it encodes.
+	// A file can give several secrets: each of its lines, and the text that a line encodes in base64. Any one of them
+	// would verify tokens, so none may be a placeholder such as ${SECRET}, or still be encrypted.
+	for _, k := range c.keys {
 		if err := keyfile.CheckSecret(string(k.secret())); err != nil {
 			return content{}, err
 		}

@@ -15,14 +15,17 @@ type alias struct {
 	command string // its words; a final "*" requires a further argument
 	flag    string // that the command line must have; "" for none
 
-	now    string // replaces the flag if there is one, or else the command
+	now    string // replaces the flag if there is one, or else the command; see [dropFlag]
 	each   string // format of the further arguments; "" keeps them
 	advice string // if the form does not work any more
 }
 
+// dropFlag replaces a flag that the command no longer needs with nothing.
+const dropFlag = ""
+
 var aliases = []alias{ //nolint:gochecknoglobals // a constant table
 	{command: "conn", now: "conns"},
-	{command: "conns", flag: "--all"},
+	{command: "conns", flag: "--all", now: dropFlag},
 	{command: "doctor", flag: "--patience", now: "--for"},
 	{command: "keys generate", now: "keys gossip"},
 	{command: "people count", now: "presence --count"},
@@ -31,9 +34,9 @@ var aliases = []alias{ //nolint:gochecknoglobals // a constant table
 	{command: "people watch", now: "presence --watch"},
 	{command: "people", now: "presence"},
 	{command: "rebalance explain", now: "rebalance status"},
-	{command: "tail", flag: "--prefix", each: "%s*"},
+	{command: "tail", flag: "--prefix", now: dropFlag, each: "%s*"},
 	{command: "token key", now: "keys token"},
-	{command: "trace publish *", flag: "--dry-run"},
+	{command: "trace publish *", flag: "--dry-run", now: dropFlag},
 	{command: "trace publish *", now: "topic"},
 	{command: "trace sample *", now: "trace"},
 	{command: "trace unsample *", now: "trace --reset"},

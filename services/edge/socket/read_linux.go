@@ -108,11 +108,16 @@ func (l *loop) receive(c *nativeConn) (data []byte, full bool, err error) {
 	return l.buf[:n], n == len(l.buf), nil
 }
 
-// input parses data and delivers its messages. It reports whether to continue reading.
-// owned means that input may keep data.
-func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
+// errDataOnStream is the protocol error of a client that sends data on a stream of server-sent events.
+var errDataOnStream = errors.New("a stream of server-sent events takes no data from its client")
+
+// input parses data and delivers its messages. owned means that input may keep data.
+//
+// readOn is false only while the session takes no further message. It stays true after a protocol error or a close
+// frame, because the loop must then read and drop the client's remaining data; see [loop.refuse].
+func (l *loop) input(c *nativeConn, data []byte, owned bool) (readOn bool) {
 	if c.streams && len(data) > 0 && !c.inputDone {
-		l.refuse(c, nil)
+		l.refuse(c, errDataOnStream)
 	}
 
 	limits := c.mount.limits()

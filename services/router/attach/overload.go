@@ -40,15 +40,17 @@ func (p *edgeStream) noteDelay(publishes []*meshv1.Publish) {
 	}
 }
 
-// overflow handles a delivery that found the queue full. Quiet topics have a quarter more room.
-// Otherwise a notice takes the place of a delivery that no history has. The caller holds order.
+// overflow handles a delivery that found the queue full. The queue has a quarter more room for topics with little
+// traffic. Any other delivery is dropped, and the edge must learn of that. If the message is in a history, the edge
+// notices its missing position. Otherwise a gap notice is queued instead, one for each topic. The caller holds order.
 func (p *edgeStream) overflow(b *meshv1.Broadcast) (queued bool) {
 	topic := b.GetTopic()
 	fitsExtraRoom := p.out.Cost()+broadcastSize(b) <= p.server.queueBytes/4*5
+	inHistory, noticeIsQueued := b.GetEpoch() != 0, p.gaps[topic]
 	switch {
 	case fitsExtraRoom && p.kept.load.Quiet(topic):
 		queued = true
-	case b.GetEpoch() != 0 || p.gaps[topic]:
+	case inHistory || noticeIsQueued:
 		return false
 	case len(p.gaps) >= maxGaps: // the next stream cannot continue, which is a notice for all topics
 		p.ended.Store(true)
@@ -84,7 +86,8 @@ func (p *edgeStream) acknowledge(interests []*meshv1.Interest, ack *meshv1.Inter
 func (p *edgeStream) pack(items []item) *meshv1.AttachResponse {
 	m := pack(items)
 	for _, b := range m.GetDeliveries() {
-		if b.GetEvent() == "" {
+		isNotice := b.GetEvent() == "" // every message has an event, and a [fanout.Gap] has none
+		if isNotice {
 			p.order.Lock()
 			delete(p.gaps, b.GetTopic())
 			p.order.Unlock()

@@ -22,23 +22,26 @@ const (
 // reportTime is the time in which a report usually reaches the peers. A later one costs a refetch, but no message.
 const reportTime = 500 * time.Millisecond
 
-// Absence decides when the epochs of the histories in memory must end because of routers that have left the view
-// without a handover. Such a router may only be cut off. With an edge of its own, it then acknowledges messages of
-// every topic, and nobody can list these messages once it has exited.
+// Absence decides when the epochs of the histories in memory must end, which makes their clients refetch.
 //
-// So the epochs end as time passes, and whenever this router may be about to forget the absence: when the view gains
-// a router, and when this router leaves the view or serves again. Four cases need no end:
-//   - No edge was lost with the routers. They have crashed, or refuse publishes (see [Isolation]).
-//   - The same processes have all returned. They report their topics themselves.
-//   - They return one by one within [Lately]. Should one stay away, the next end covers that time too.
-//   - A survivor restarts, and the routers that receive its histories await the same routers.
+// A router is absent if it has left the view without a handover. It may have crashed, or it may only be cut off. If it
+// is cut off together with an edge, it goes on acknowledging messages of every topic. The histories here lack these
+// messages, and nobody can list them once that router has exited.
 //
-// An absence begins when the view loses such a router, or when a peer reports one. It has three stages:
-//  1. No edge has been lost (mayServe is false). If that lasts until [FirstDoubt], the routers count as crashed.
-//  2. The routers may serve. The epochs end whenever the time since latestLoss reaches nextEndAge.
-//  3. After [LastDoubt], the routers are given up. Only a change of the view ends the epochs, for a last time.
+// An absence begins when the view loses such a router, or when a peer reports one. It is over once the routers are
+// back or replaced. Until then, it is in one of three stages, and a further loss restarts the schedule:
 //
-// Another loss restarts the schedule. In each stage, the absence is over once the routers are back or replaced.
+//  1. Harmless: no edge has been lost (mayServe is false), so the routers have crashed or refuse publishes (see
+//     [Isolation]). No epoch ends. If this lasts until [FirstDoubt], the routers count as crashed.
+//  2. Awaited: an edge has been lost too. The epochs end whenever the time since latestLoss reaches nextEndAge.
+//  3. Given up: [LastDoubt] has passed. Time ends no more epochs, and the next risky change ends them for a last time.
+//
+// A change is risky if this router may forget the absence because of it: the view gains a router, or this router
+// leaves the view or serves again. In the stages 2 and 3, such a change ends the epochs, with two exceptions:
+//
+//   - The absent processes themselves return, and report their topics; see [Absence.returning].
+//   - A surviving router restarts, and those that receive its histories await the same routers; see
+//     [Absence.restarting].
 //
 // docs/decisions/recovery-guarantee.md has the whole argument.
 type Absence struct {
@@ -139,7 +142,8 @@ func (a *Absence) followView(now time.Time) (c viewChange) {
 	return c
 }
 
-// returning reports whether only the absent processes come back: all of them, or some within [Lately].
+// returning reports whether only the absent processes come back: all of them, or some within [Lately]. Should
+// one of the others stay away, the next end covers that time too.
 func (a *Absence) returning(c viewChange, now time.Time) bool {
 	newcomer := func(r ring.Member) bool { return !slices.Contains(a.absent, r) }
 	if slices.ContainsFunc(c.gained, newcomer) {
