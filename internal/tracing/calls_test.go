@@ -26,8 +26,9 @@ type providers struct {
 	meters *sdkmetric.MeterProvider
 }
 
-func (p providers) TracerProvider() trace.TracerProvider { return p.traces }
-func (p providers) MeterProvider() metric.MeterProvider  { return p.meters }
+func (p providers) TracerProvider() trace.TracerProvider    { return p.traces }
+func (p providers) MeterProvider() metric.MeterProvider     { return p.meters }
+func (p providers) PeerMeterProvider() metric.MeterProvider { return p.meters }
 
 // recorded makes a call with each code and each kind of address, and returns a line for each span and series.
 func recorded(t *testing.T, kind trace.SpanKind, instrument func(trace.SpanKind, Providers) Recorder) (lines []string) {

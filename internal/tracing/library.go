@@ -32,7 +32,7 @@ func libraryCalls(kind trace.SpanKind, from Providers) Recorder {
 
 func library(kind trace.SpanKind, from Providers, options ...otelgrpc.Option) stats.Handler {
 	options = append(options,
-		otelgrpc.WithTracerProvider(from.TracerProvider()), otelgrpc.WithMeterProvider(from.MeterProvider()))
+		otelgrpc.WithTracerProvider(from.TracerProvider()), otelgrpc.WithMeterProvider(metersOf(kind, from)))
 	if kind == trace.SpanKindServer {
 		return otelgrpc.NewServerHandler(options...)
 	}

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/resolver"
 
 	"github.com/skein-mesh/skein/internal/failure"
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -165,7 +167,9 @@ func (s Security) Refusals() *refusal.Log { return s.refusals }
 
 // Dialer returns a [Dial] function with the protection of s and with traces.
 func (s Security) Dialer(tel *telemetry.Telemetry) func(address string) (*grpc.ClientConn, error) {
-	options := append(s.Client(), Traced(tel))
+	// An idle client would close its resolver, and so lose the metrics of a peer that still runs.
+	dns := tracing.HoldListed(resolver.Get("dns"), tel)
+	options := append(s.Client(), Traced(tel), grpc.WithResolvers(dns), grpc.WithIdleTimeout(0))
 	options = append(options, grpccall.ConnectionTimes(failure.New(s.timeout))...)
 	return func(address string) (*grpc.ClientConn, error) { return Dial(address, options...) }
 }

@@ -20,6 +20,7 @@ type settings struct {
 	Config
 
 	names    *namespace.Set
+	patterns map[string]bool // of names
 	callouts callout.Config
 	draining drain.Config
 	sockets  *socket.Settings
@@ -46,6 +47,10 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 	}
 	s := &settings{Config: cfg, names: names, callouts: cfg.callouts(), draining: cfg.draining()}
 	s.callouts.Incarnation = e.incarnation
+	s.patterns = map[string]bool{}
+	for _, n := range names.All() {
+		s.patterns[n.Topics] = true
+	}
 
 	var sockets []socket.MountConfig
 	for i, m := range cfg.mounts() {

@@ -23,8 +23,11 @@ type metric struct {
 	labels     []string
 }
 
-// setFile has the type metrics.Set, whose methods pass their arguments on to a meter.
-const setFile = "pkg/metrics/metrics.go"
+// These files have types whose methods only pass their arguments on to a meter.
+const (
+	setFile     = "pkg/metrics/metrics.go"
+	subjectFile = "pkg/telemetry/subject_meter.go"
+)
 
 // instrument matches the methods of a meter that create a metric.
 var instrument = regexp.MustCompile(`^(?:Int64|Float64)(?:Observable)?(Counter|UpDownCounter|Gauge|Histogram)$`)
@@ -73,7 +76,7 @@ func findInFile(path string, text []byte, uses labelUses) (all []metric, _ error
 		switch n := n.(type) {
 		case *ast.FuncDecl:
 			wrapsMeter := path == setFile && slices.Contains([]string{"Counter", "Gauge", "Seconds"}, n.Name.Name)
-			return !wrapsMeter
+			return !wrapsMeter && path != subjectFile
 		case *ast.CallExpr:
 			uses.add(path, n, values)
 			m, err := describe(n)

@@ -12,7 +12,7 @@ import (
 
 func TestReadsOfHistoriesAreNoActivityOfTheConnectHandler(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, err := newInstruments(noop.Meter{})
+		m, err := newInstruments(noop.Meter{}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -73,7 +73,7 @@ const resolveInterval = 3 * time.Second
 
 // Dial returns the function that connects a proxy to a backend, see [Deps].
 func Dial(tel *telemetry.Telemetry, extra ...grpc.DialOption) func(target string) (*grpc.ClientConn, error) {
-	dns := resolve.Every(resolveInterval, resolver.Get("dns"))
+	dns := tracing.HoldListed(resolve.Every(resolveInterval, resolver.Get("dns")), tel)
 	options := append([]grpc.DialOption{rpc.Traced(tel), grpc.WithResolvers(dns)}, extra...)
 	return func(target string) (*grpc.ClientConn, error) {
 		if strings.HasPrefix(target, "xds:") && resolver.Get("xds") == nil {

@@ -160,6 +160,22 @@ func (bs *backends) configured(target string) *backend {
 	return bs.getOrAdd(target).backend
 }
 
+// has reports whether a backend is open whose target is shown like this.
+func (bs *backends) has(shown string) bool {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+
+	if bs.byTarget[shown] != nil { // most targets have nothing to hide
+		return true
+	}
+	for _, h := range bs.byTarget {
+		if h.target == shown {
+			return true
+		}
+	}
+	return false
+}
+
 // findings describes the configured backends that fail or are saturated.
 func (bs *backends) findings() (all []*adminv1.Finding) {
 	for _, target := range slices.Sorted(maps.Keys(bs.deps.Routes().uses)) {

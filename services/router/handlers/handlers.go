@@ -136,17 +136,18 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 		deps.Routes = func() *Routes { return fixed }
 	}
 
-	m, err := newMetrics(deps.Meter)
+	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
+	all := &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}}
+	m, err := newMetrics(deps.Meter, all.has)
 	if err != nil {
 		return nil, err
 	}
 
-	mistakes := &recentMistakes{log: deps.Log, recent: map[sightingKey]*sightings{}}
 	p := &Proxy{
 		routes:       deps.Routes,
 		metrics:      m,
 		mistakes:     mistakes,
-		backends:     &backends{deps: deps, mistakes: mistakes, byTarget: map[string]*heldBackend{}},
+		backends:     all,
 		publish:      deps.Publish,
 		delivery:     deps.Delivery,
 		log:          deps.Log,

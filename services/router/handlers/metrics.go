@@ -11,10 +11,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	gauges "github.com/skein-mesh/skein/pkg/metrics"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
-// metrics records the calls to backends. A series is created at its first use, and never removed. All methods except
-// countsOf may be called concurrently.
+// metrics records the calls to backends. A series is created at its first use, and removed with its backend. All
+// methods except countsOf may be called concurrently.
 type metrics struct {
 	calls    metric.Int64Counter
 	duration metric.Float64Histogram
@@ -37,7 +38,8 @@ type counts struct {
 	inFlight int
 }
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
+func newMetrics(meter metric.Meter, hasBackend func(target string) bool) (*metrics, error) {
+	meter = telemetry.ForgettingMeter(meter, "target", hasBackend)
 	calls, err1 := meter.Int64Counter("skein.router.handler.calls",
 		metric.WithDescription("calls to handlers, by outcome"))
 	duration, err2 := meter.Float64Histogram("skein.router.handler.duration", metric.WithUnit("s"),
@@ -53,7 +55,9 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for s, c := range m.series {
-			if c.labels != nil {
+			if c.inFlight == 0 && !hasBackend(s.target) {
+				delete(m.series, s)
+			} else if c.labels != nil {
 				gauges.Int(o, inFlight, c.inFlight, "method", s.method, "target", s.target)
 			}
 		}
