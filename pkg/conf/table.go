@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/skein-mesh/skein/internal/markdown"
 )
 
 // isTable reports whether the option is a list of structs.
@@ -185,21 +187,22 @@ func block(table reflect.Value) *yaml.Node {
 	return rows
 }
 
-// markdown documents the elements of a table.
-func (o *option) markdown() string {
+// markdown documents the elements of a table, below a heading of a level such as ##.
+func (o *option) markdown(level string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n### The keys of `%s`\n\nEach element of `%[1]s` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n", o.key)
+	fmt.Fprintf(&b, "\n%s The keys of `%s`\n\nEach element of `%[2]s` has:\n\n", level, o.key)
+	b.WriteString(markdown.Table("Key", "Default", "Meaning"))
 
 	element := blank(o.field.Type())
 	for _, c := range columns(element) {
-		value := code(cmp.Or(c.tag.Get("default"), c.shown()))
+		value := markdown.Code(cmp.Or(c.tag.Get("default"), c.shown()))
 		if leavesOut(element, c) {
 			value = ""
 		}
 		if o.reload == reloadAll {
 			c.reload = reloadAll
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", c.key, value, c.meaning())
+		b.WriteString(markdown.Row(markdown.Code(c.key), value, c.meaning()))
 	}
 	return b.String()
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
-// guides returns the text of each page for users, except the generated reference.
+// guides returns the text of each page for users, except the references of options and commands.
 func guides(t *testing.T) map[string]string {
 	t.Helper()
 	const root = "../../../"
@@ -34,6 +34,7 @@ func guides(t *testing.T) map[string]string {
 		}
 	}
 	delete(texts, "docs/configuration.md")
+	delete(texts, "docs/reference/commands.md")
 	return texts
 }
 

@@ -26,11 +26,15 @@ func (e *Env) Bind(cmd *cobra.Command, cfg conf.Config) {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return load(cmd.CommandPath()) }
 }
 
+// FromEnvironment is the annotation of a flag that is also an environment variable.
+const FromEnvironment = "skein_from_environment"
+
 // AddFlags adds the flags of a configuration. load fills it from them and from the environment.
 func (e *Env) AddFlags(to *pflag.FlagSet, cfg conf.Config) (load func(command string) error) {
 	flags := conf.Flags(cfg)
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Name != "config" { // belongs to the services
+			f.Annotations = map[string][]string{FromEnvironment: nil}
 			to.AddFlag(f)
 		}
 	})

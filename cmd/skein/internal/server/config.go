@@ -19,7 +19,7 @@ import (
 type Config struct {
 	Listen       string `conf:"listen"        usage:"host:port for clients and the demo page; without this option, $PORT sets the port"`
 	GRPC         string `conf:"grpc"          usage:"host:port of the gRPC API for backends and skein; empty turns it off"`
-	HTTP         string `conf:"http"          usage:"host:port of the same API as JSON over HTTP; empty turns it off"`
+	HTTP         string `conf:"http"          usage:"host:port of the API for backends as JSON over HTTP; empty turns it off"`
 	PresenceGRPC string `conf:"presence-grpc" usage:"host:port of the gRPC API for online users, skein doctor and skein top; empty turns it off"`
 	Admin        string `conf:"admin"         usage:"host:port of /healthz, /readyz, /metrics and /debug/pprof; empty turns it off"`
 	Demo         bool   `conf:"demo"          usage:"serve the demo page at /; turn it off if your backend authorizes topics room:*"`

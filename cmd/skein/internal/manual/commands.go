@@ -1,0 +1,200 @@
+package manual
+
+import (
+	"cmp"
+	_ "embed"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/internal/markdown"
+)
+
+var (
+	//go:embed commands.md.txt
+	aboutCommands string
+
+	//go:embed servers.md.txt
+	aboutServers string
+)
+
+// Server is a program or a command whose flags are in the list of [Options].
+type Server struct {
+	Command string // as users type it
+	Name    string // in the list of options
+	Flags   *pflag.FlagSet
+}
+
+// Commands returns docs/reference/commands.md.
+func Commands(root *cobra.Command, servers []Server) string {
+	root.InitDefaultCompletionCmd()
+	root.InitDefaultVersionFlag()
+	root.InitDefaultHelpFlag()
+	page := &commandPage{servers: servers}
+	groups := slices.Concat(root.Groups(), []*cobra.Group{{Title: "Other commands"}})
+
+	page.text.WriteString(aboutCommands)
+	page.overview(root, groups)
+	page.globalFlags(root)
+	for _, group := range groups {
+		fmt.Fprintf(&page.text, "\n## %s\n", strings.TrimSuffix(group.Title, ":"))
+		for _, cmd := range subcommands(root, group.ID) {
+			page.command(cmd)
+		}
+	}
+	page.services(root)
+	return page.text.String()
+}
+
+type commandPage struct {
+	text    strings.Builder
+	servers []Server
+}
+
+// subcommands returns the commands of a group that the help of their parent shows.
+func subcommands(parent *cobra.Command, group string) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(parent.Commands()), func(cmd *cobra.Command) bool {
+		return cmd.Hidden || cmd.GroupID != group
+	})
+}
+
+func (p *commandPage) overview(parent *cobra.Command, groups []*cobra.Group) {
+	p.text.WriteString("\n" + markdown.Table("Command", "Purpose"))
+	for _, group := range groups {
+		for _, cmd := range subcommands(parent, group.ID) {
+			link := fmt.Sprintf("[`%s`](#%s)", cmd.CommandPath(), anchor(cmd.CommandPath()))
+			p.text.WriteString(markdown.Row(link, markdown.Text(cmd.Short)))
+		}
+	}
+}
+
+func (p *commandPage) globalFlags(root *cobra.Command) {
+	p.text.WriteString("\n## Global flags\n\nAll commands except `skein dev` and `skein serve` take these flags. " +
+		"A flag takes precedence over the environment variable below its name.\n\n")
+	p.flags(visible(root.PersistentFlags()))
+
+	p.text.WriteString("\n`skein` without a command has these flags, and every command has the first one:\n\n")
+	p.flags(visible(root.LocalNonPersistentFlags()))
+}
+
+// command describes a command, and then its subcommands.
+func (p *commandPage) command(cmd *cobra.Command) {
+	level := "####"
+	if cmd.Parent() == cmd.Root() {
+		level = "###"
+	}
+	fmt.Fprintf(&p.text, "\n%s %s\n", level, cmd.CommandPath())
+	p.description(cmd)
+
+	cmd.InitDefaultHelpFlag() // adds [flags] to the line, as in the help
+	usage := cmd.UseLine()
+	if cmd.Example != "" {
+		usage += "\n\nExamples:\n" + cmd.Example
+	}
+	fmt.Fprintf(&p.text, "\n```text\n%s\n```\n", usage)
+
+	own := slices.DeleteFunc(visible(cmd.LocalFlags()), func(f *pflag.Flag) bool { return f.Name == "help" })
+	if len(own) > 0 {
+		p.text.WriteString("\n")
+		p.flags(own)
+	}
+	if i := slices.IndexFunc(p.servers, func(s Server) bool { return s.Command == cmd.CommandPath() }); i >= 0 {
+		p.text.WriteString("\nIt has the subcommands `check`, `healthcheck` and `reload`, and the flag `--config`, of " +
+			"[the programs of a fleet](#the-programs-of-a-fleet).\n")
+		p.options(p.servers[i])
+	}
+
+	if !cmd.HasAvailableSubCommands() {
+		return
+	}
+	groups := slices.Concat(cmd.Groups(), []*cobra.Group{{}})
+	p.overview(cmd, groups)
+	for _, group := range groups {
+		for _, sub := range subcommands(cmd, group.ID) {
+			p.command(sub)
+		}
+	}
+}
+
+// description writes the beginning of the help. A text with indented lines has a layout, which only a block of code
+// keeps.
+func (p *commandPage) description(cmd *cobra.Command) {
+	text := cmp.Or(strings.TrimSpace(cmd.Long), cmd.Short+".")
+	if strings.Contains(text, "\n ") || strings.Contains(text, "\n\t") {
+		fmt.Fprintf(&p.text, "\n```text\n%s\n```\n", text)
+		return
+	}
+
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		fmt.Fprintf(&p.text, "\n%s\n", markdown.Text(strings.ReplaceAll(paragraph, "\n", " ")))
+	}
+}
+
+// services describes the servers that are no commands of root.
+func (p *commandPage) services(root *cobra.Command) {
+	p.text.WriteString(aboutServers)
+	for _, server := range p.servers {
+		if !strings.HasPrefix(server.Command, root.Name()+" ") {
+			fmt.Fprintf(&p.text, "\n### %s\n", server.Command)
+			p.options(server)
+		}
+	}
+}
+
+// options only names the flags of a server, because the list of options explains them.
+func (p *commandPage) options(server Server) {
+	var names []string
+	for _, f := range visible(server.Flags) {
+		if f.Name != "config" { // is no option
+			names = append(names, markdown.Code("--"+f.Name))
+		}
+	}
+	slices.Sort(names)
+
+	fmt.Fprintf(&p.text, "\n[Configuration](../configuration.md) explains its flags in the rows that name `%s`: %s.\n",
+		server.Name, strings.Join(names, ", "))
+}
+
+func (p *commandPage) flags(flags []*pflag.Flag) {
+	p.text.WriteString(markdown.Table("Flag", "Default", "Meaning"))
+	for _, f := range flags {
+		valueName, usage := pflag.UnquoteUsage(f)
+		p.text.WriteString(markdown.Row(spellings(f, valueName), markdown.Code(defaultOf(f)), markdown.Text(usage)))
+	}
+}
+
+func spellings(f *pflag.Flag, valueName string) string {
+	text := markdown.Code("--" + f.Name)
+	if f.Shorthand != "" {
+		text += ", " + markdown.Code("-"+f.Shorthand)
+	}
+	if valueName != "" {
+		text += " *" + markdown.Text(valueName) + "*"
+	}
+	if _, ok := f.Annotations[command.FromEnvironment]; ok {
+		text += "<br>" + markdown.Code("SKEIN_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
+	}
+	return text
+}
+
+// defaultOf omits the defaults that only say that a flag is not set.
+func defaultOf(f *pflag.Flag) string {
+	if slices.Contains([]string{"false", "[]"}, f.DefValue) {
+		return ""
+	}
+	return f.DefValue
+}
+
+func visible(set *pflag.FlagSet) []*pflag.Flag {
+	var flags []*pflag.Flag
+	set.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			flags = append(flags, f)
+		}
+	})
+	return flags
+}
