@@ -1,7 +1,7 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test gate check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web deb release publish images go-client
+.PHONY: help dev docs test gate check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web deb release publish images go-client
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
@@ -12,6 +12,9 @@ help: ## list the targets
 dev: ## build, and run Skein with its demo on http://127.0.0.1:4000
 	@.ci/build skein
 	@exec bin/skein dev $(ARGS)
+
+docs: ## build the manual as a site, and serve it on http://127.0.0.1:4173, or with ARGS="--port 8080"; needs only Node
+	@exec .ci/site serve $(ARGS)
 
 test: ## test every service, a fleet in virtual time, and real processes with phoenix.js; needs only Go and Node
 	@.ci/test test
@@ -47,7 +50,7 @@ web: ## regenerate web/dist, the pages of the demo and the dashboard
 deb: ## build only the Debian package, in dist/: make deb, or make deb ARCH=arm64 TO=FOLDER
 	@.ci/deb "$(ARCH)" "$(TO)"
 
-release: ## build all files of a release in dist/, or some: make release TARGETS='linux/amd64 images chart clients'
+release: ## build all files of a release in dist/, or some: make release TARGETS='linux/amd64 images chart clients site'
 	@.ci/release dist $(TARGETS)
 
 publish: ## publish dist/: make publish TAG=v1.2.3 REGISTRY=HOST/PATH, and TO=FOLDER or GITHUB=OWNER/NAME
@@ -84,4 +87,4 @@ gen: ## regenerate the Go code of proto/, the reference pages, deploy/kubernetes
 	@.ci/gen
 
 clean: ## remove all build results and installed npm packages
-	rm -rf bin dist {web,.ci/pinned,clients/*,examples/*,tests/*,tests/bench/uws}/node_modules
+	rm -rf bin dist site/.build {web,site,.ci/pinned,clients/*,examples/*,tests/*,tests/bench/uws}/node_modules

@@ -26,7 +26,7 @@ updates:
       - dependency-name: go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc
 
   - package-ecosystem: npm
-    directories: [/web, /clients/node, /examples/*, /tests/phoenixjs, /tests/outbox, /.ci/pinned]
+    directories: [/web, /site, /clients/node, /examples/*, /tests/phoenixjs, /tests/outbox, /.ci/pinned]
     schedule: {interval: weekly}
     groups:
       npm: {patterns: ["*"]}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -50,7 +51,12 @@ func anchors(text string) []string {
 	var names []string
 	punctuation := regexp.MustCompile(`[^\w -]`)
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(strings.ToLower(text), -1) {
-		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(heading[1], ""), " ", "-"))
+		first := strings.ReplaceAll(punctuation.ReplaceAllString(heading[1], ""), " ", "-")
+		name := first
+		for repetition := 1; slices.Contains(names, name); repetition++ {
+			name = first + "-" + strconv.Itoa(repetition)
+		}
+		names = append(names, name)
 	}
 	for _, kept := range regexp.MustCompile(`<a id="([^"]+)">`).FindAllStringSubmatch(text, -1) {
 		names = append(names, kept[1])
@@ -77,17 +83,31 @@ func TestLinkedFilesExist(t *testing.T) {
 	}
 }
 
-func TestIndexListsEveryPage(t *testing.T) {
-	indexed := map[string]string{"docs": "docs/", "docs/reference": "docs/", "docs/decisions": "docs/decisions/"}
+// The site's sidebar has the links that begin a row or a list item of docs/README.md. The decisions have their own
+// index.
+func TestEveryPageIsInASection(t *testing.T) {
+	var listed []string
+	entry := regexp.MustCompile(`(?m)^(?:[-*|]|\d+\.) +\[[^\]]+\]\(([^)#]+)\)`)
+	for _, match := range entry.FindAllStringSubmatch(pageText(t, "docs"), -1) {
+		listed = append(listed, strings.TrimSuffix(path.Join("docs", match[1]), "/README.md"))
+	}
+	for _, match := range link.FindAllStringSubmatch(pageText(t, "docs/decisions"), -1) {
+		if !strings.Contains(match[1], "/") {
+			listed = append(listed, path.Join("docs/decisions", match[1]))
+		}
+	}
+
+	onSite := regexp.MustCompile(`^docs/|^clients/\w+/README\.md$`)
 	for _, page := range files(t, ".md") {
-		folder, listed := indexed[path.Dir(page)]
-		index := folder + "README.md"
-		if !listed || page == index {
+		if !onSite.MatchString(page) || page == "docs/README.md" {
 			continue
 		}
 		moved := strings.Contains(pageText(t, page), "\nThis page has moved to ")
-		if !moved && !strings.Contains(pageText(t, index), "]("+strings.TrimPrefix(page, folder)+")") {
-			t.Errorf("%s has no link to %s", index, page)
+		switch inSection := slices.Contains(listed, strings.TrimSuffix(page, "/README.md")); {
+		case moved && inSection:
+			t.Errorf("%s has moved: remove its entry from the index", page)
+		case !moved && !inSection:
+			t.Errorf("%s is in no section: add its entry to the index, as site/README.md describes", page)
 		}
 	}
 }

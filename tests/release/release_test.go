@@ -12,7 +12,7 @@ const publish = `make publish TAG="v$VERSION"`
 // TestRelease builds the files once, because that takes most of the time.
 func TestRelease(t *testing.T) {
 	r := newRehearsal(t)
-	r.run(t, r.clone, `make release TARGETS='linux/amd64 images chart clients'`)
+	r.run(t, r.clone, `make release TARGETS='linux/amd64 images chart clients site'`)
 	t.Run("a wrong release is refused", r.refusals)
 	t.Run("a second run completes a failed one", r.resumes)
 	if t.Failed() {
@@ -21,12 +21,13 @@ func TestRelease(t *testing.T) {
 	t.Run("gh uploads the same files", r.uploads)
 	t.Run("a published release never changes", r.final)
 	t.Run("the release has all files and its notes", r.complete)
-	t.Run("the chart and the clients are reproducible", r.reproducible)
+	t.Run("the chart, the clients and the site are reproducible", r.reproducible)
 	t.Run("archive", r.archive)
 	t.Run("Debian package", r.debian)
 	t.Run("images", r.images)
 	t.Run("chart", r.chart)
 	t.Run("clients", r.clients)
+	t.Run("site", r.site)
 	t.Run("earlier releases get their tags", r.earlier)
 }
 
@@ -81,7 +82,8 @@ func (r *rehearsal) final(t *testing.T) {
 func (r *rehearsal) complete(t *testing.T) {
 	const want = `NOTES.md SHA256SUMS provenance.json skein-V-amd64.deb skein-V-linux-amd64-image.tar skein-V-linux-amd64.tar.gz skein-V.tgz
 		skein-client-V.jar skein-dart-client-V.tar.gz skein-edge-V-linux-amd64-image.tar skein-go-client-V.tar.gz skein-mesh-client-V.tgz
-		skein-mesh-server-V.tgz skein-presence-V-linux-amd64-image.tar skein-router-V-linux-amd64-image.tar`
+		skein-mesh-server-V.tgz skein-presence-V-linux-amd64-image.tar skein-router-V-linux-amd64-image.tar
+		skein-site-V.tar.gz`
 	got := r.run(t, r.published, "sha256sum --check --quiet SHA256SUMS; LC_ALL=C ls -A")
 	if strings.ReplaceAll(got, r.version, "V") != strings.Join(strings.Fields(want), "\n") {
 		t.Errorf("the release has:\n%s", got)
@@ -95,7 +97,7 @@ func (r *rehearsal) complete(t *testing.T) {
 
 // tests/deploy and tests/compose build the other files twice.
 func (r *rehearsal) reproducible(t *testing.T) {
-	r.run(t, r.clone, `.ci/release "$1" chart clients; cd "$1"; for file in skein*; do cmp "$file" "$FILES/$file"; done`, t.TempDir())
+	r.run(t, r.clone, `.ci/release "$1" chart clients site; cd "$1"; for file in skein*; do cmp "$file" "$FILES/$file"; done`, t.TempDir())
 }
 
 func (r *rehearsal) earlier(t *testing.T) {

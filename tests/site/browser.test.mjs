@@ -1,0 +1,161 @@
+// Uses the built site in Chromium, below a path prefix. It saves screenshots if SKEIN_SCREENSHOTS names a folder.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readdirSync } from "node:fs";
+import path from "node:path";
+import { after, afterEach, test } from "node:test";
+import { Browser, Tab } from "../phoenixjs/lib/browser.mjs";
+import { eventually } from "../phoenixjs/lib/wait.mjs";
+import { built, root, serve } from "./server.mjs";
+
+const { url, missing } = await serve(built);
+const browser = await new Browser().start();
+after(() => browser.stop());
+
+afterEach(() => browser.closeTabs());
+
+const screens = {
+  desktop: { viewport: { width: 1440, height: 900 } },
+  phone: { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true },
+};
+
+function assertNothingFailed() {
+  assert.deepEqual([...browser.hosts], [new URL(url).host], "the site loads nothing from other hosts");
+  assert.deepEqual([browser.complaints, missing], [[], []]);
+}
+
+async function open(name, options) {
+  const page = await browser.page(url + name, { permissions: ["clipboard-read", "clipboard-write"], ...options });
+  await page.waitForFunction(() => document.querySelector("#app").__vue_app__);
+  return page;
+}
+
+/** click follows a link, and waits until its page is shown, with its anchor in view. */
+async function click(page, link) {
+  const target = new URL(await link.evaluate(({ href }) => href));
+  const title = await page.title();
+  const samePage = target.pathname === new URL(page.url()).pathname;
+  await link.click();
+
+  const pageOf = ({ pathname }) => pathname.replace(/index\.html$/, "");
+  await page.waitForURL((now) => pageOf(now) === pageOf(target));
+  await eventually(`${target} is shown`, async () => samePage || await page.title() !== title);
+  await eventually(`${target} is in view`, () => page.evaluate((id) => {
+    const top = id ? document.getElementById(id)?.getBoundingClientRect().top : 0;
+    return top >= 0 && top < innerHeight;
+  }, decodeURIComponent(target.hash.slice(1))));
+}
+
+/** search returns the links of the results. */
+async function search(page, question) {
+  await page.getByRole("button", { name: /^Search/ }).click();
+  await page.fill("#localsearch-input", "");
+  const results = page.locator(".VPLocalSearchBox a.result");
+  await eventually("the last results are gone", async () => await results.count() === 0);
+  await page.fill("#localsearch-input", question);
+  await results.first().waitFor();
+  return results;
+}
+
+for (const [screen, options] of Object.entries(screens)) {
+  test(`on a ${screen}, every link of the tutorial works, and each page leads to the next`, async () => {
+    const page = await open("", options);
+    const steps = await page.locator(".VPSidebarItem.level-0").first().locator("a").evaluateAll((all) => {
+      return all.map(({ href }) => href);
+    });
+    assert.ok(steps.length >= 4, `the tutorial has only ${steps}`);
+
+    if (screen === "phone") await page.click(".VPLocalNav button.menu");
+    await click(page, page.locator(".VPSidebar a[href$='install.html']"));
+    for (const step of steps) {
+      assert.equal(page.url(), step);
+      const title = await page.title();
+      const links = page.locator(".vp-doc a[href]:not(.header-anchor, [target])");
+      for (let i = 0; i < await links.count(); i++) {
+        await click(page, links.nth(i));
+        await page.goBack();
+        await eventually(`${step} is back`, async () => page.url() === step && await page.title() === title);
+      }
+      await click(page, page.locator(".pager-link.next"));
+    }
+    assertNothingFailed();
+  });
+
+  test(`on a ${screen}, the search leads to the answer`, async () => {
+    const page = await open("reference/close-codes.html", options);
+    for (const [question, answer] of [
+      ["How do I log a user out?", /log-?out|log-users-out/],
+      ["Which flags has skein rollout?", /commands.html#skein-rollout$/],
+      ["which ports must my firewall close", /security.html#ports/],
+      ["max_joins", /configuration.html#row-max_joins/],
+      ["--idle-timeout", /configuration.html#row-idle_timeout/],
+      ["SKEIN_DRAIN_SPREAD", /configuration.html#row-drain_spread/],
+      ["unmatched topic", /#row-unmatched-topic/],
+      ["port 127.0.0.1:4000 is in use", /troubleshooting.html#.*port/],
+      ["useQuery", /clients\/js\/.*#usequery/],
+      ["kubernets", /kubernetes.html/],
+    ]) {
+      const results = await search(page, question);
+      const first = (await results.evaluateAll((all) => all.map(({ href }) => href))).slice(0, 3);
+      const place = first.findIndex((href) => answer.test(href));
+      assert.ok(place >= 0, `${question}: ${answer} is not among ${first.join(" ")}`);
+      await click(page, results.nth(place));
+
+      const printed = execFileSync("node", [path.join(root, "site/ask.mjs"), question], { encoding: "utf8" });
+      assert.deepEqual(first.map((href) => href.split("#")[1]), printed.match(/(?<=#)\S+/g), ".ci/site ask differs");
+    }
+    assertNothingFailed();
+  });
+
+  for (const colorScheme of ["light", "dark"]) {
+    test(`on a ${screen}, the site has ${colorScheme} colors, an outline and copy buttons`, async () => {
+      const page = await open("", { ...options, colorScheme });
+      const picture = (name) => new Tab(page).picture(`site-${screen}-${colorScheme}-${name}`);
+      const red = await page.evaluate(() => Number(getComputedStyle(document.body).backgroundColor.match(/\d+/)));
+      assert.equal(red < 128, colorScheme === "dark");
+      await picture("home");
+
+      await page.locator(".vp-doc pre").first().hover();
+      await page.locator("button.copy").first().click();
+      await eventually("the command is copied", () => page.evaluate(async () => {
+        return await navigator.clipboard.readText() === "make dev";
+      }));
+
+      await search(page, "How do I log a user out?");
+      await picture("search");
+
+      for (const name of [
+        "getting-started.html", "concepts.html#how-a-message-is-delivered", "configuration.html#main-options",
+        "security.html#ports", "reference/commands.html#skein-rollout", "clients/js/index.html#jointopic-options",
+      ]) {
+        await page.goto(url + name, { waitUntil: "networkidle" });
+        await picture(name.split(".")[0].replaceAll("/", "-"));
+      }
+
+      if (screen === "phone") await page.getByRole("button", { name: "On this page" }).click();
+      await picture("outline");
+      await click(page, page.locator(".outline-link:visible").nth(1));
+      assertNothingFailed();
+    });
+  }
+}
+
+test("every page fits on a screen, every table fits on a phone, and every picture loads", async () => {
+  const page = await browser.page(url, { javaScriptEnabled: false });
+  const faulty = [];
+  for (const name of readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".html"))) {
+    await page.goto(url + name);
+    const loaded = await page.evaluate(() => [...document.images].every(({ naturalWidth }) => naturalWidth > 0));
+    if (!loaded) faulty.push(`${name} lacks a picture`);
+
+    for (const [screen, { viewport }] of Object.entries(screens)) {
+      await page.setViewportSize(viewport);
+      const parts = screen === "phone" ? "html, table" : "html";
+      const fits = await page.$$eval(parts, (all) => all.every((e) => e.scrollWidth <= e.clientWidth + 1));
+      if (!fits) faulty.push(`${name} or one of its tables is wider than a ${screen}`);
+    }
+  }
+  assert.deepEqual(faulty, []);
+  assertNothingFailed();
+});

@@ -1,0 +1,29 @@
+// Serves a built site below a path prefix, as a plain web server does.
+
+import { once } from "node:events";
+import { readFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import path from "node:path";
+
+export const root = path.resolve(import.meta.dirname, "../..");
+export const built = process.env.SKEIN_SITE ?? path.join(root, "site/.build/html");
+
+const prefix = "/some/prefix/";
+const types = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
+
+/** serve returns the address of the site, and notes each request that it has no file for. */
+export async function serve(folder) {
+  const missing = [];
+  const server = createServer(async (request, response) => {
+    const name = decodeURIComponent(new URL(request.url, "http://site").pathname).replace(/\/$/, "/index.html");
+    const file = path.join(folder, name.slice(prefix.length));
+    const content = name.startsWith(prefix) && await readFile(file).catch(() => false);
+    if (!content) missing.push(request.url);
+    response.writeHead(content ? 200 : 404, { "content-type": types[path.extname(file)] ?? "text/plain" });
+    response.end(content || "");
+  });
+
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  server.unref();
+  return { url: `http://127.0.0.1:${server.address().port}${prefix}`, missing };
+}
