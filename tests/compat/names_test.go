@@ -94,7 +94,8 @@ func options(t *testing.T, programs string) []string {
 			described[words[1]] = strings.Join(words[1:6], " ")
 			names = append(names, service+" "+described[words[1]])
 		case strings.HasPrefix(line, "As for "):
-			for _, flag := range words[3:] {
+			_, flags, _ := strings.Cut(line, "): ")
+			for flag := range strings.FieldsSeq(flags) {
 				names = append(names, service+" "+described[strings.TrimRight(flag, ",.")])
 			}
 		case strings.HasPrefix(line, "Each element of "):

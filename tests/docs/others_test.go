@@ -20,6 +20,7 @@ var elsewhere = []struct {
 	file, test string
 }{
 	{ref{readme, "make dev\n"}, "tests/e2e/cli_test.go", "TestDev"},
+	{ref{"docs/README.md", "make dev\n"}, "tests/e2e/cli_test.go", "TestDev"},
 	{ref{readme, "export COMPOSE_FILE"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, "docker compose --profile observability up"}, "tests/compose/readme_test.go", "TestReadme"},
 	{ref{readme, "docker compose run"}, "tests/compose/readme_test.go", "TestReadme"},

@@ -10,5 +10,6 @@ func (r *rehearsal) site(t *testing.T) {
 		cmp LICENSE "$ROOT/LICENSE"
 		grep -q '^## minisearch ' THIRD_PARTY_NOTICES.md
 		grep -q "/blob/$(git -C "$CLONE" rev-parse HEAD)/CHANGELOG.md" index.html
-		SKEIN_SITE=$PWD node --test --test-name-pattern 'the search' "$ROOT/tests/site/browser.test.mjs"`)
+		SKEIN_SITE=$PWD node --test --test-name-pattern 'desktop.* light' "$ROOT/tests/site/browser.test.mjs" |
+			grep 'pass 1$'`)
 }
