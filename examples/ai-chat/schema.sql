@@ -8,7 +8,7 @@ CREATE TABLE IF NOT EXISTS answers (
   message     json, -- NULL until the answer has ended
   length      integer NOT NULL DEFAULT 0, -- the number of its chunks
   attempt     integer NOT NULL DEFAULT 0, -- only the latest attempt may write
-  lease       timestamptz NOT NULL DEFAULT '-infinity', -- after it, another attempt begins
+  lease       timestamptz NOT NULL DEFAULT '-infinity', -- after it, another attempt begins; infinity while it waits
   UNIQUE (owner, chat, question_id)
 );
 
@@ -19,4 +19,12 @@ CREATE TABLE IF NOT EXISTS batches (
   start  integer,
   chunks json NOT NULL, -- not jsonb, which rejects NUL and halves of surrogate pairs
   PRIMARY KEY (answer, start)
+);
+
+CREATE TABLE IF NOT EXISTS photos (
+  owner text,
+  id    text, -- the hash of its bytes
+  type  text NOT NULL,
+  bytes bytea NOT NULL,
+  PRIMARY KEY (owner, id)
 );

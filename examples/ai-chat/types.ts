@@ -1,14 +1,25 @@
 // The data that the server and the pages exchange.
 
-import type { InferUIMessageChunk, UIMessage } from "ai";
+import { type InferUIMessageChunk, isToolUIPart, type UIMessage } from "ai";
 
-export type Status = "running" | "done" | "stopped" | "failed";
+/** routePrefix begins the path of each route, such as "/api/ai". */
+export const routePrefix = "";
 
-/** Message is a question or an answer. Only answers have a status. */
-export type Message = UIMessage<{ status: Status }>;
+export const photoTypes = ["image/jpeg", "image/png", "image/gif", "image/webp"];
+export const maxPhotoBytes = 5_000_000;
+export const photoRule = "A photo must be a JPEG, PNG, GIF or WebP file of at most 5 MB.";
+
+/** An answer is `waiting` for an approval or for a tool in the browser. The statuses after it are final. */
+export type Status = "running" | "waiting" | "done" | "stopped" | "failed" | "truncated" | "filtered";
+
+/** Message is a question or an answer. Only answers have metadata, in which `length` counts their chunks. */
+export type Message = UIMessage<{ status?: Status; length?: number }>;
 
 /** Chunk is one step of an answer, such as a few words or the result of a tool. */
 export type Chunk = InferUIMessageChunk<Message>;
+
+/** Decision is what a page contributes to a tool call. */
+export type Decision = Extract<Chunk, { type: `tool-${"approval-response" | "output-available" | "output-error"}` }>;
 
 /** Batch is a part of an answer. `start` is the number of chunks before it. */
 export interface Batch {
@@ -21,6 +32,46 @@ export interface Chat {
   messages: Message[];
 }
 
-export function isRunning(message: Message): boolean {
-  return message.metadata?.status === "running";
+/**
+ * stateOf names the state of a chat, for the server to compare with what a page has shown. Its last answer suffices,
+ * because each question, edit and retry creates one with a new id. The growing text of a running answer does not count.
+ */
+export function stateOf(messages: Message[]): string {
+  const answer = messages.at(-1);
+  if (!answer) return "empty";
+  if (isRunning(answer)) return `${answer.id} running`;
+  return `${answer.id} ${answer.metadata?.status} ${answer.parts.length}`;
+}
+
+export function isRunning(message?: Message): boolean {
+  return message?.metadata?.status === "running";
+}
+
+export function isWaiting(message?: Message): boolean {
+  return message?.metadata?.status === "waiting";
+}
+
+/** openCalls returns the tool calls that have no final result yet. */
+export function openCalls({ parts }: Message) {
+  return parts.filter(isToolUIPart).filter((call) => {
+    return call.state === "output-available" ? call.preliminary : !call.state.startsWith("output-");
+  });
+}
+
+/** undecidedCalls returns the calls that need an approval, or an output from the browser. */
+export function undecidedCalls(message: Message) {
+  return openCalls(message).filter(({ state, providerExecuted }) => {
+    return state === "approval-requested" || (state === "input-available" && !providerExecuted);
+  });
+}
+
+const failures: Partial<Record<Status, string>> = {
+  failed: "The model has failed.",
+  truncated: "The answer has reached its limit, and is incomplete.",
+  filtered: "A content filter has ended the answer.",
+};
+
+/** failureOf returns the text of the error with which an answer has ended, if there is one. */
+export function failureOf(status?: Status): string | undefined {
+  return status && failures[status];
 }

@@ -1,11 +1,11 @@
 // Turns an answer into a stream. It needs neither React nor the AI SDK.
 
 import type { SkeinChannel } from "@skein-mesh/client";
-import type { Batch, Chunk } from "../types";
+import { type Batch, type Chunk, failureOf } from "../types";
 import { request } from "./request";
 import { client, user } from "./session";
 
-/** followAnswer returns each chunk of an answer once, from its beginning to its end. */
+/** followAnswer returns each chunk of an answer once, from its beginning until it ends or waits. */
 export function followAnswer(id: string): ReadableStream<Chunk> {
   let channel: SkeinChannel;
   let length = 0;
@@ -15,10 +15,15 @@ export function followAnswer(id: string): ReadableStream<Chunk> {
       function receive({ start, chunks }: Batch) {
         if (start > length) return channel.loaded && channel.reload(); // a batch is missing
 
-        for (const chunk of chunks.slice(length - start)) stream.enqueue(chunk);
-        length = Math.max(length, start + chunks.length);
+        const fresh = chunks.slice(length - start);
+        length += fresh.length;
+        for (const chunk of fresh) stream.enqueue(chunk);
+        stream.enqueue({ type: "message-metadata", messageMetadata: { length } });
 
-        if (chunks.at(-1)?.type !== "finish") return;
+        const last = fresh.at(-1);
+        if (last?.type !== "finish") return;
+        const errorText = failureOf(last.messageMetadata?.status);
+        if (errorText) stream.enqueue({ type: "error", errorText });
         channel.leave();
         stream.close();
       }
@@ -32,7 +37,7 @@ export function followAnswer(id: string): ReadableStream<Chunk> {
       const onLoad = (signal: AbortSignal) => request<Batch>(`/answers/${id}`, undefined, signal).then(receive, fail);
       channel = client.join(`answer:${user}:${id}`, { onLoad, storeCursor: false });
       channel.on("batch", receive);
-      stream.enqueue({ type: "start", messageId: id, messageMetadata: { status: "running" } });
+      stream.enqueue({ type: "start", messageId: id, messageMetadata: { status: "running", length } });
     },
     cancel: () => channel.leave(),
   });

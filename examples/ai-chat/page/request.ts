@@ -1,12 +1,20 @@
-// Calls the routes of the server.
+// Calls the routes of the server, as the user whom the page shows.
 
-/** request returns the JSON of a route, and posts the body if there is one. Its errors have the `status`. */
-export async function request<Result>(url: string, body?: object, signal?: AbortSignal): Promise<Result> {
+import { routePrefix } from "../types";
+import { user } from "./session";
+
+/** request returns the JSON of a route, and posts the body if there is one. A refusal is an error with a `status`. */
+export async function request<Result>(path: string, body?: object, signal?: AbortSignal): Promise<Result> {
+  const url = `${routePrefix}${path}?user=${encodeURIComponent(user)}`;
   const post = body && { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-  const response = await fetch(url, { ...post, signal });
+
+  const response = await fetch(url, { ...post, signal: signal ?? AbortSignal.timeout(45_000) }).catch((cause) => {
+    throw new Error(`The server has not responded: ${cause.message}`, { cause });
+  });
   if (response.ok) return response.json();
 
-  const { status, statusText } = response;
-  const reason = status < 500 ? await response.text() : statusText;
-  throw Object.assign(new Error(`${url}: status ${status}: ${reason}`), { status });
+  const { status } = response;
+  const isExplained = status < 500 && response.headers.get("content-type")?.startsWith("text/plain");
+  const message = isExplained ? await response.text() : `The server has responded with status ${status}.`;
+  throw Object.assign(new Error(message), { status });
 }

@@ -1,14 +1,20 @@
 // The user, and the page's connection to Skein.
 
 import { SkeinClient } from "@skein-mesh/client";
-import { request } from "./request";
+import { routePrefix } from "../types";
 
-const session = await request<{ user: string; socket: string }>("/session").catch((error) => {
-  if (error.status === 401) location.replace("/login.html");
-  else document.body.textContent = `${error.message}. Please reload the page.`;
+async function loadSession(): Promise<{ user: string; socket: string }> {
+  const response = await fetch(`${routePrefix}/session`);
+  if (response.status === 401) return new Promise(() => location.replace("/login.html"));
+  if (!response.ok) throw new Error(`Cannot load the session: status ${response.status}`);
+  return response.json();
+}
+
+const session = await loadSession().catch((error) => {
+  document.body.textContent = `${error.message}. Please reload the page.`;
   return new Promise<never>(() => {});
 });
 
 export const { user } = session;
-export const client = new SkeinClient(session.socket, { expectedUser: user, getToken: "/token" });
+export const client = new SkeinClient(session.socket, { expectedUser: user, getToken: `${routePrefix}/token` });
 client.connect();

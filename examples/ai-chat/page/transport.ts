@@ -1,13 +1,18 @@
 // Lets useChat of the AI SDK receive its answers through Skein.
 
 import type { ChatTransport } from "ai";
-import { type Chat, isRunning, type Message } from "../types";
+import { type Chat, isRunning, type Message, stateOf } from "../types";
 import { followAnswer } from "./follow";
 import { request } from "./request";
 
 export const transport: ChatTransport<Message> = {
-  async sendMessages({ chatId, messages }) {
-    const answer = await request<{ id: string }>(`/chats/${chatId}`, { question: messages.at(-1) });
+  resumeStreamIsReplay: true,
+
+  // useChat has removed the messages that an edit or a retry replaces, so `metadata` must say what the page showed.
+  async sendMessages({ chatId, messages, body, metadata }) {
+    const shown = (metadata as Message[] | undefined) ?? messages.slice(0, -1);
+    const write = { ...body, seen: stateOf(shown), question: messages.at(-1) };
+    const answer = await request<{ id: string }>(`/chats/${chatId}`, write);
     return followAnswer(answer.id);
   },
 

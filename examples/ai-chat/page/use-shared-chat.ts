@@ -1,36 +1,96 @@
-// Shows the same chat on all devices of a user.
+// Shows the same chat on all devices of a user. Each write says which state of the chat the page has shown.
 
-import { useChat } from "@ai-sdk/react";
-import { useQuery } from "@skein-mesh/client/react";
-import { useEffect, useRef } from "react";
-import { type Chat, isRunning, type Message } from "../types";
+import { useChat, type UseChatHelpers } from "@ai-sdk/react";
+import type { ChatInit, ChatRequestOptions, ChatStatus, ChatTransport } from "ai";
+import { useMemo, useState } from "react";
+import { type Decision, failureOf, isRunning, isWaiting, type Message, stateOf } from "../types";
 import { request } from "./request";
-import { client, user } from "./session";
 import { transport } from "./transport";
+import { useBrowserTools } from "./use-browser-tools";
+import { useStoredMessages } from "./use-stored-messages";
 
-/** useSharedChat is useChat with the stored messages. While an answer runs, its `stop` ends it everywhere. */
-export function useSharedChat(id: string) {
-  const chat = useChat<Message>({ id, transport, experimental_throttle: 50 });
-  const query = useQuery<Chat>(client, `chat:${user}:${id}`, { load: `/chats/${id}` });
-  const stored = query.data?.id === id ? query.data.messages : undefined;
-  const running = chat.messages.find(isRunning);
-  const previous = useRef(stored);
+type Options = Pick<ChatInit<Message>, "onData" | "onError" | "onFinish" | "onToolCall">;
+type Actions = "sendMessage" | "regenerate" | "addToolApprovalResponse" | "addToolOutput" | "clearError";
 
-  useEffect(() => {
-    if (!stored || chat.status === "submitted" || chat.status === "streaming") return;
-    const hasChanged = stored !== previous.current;
-    previous.current = stored;
+/** Unsent is a question that the server has not confirmed. It is an edit if it has a `messageId`. */
+export type Unsent = Pick<Message, "id" | "parts"> & { messageId?: string };
 
-    const shown = new Set(chat.messages.map((message) => message.id));
-    const isBehind = (running && !chat.error) || stored.some((message) => !shown.has(message.id));
-    if (!isBehind) return;
+interface Failure {
+  error?: Error;
+  unsent?: Unsent;
+  /** The state of the chat in which the page has cleared the error. */
+  cleared?: string;
+}
 
-    if (hasChanged) chat.clearError(); // a failed retry gets its old answer back, and keeps its error
-    chat.setMessages(stored);
-    const answer = stored.find(isRunning);
-    if (answer) void chat.resumeStream({ body: { id: answer.id } });
-  }, [stored, chat.status]);
+/** useSharedChat is useChat with the stored messages. While an answer is unfinished, its `stop` ends it everywhere. */
+export function useSharedChat(id: string, { onToolCall, ...options }: Options = {}) {
+  const [failures, setFailures] = useState<Record<string, Failure>>({}); // the page can switch between chats
+  const failure = failures[id] ?? {};
+  const note = (change: Failure) => setFailures((all) => ({ ...all, [id]: { ...all[id], ...change } }));
 
-  const stop = running && (() => request(`/answers/${running.id}/stop`, {}));
-  return { ...chat, stop, problem: query.error };
+  const sendMessages: ChatTransport<Message>["sendMessages"] = (call) => {
+    const isRetry = call.trigger === "regenerate-message";
+    const question = { ...call.messages.at(-1)!, messageId: call.messageId };
+    note(isRetry ? { error: undefined } : { error: undefined, unsent: undefined });
+
+    return transport.sendMessages(call).catch((error) => {
+      note(isRetry ? { error } : { error, unsent: question });
+      chat.setMessages(call.metadata as Message[]);
+      void reload();
+      throw error;
+    });
+  };
+
+  const chat = useChat<Message>({ ...options, id, throttle: 50, transport: { ...transport, sendMessages } });
+  const { messages, isSending, problem, reload } = useStoredMessages(chat);
+  const answer = messages.at(-1);
+  const seen = stateOf(messages);
+  const isInOnToolCall = useBrowserTools(answer, onToolCall);
+
+  // If only the response was lost, the question turns up in the chat.
+  const { unsent } = failure;
+  const hasArrived = !isSending && unsent && !unsent.messageId && messages.some((each) => each.id === unsent.id);
+  if (hasArrived) note({ error: undefined, unsent: undefined });
+
+  /** ask lets useChat send a question, an edit or a retry, starting from the messages that the page shows. */
+  async function ask(send: (shown: ChatRequestOptions) => Promise<void>) {
+    await chat.stop();
+    chat.setMessages(messages);
+    await send({ metadata: messages });
+  }
+
+  /** post writes to the last answer. With isRace, it is no error if another device has been faster. */
+  async function post(route: string, decision?: Decision, isRace = false) {
+    if (!isRace) note({ error: undefined });
+    await request(`/answers/${answer?.id}/${route}`, { seen, decision }).catch((error) => {
+      if (isRace && error.status === 409) return;
+      note({ error });
+      options.onError?.(error);
+    });
+    void reload();
+  }
+
+  const actions: Pick<UseChatHelpers<Message>, Actions> = {
+    sendMessage: (message, more) => ask((shown) => chat.sendMessage(message, { ...more, ...shown })),
+    regenerate: (more) => ask((shown) => chat.regenerate({ ...more, ...shown })),
+    clearError: () => note({ error: undefined, cleared: seen }),
+
+    addToolApprovalResponse: ({ id: approvalId, approved, reason }) => {
+      return post("decisions", { type: "tool-approval-response", approvalId, approved, reason });
+    },
+    addToolOutput: ({ toolCallId, output = null, errorText }) => {
+      const decision: Decision = errorText === undefined
+        ? { type: "tool-output-available", toolCallId, output }
+        : { type: "tool-output-error", toolCallId, errorText };
+      return post("decisions", decision, isInOnToolCall(toolCallId));
+    },
+  };
+
+  const ending = failure.cleared === seen ? undefined : failureOf(answer?.metadata?.status);
+  const error = useMemo(() => failure.error ?? (ending ? new Error(ending) : undefined), [failure.error, ending]);
+  const idleStatus = error ? "error" : "ready";
+  const status: ChatStatus = isSending ? "submitted" : isRunning(answer) ? "streaming" : idleStatus;
+  const stop = isRunning(answer) || isWaiting(answer) ? () => post("stop") : undefined;
+
+  return { ...actions, id, messages, status, error, stop, unsent, problem };
 }

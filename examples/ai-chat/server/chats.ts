@@ -1,32 +1,72 @@
-// Stores the questions of chats.
+// Reads chats, and carries out the writes of pages.
 
-import type { Message } from "../types";
-import { type Answer, end } from "./answers";
-import { pool, publish, transaction } from "./database";
+import { isDeepStrictEqual } from "node:util";
+import { HTTPException } from "hono/http-exception";
+import { type Chunk, type Decision, isRunning, isWaiting, type Message, stateOf, undecidedCalls } from "../types";
+import { type Answer, append, interrupt, readChunks, release } from "./answers";
+import { toMessage } from "./chunks";
+import { type Database, pool, publish, transaction } from "./database";
+import { storePhotos } from "./photos";
 
-/** readChat returns the questions and answers of a chat. A running answer has no parts yet. */
-export async function readChat(owner: string, chat: string): Promise<Message[]> {
-  const { rows } = await pool.query<{ id: string; question: Message; message: Message | null }>(
-    "SELECT id, question, message FROM answers WHERE owner = $1 AND chat = $2 ORDER BY number", [owner, chat]);
+/** View is the chat that a page showed when its user acted. `seen` is the result of stateOf. */
+export interface View {
+  owner: string;
+  chat: string;
+  seen: string;
+}
 
-  return rows.flatMap(({ id, question, message }) => [
-    question,
-    message ?? { id, role: "assistant", parts: [], metadata: { status: "running" } },
-  ]);
+const stalePage = new HTTPException(409, { message: "The chat has changed in the meantime. Check it, and try again." });
+
+/** readChat returns the questions and answers of a chat. */
+export async function readChat(db: Database, owner: string, chat: string): Promise<Message[]> {
+  type Row = { id: string; length: number; question: Message; message: Message | null; batches: Chunk[][] | null };
+  const { rows } = await db.query<Row>(`
+    SELECT id, length, question, message,
+      (SELECT json_agg(chunks ORDER BY start) FROM batches WHERE answer = id AND message IS NULL) AS batches
+    FROM answers WHERE owner = $1 AND chat = $2 ORDER BY number`, [owner, chat]);
+
+  const messages: Message[] = [];
+  for (const { id, length, question, message, batches } of rows) {
+    const answer = message ?? (await toMessage(id, batches?.flat() ?? []));
+    messages.push(question, { ...answer, metadata: { ...answer.metadata, length } });
+  }
+  return messages;
+}
+
+/** chatOf returns the chat of an answer, which a retry or an edit may have deleted. */
+export async function chatOf(owner: string, id: string): Promise<string> {
+  const { rows: [answer] } = await pool.query("SELECT chat FROM answers WHERE id = $1 AND owner = $2", [id, owner]);
+  if (!answer) throw stalePage;
+  return answer.chat;
+}
+
+/** write locks a chat, and runs work only if the page has shown it as it is. `open` is its unfinished answer. */
+function write<Result>(view: View, work: (db: Database, messages: Message[], open?: Answer) => Promise<Result>) {
+  const { owner, chat, seen } = view;
+
+  return transaction(async (db) => {
+    await db.query("SELECT pg_advisory_xact_lock(hashtext($1))", [`chat:${owner}:${chat}`]); // against other pages
+    const { rows: [open] } = await db.query<Answer>(`
+      SELECT id, owner, chat, length, attempt FROM answers
+      WHERE owner = $1 AND chat = $2 AND message IS NULL FOR UPDATE`, [owner, chat]); // against the model
+
+    const messages = await readChat(db, owner, chat);
+    if (stateOf(messages) !== seen) throw stalePage;
+
+    await publish(db, `chat:${owner}:${chat}`, "changed");
+    return work(db, messages, open);
+  });
 }
 
 /**
- * ask stores a question, and returns the id of its answer. It stops the chat's running answer. A question that the
+ * ask stores a question, and returns the id of its answer. It stops the chat's unfinished answer. A question that the
  * chat already has replaces itself and all later messages, which is how useChat edits and regenerates.
  */
-export function ask(owner: string, chat: string, question: Message): Promise<string> {
-  return transaction(async (db) => {
-    const topic = `chat:${owner}:${chat}`;
-    await db.query("SELECT pg_advisory_xact_lock(hashtext($1))", [topic]); // two devices can ask at once
+export function ask(view: View, question: Message): Promise<string> {
+  const { owner, chat } = view;
 
-    const running = await db.query<Answer>(
-      "SELECT * FROM answers WHERE owner = $1 AND chat = $2 AND message IS NULL FOR UPDATE", [owner, chat]);
-    for (const answer of running.rows) await end(db, answer, "stopped");
+  return write(view, async (db, _, open) => {
+    if (open) await interrupt(db, open);
 
     await db.query(`
       DELETE FROM answers WHERE owner = $1 AND chat = $2
@@ -35,8 +75,49 @@ export function ask(owner: string, chat: string, question: Message): Promise<str
 
     const { rows } = await db.query<{ id: string }>(
       "INSERT INTO answers (owner, chat, question_id, question) VALUES ($1, $2, $3, $4) RETURNING id",
-      [owner, chat, question.id, JSON.stringify(question)]);
-    await publish(db, topic, "changed");
+      [owner, chat, question.id, JSON.stringify(await storePhotos(db, owner, question))]);
     return rows[0]!.id;
   });
+}
+
+/** stop ends an answer. It is no error if the chat's last answer has ended already. */
+export async function stop(view: View, id: string): Promise<void> {
+  try {
+    await write(view, async (db, _, open) => {
+      if (open?.id !== id) throw stalePage;
+      await interrupt(db, open);
+    });
+  } catch (error) {
+    const answer = error === stalePage ? (await readChat(pool, view.owner, view.chat)).at(-1) : undefined;
+    const hasEnded = answer?.id === id && !isRunning(answer) && !isWaiting(answer);
+    if (!hasEnded) throw error;
+  }
+}
+
+/** decide adds the first decision about a stored call, and the answer continues when no call lacks one. */
+export async function decide(view: View, id: string, decision: Decision): Promise<void> {
+  try {
+    await write(view, async (db, messages, open) => {
+      const answer = messages.at(-1);
+      if (answer?.id !== id || !open || !isWaiting(answer)) throw stalePage;
+
+      const calls = undecidedCalls(answer);
+      const isExpected = calls.some(({ approval, toolCallId }) => {
+        if ("approvalId" in decision) return approval?.id === decision.approvalId;
+        return toolCallId === decision.toolCallId && !approval; // an output cannot take the place of an approval
+      });
+      if (!isExpected) throw stalePage;
+
+      if (calls.length > 1) {
+        await append(db, open, [decision, { type: "finish", messageMetadata: { status: "waiting" } }]);
+      } else {
+        await append(db, open, [decision, { type: "start", messageMetadata: { status: "running" } }]);
+        await release(db, open);
+      }
+    });
+  } catch (error) {
+    const chunks = error === stalePage ? await readChunks(pool, view.owner, id) : null;
+    const isRepetition = chunks?.some((chunk) => isDeepStrictEqual(chunk, decision));
+    if (!isRepetition) throw error;
+  }
 }

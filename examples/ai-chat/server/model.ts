@@ -1,30 +1,30 @@
-// The model, its tools and its prompt.
+// The model and its prompt.
 
-import { convertToModelMessages, type LanguageModel, stepCountIs, streamText, tool } from "ai";
-import { z } from "zod";
+import { convertToModelMessages, isStepCount, type LanguageModel, streamText, toUIMessageStream } from "ai";
 import type { Chunk, Message } from "../types";
 import { scriptedModel } from "./scripted-model";
+import { type Caller, toolApproval, toolsOf } from "./tools";
 
 const model: LanguageModel = scriptedModel;
 
-const tools = {
-  weather: tool({
-    description: "Returns the weather in a city",
-    inputSchema: z.object({ city: z.string() }),
-    execute: ({ city }) => ({ city, celsius: 21 }),
-  }),
-};
-
+const maxSteps = 20;
 const continuation = "You were interrupted. Continue exactly where you stopped, and repeat nothing.";
 
-/** generate answers the last of the earlier messages. `begun` has what an interrupted attempt has written. */
-export async function* generate(earlier: Message[], begun: Message, abortSignal: AbortSignal): AsyncIterable<Chunk> {
+/** generate answers the last of the earlier messages. `begun` has what earlier attempts have written. */
+export async function* generate(earlier: Message[], begun: Message, caller: Caller, abortSignal: AbortSignal) {
+  const tools = toolsOf(caller);
   const chat = [...earlier, begun].map(withoutLooseEnds);
   const messages = await convertToModelMessages(chat, { tools, ignoreIncompleteToolCalls: true });
   if (messages.at(-1)?.role === "assistant") messages.push({ role: "user", content: continuation });
 
-  const result = streamText({ model, messages, tools, stopWhen: stepCountIs(10), timeout: 3_600_000, abortSignal });
-  yield* result.toUIMessageStream<Message>({ sendStart: false, sendFinish: false });
+  const stopWhen = isStepCount(Math.max(stepsLeft(begun), 1));
+  const { stream } = streamText({ model, messages, tools, toolApproval, stopWhen, timeout: 3_600_000, abortSignal });
+  yield* toUIMessageStream({ stream, tools, sendStart: false }) as unknown as AsyncIterable<Chunk>;
+}
+
+/** stepsLeft returns how often the model may still be called for an answer. */
+export function stepsLeft({ parts }: Message): number {
+  return maxSteps - parts.filter(({ type }) => type === "step-start").length;
 }
 
 /** withoutLooseEnds removes what an interruption leaves and providers reject: empty text, and reasoning alone. */

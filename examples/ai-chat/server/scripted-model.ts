@@ -1,10 +1,10 @@
-// Takes the place of a language model, so that the example needs no account. It thinks, calls a tool, and counts.
+// Takes the place of a language model, so that the example needs no account. It thinks, calls tools, and counts.
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import type { LanguageModel } from "ai";
 
-type Model = Extract<LanguageModel, { specificationVersion: "v3" }>;
+type Model = Extract<LanguageModel, { specificationVersion: "v4" }>;
 type Call = Parameters<Model["doStream"]>[0];
 type Part = Awaited<ReturnType<Model["doStream"]>>["stream"] extends ReadableStream<infer Each> ? Each : never;
 
@@ -14,7 +14,7 @@ const usage = {
 };
 
 export const scriptedModel: Model = {
-  specificationVersion: "v3",
+  specificationVersion: "v4",
   provider: "example",
   modelId: "scripted",
   supportedUrls: {},
@@ -39,10 +39,11 @@ function respond({ prompt, abortSignal }: Call): AsyncGenerator<Part> {
     return entry.role === "user" && !textOf([entry]).startsWith("You were interrupted.");
   });
   const begun = prompt.slice(asked + 1).filter(({ role }) => role !== "user");
-  if (!begun.some(({ role }) => role === "tool")) return callTool(abortSignal);
+  const question = textOf(prompt.slice(asked, asked + 1));
+  if (!begun.some(({ role }) => role === "tool")) return callTools(question, abortSignal);
 
   const counted = textOf(begun).match(/\d+/g)?.length ?? 0;
-  return count(textOf(prompt.slice(asked, asked + 1)), counted, abortSignal);
+  return count(question, counted, abortSignal);
 }
 
 function textOf(prompt: Call["prompt"]): string {
@@ -52,28 +53,35 @@ function textOf(prompt: Call["prompt"]): string {
   return texts.join("");
 }
 
-async function* callTool(signal?: AbortSignal): AsyncGenerator<Part> {
-  const id = randomUUID();
-
-  yield { type: "reasoning-start", id };
+/** callTools looks at the weather, sends mail to each address in the question, and asks for a "time zone" in it. */
+async function* callTools(question: string, signal?: AbortSignal): AsyncGenerator<Part> {
+  yield { type: "reasoning-start", id: "0" };
   for (const delta of "I can only count, but first I will look at the weather.".split(/(?= )/)) {
     await pause(40, null, { signal });
-    yield { type: "reasoning-delta", id, delta };
+    yield { type: "reasoning-delta", id: "0", delta };
   }
-  yield { type: "reasoning-end", id };
+  yield { type: "reasoning-end", id: "0" };
 
-  const input = JSON.stringify({ city: "Oslo" });
-  yield { type: "tool-input-start", id, toolName: "weather" };
+  yield* callTool("weather", { city: "Oslo" }, signal);
+  for (const to of question.match(/\b\w+@[\w.]*\w/g) ?? []) yield* callTool("sendMail", { to }, signal);
+  if (question.includes("time zone")) yield* callTool("timeZone", {}, signal);
+  yield { type: "finish", finishReason: { unified: "tool-calls", raw: undefined }, usage };
+}
+
+async function* callTool(toolName: string, values: object, signal?: AbortSignal): AsyncGenerator<Part> {
+  const id = randomUUID();
+  const input = JSON.stringify(values);
+
+  yield { type: "tool-input-start", id, toolName };
   for (const delta of input) {
     await pause(20, null, { signal });
     yield { type: "tool-input-delta", id, delta };
   }
   yield { type: "tool-input-end", id };
-  yield { type: "tool-call", toolCallId: id, toolName: "weather", input };
-  yield { type: "finish", finishReason: { unified: "tool-calls", raw: undefined }, usage };
+  yield { type: "tool-call", toolCallId: id, toolName, input };
 }
 
-/** count obeys a question such as "Count to 3000 at 80 a second, and fail" or "and wait". Each number is one token. */
+/** count obeys a question such as "Count to 3000 at 80 a second, and fail". Each number is one token. */
 async function* count(question: string, counted: number, signal?: AbortSignal): AsyncGenerator<Part> {
   const last = Number(question.match(/to (\d+)/)?.[1] ?? 600);
   const perSecond = Number(question.match(/at ([1-9]\d*)/)?.[1] ?? 40);
@@ -99,5 +107,7 @@ async function* count(question: string, counted: number, signal?: AbortSignal): 
     return;
   }
   yield { type: "text-end", id };
-  yield { type: "finish", finishReason: { unified: "stop", raw: undefined }, usage };
+
+  const unified = question.includes("truncate") ? "length" : question.includes("filter") ? "content-filter" : "stop";
+  yield { type: "finish", finishReason: { unified, raw: undefined }, usage };
 }

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
-import { promisify } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 import { addresses, binaries, Fleet, host, run } from "../lib/fleet.mjs";
 import { startRedis } from "../lib/redis.mjs";
 import { eventually } from "../lib/wait.mjs";
@@ -23,6 +23,18 @@ export const build = () => execute("npm", ["run", "build"], { cwd: example });
 
 /** counted returns the text of the scripted model up to a number. */
 export const counted = (last) => Array.from({ length: last }, (_, i) => ` ${i + 1}`).join("");
+
+/** question returns the body that asks a question. */
+export const question = (id, text, ...files) => {
+  return { question: { id, role: "user", parts: [...files, { type: "text", text }] } };
+};
+
+const pixel = Buffer.from("R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7", "base64");
+
+/** photo returns a file of a size in bytes. */
+export function photo(size = pixel.length) {
+  return { name: "cat.gif", mimeType: "image/gif", buffer: Buffer.concat([pixel], size) };
+}
 
 /** App is the example with its own addresses. */
 export class App {
@@ -54,8 +66,8 @@ export class App {
     await eventually("the example responds", async () => (await responds(`http://${web}`)) || pause(200), 600_000);
   }
 
-  /** startFleet starts two routers, two edges, an outbox reader and two servers. */
-  async startFleet(store) {
+  /** startFleet starts two routers, two edges, an outbox reader and two servers. `earlier` precedes the schema. */
+  async startFleet(store, earlier = "") {
     const keys = path.join(this.#folder, "secret.key");
     await run("skein", ["keys", "token", "--out", keys]);
     if (store === "redis") this.#redis = await startRedis();
@@ -68,16 +80,19 @@ export class App {
     await this.fleet.start();
     this.#edges = this.fleet.edges.map((edge) => edge.host);
     await eventually("PostgreSQL responds", () => this.sql("SELECT 1").catch(() => pause(200)));
-    await this.sql((await run("skein", ["outbox", "schema"])) + read("schema.sql"));
+    await this.sql((await run("skein", ["outbox", "schema"])) + earlier + read("schema.sql"));
 
     const routers = this.fleet.routers.map(({ grpc }) => grpc).join();
     this.outbox = this.#spawn(path.join(binaries, "skein"), ["outbox", "--router", routers]);
-    for (const address of await addresses(2)) {
-      const url = `http://${address}`;
-      const server = this.#spawn(process.execPath, ["dist/server.js"], { CHAT_URL: url, SKEIN_TOKEN_KEYS: keys });
-      this.servers.push(Object.assign(server, { url }));
-    }
-    for (const { url } of this.servers) await eventually("the server responds", () => responds(url));
+    this.#env.SKEIN_TOKEN_KEYS = keys;
+    this.servers = await Promise.all([this.startServer(), this.startServer()]);
+  }
+
+  async startServer(env) {
+    const url = `http://${(await addresses(1))[0]}`;
+    const server = this.#spawn(process.execPath, ["dist/server.js"], { CHAT_URL: url, ...env });
+    await eventually("the server responds", () => responds(url));
+    return Object.assign(server, { url });
   }
 
   async sql(text) {
@@ -88,7 +103,25 @@ export class App {
   /** call sends a request as a user, and posts the body if there is one. */
   call(user, route, body, server = this.servers[0]) {
     const headers = { cookie: `chat_user=${user}`, "content-type": "application/json" };
-    return fetch(server.url + route, { headers, method: body ? "POST" : "GET", body: JSON.stringify(body) });
+    const method = body ? "POST" : "GET";
+    return fetch(`${server.url}${route}?user=${user}`, { headers, method, body: JSON.stringify(body) });
+  }
+
+  async messages(chat, server) {
+    return (await (await this.call("ada", `/chats/${chat}`, undefined, server)).json()).messages;
+  }
+
+  /** seen returns what a current page of Ada would say about a chat. */
+  async seen(chat, server) {
+    const answer = (await this.messages(chat, server)).at(-1);
+    if (!answer) return "empty";
+    const { id, parts, metadata: { status } } = answer;
+    return status === "running" ? `${id} running` : `${id} ${status} ${parts.length}`;
+  }
+
+  /** ask writes to a chat of Ada like a current page. */
+  async ask(chat, body, server) {
+    return this.call("ada", `/chats/${chat}`, { seen: await this.seen(chat, server), ...body }, server);
   }
 
   /** open logs a user in on a new device, and goes to an address of the example if there is one. */
@@ -149,12 +182,14 @@ export class App {
 /** Network connects the sockets of one device to the edges in turn. */
 class Network {
   #online = true;
+  #silent = false;
   #sockets = new Set();
   #turn = 0;
 
   constructor(edges) {
     this.server = net.createServer((near) => {
       if (!this.#online) return void near.destroy();
+      if (this.#silent) return void this.#sockets.add(near.on("error", () => {}));
       const [address, port] = edges[this.#turn++ % edges.length].split(":");
       const far = net.connect(Number(port), address);
       for (const [from, to] of [[near, far], [far, near]]) {
@@ -175,6 +210,12 @@ class Network {
     if (!online) for (const socket of this.#sockets) socket.destroy();
   }
 
+  /** silence lets the sockets die unnoticed, like those of a laptop that has slept. */
+  silence() {
+    this.#silent = true;
+    for (const socket of this.#sockets) socket.unpipe().pause();
+  }
+
   stop() {
     this.setOnline(false);
     this.server.close();
@@ -182,7 +223,7 @@ class Network {
 }
 
 /** Device is a page of the example. Its methods concern the last answer. */
-class Device {
+export class Device {
   constructor(page, network) {
     Object.assign(this, { page, network });
   }
@@ -191,12 +232,36 @@ class Device {
     return this.page.goto(new URL(address, this.page.url()).href);
   }
 
-  /** ask returns the id of the answer. */
+  /** ask returns the id of the answer. It waits for the chat, because the server refuses a page that lacks it. */
   async ask(question) {
+    await eventually("the page has loaded its chat", () => this.page.evaluate(() => {
+      return performance.getEntriesByType("resource").some(({ name }) => name.includes("/chats/"));
+    }));
     await this.page.fill("input", question);
+    return (await (await this.write("Ask")).json()).id;
+  }
+
+  /** write presses a button, and returns the server's response. */
+  async write(button) {
     const response = this.page.waitForResponse((each) => each.request().method() === "POST");
-    await this.press("Ask");
-    return (await (await response).json()).id;
+    await this.press(button);
+    return response;
+  }
+
+  /** showsPhoto waits until the browser has decoded the photo of a question. */
+  showsPhoto() {
+    const photo = this.page.locator("li.user img");
+    return eventually("the photo shows", () => photo.evaluate((image) => image.naturalWidth));
+  }
+
+  texts(selector) {
+    return this.page.locator(selector).allTextContents();
+  }
+
+  /** shows waits until the elements of a selector have these texts. */
+  async shows(selector, expected) {
+    const isShown = async () => isDeepStrictEqual(await this.texts(selector), expected);
+    await eventually(selector, isShown).catch(async () => assert.deepEqual(await this.texts(selector), expected));
   }
 
   press(button) {

@@ -17,7 +17,7 @@ await createRequire(path.join(example, "package.json"))("esbuild").build({
   outfile,
 });
 const bundle = await import(pathToFileURL(outfile));
-const { addChunk, closeParts, generate, readUIMessageStream, scriptedModel, toMessage } = bundle;
+const { addChunk, finish, generate, readUIMessageStream, resume, scriptedModel, toMessage } = bundle;
 
 const question = { id: "q", role: "user", parts: [{ type: "text", text: "Count to 5 at 1000" }] };
 
@@ -25,8 +25,9 @@ const question = { id: "q", role: "user", parts: [{ type: "text", text: "Count t
 async function complete(earlier) {
   const chunks = [...earlier];
   const begun = await toMessage("a", earlier);
-  for await (const chunk of generate([question], begun, new AbortController().signal)) chunks.push(chunk);
-  return chunks;
+  const caller = { user: "ada", keyOf: async (id) => id };
+  for await (const chunk of generate([question], begun, caller, new AbortController().signal)) chunks.push(chunk);
+  return chunks.slice(0, -1); // the writer makes its own last chunk
 }
 
 const whole = await complete([]);
@@ -36,7 +37,7 @@ test("merged tokens make the same message", async () => {
   for (const chunk of structuredClone(whole)) addChunk(merged, chunk);
 
   assert.equal(merged.filter(({ type }) => type.endsWith("-delta")).length, 3);
-  let expected = { id: "a", role: "assistant", parts: [] };
+  let expected = { id: "a", role: "assistant", parts: [], metadata: { status: "running" } };
   const stream = ReadableStream.from(structuredClone(whole));
   for await (const message of readUIMessageStream({ message: expected, stream })) expected = message;
   assert.deepEqual(await toMessage("a", merged), expected);
@@ -49,12 +50,12 @@ test("an answer that is interrupted anywhere has no open part, and can be contin
 
   await Promise.all(whole.map(async (_, length) => {
     const written = whole.slice(0, length);
-    const closed = [...written, ...closeParts(written)];
-    const [stopped, continued] = [await toMessage("a", closed), await toMessage("a", await complete(closed))];
+    const stopped = await toMessage("a", [...written, ...(await finish(written, "stopped"))]);
+    const continued = await toMessage("a", await complete([...written, ...(await resume(written))]));
 
     for (const { type, state } of [...stopped.parts, ...continued.parts]) {
       if (type === "step-start") continue;
-      assert.match(state, /^(done|output-available|output-error)$/, `after ${length} chunks`);
+      assert.match(state, /^(done|output-available|output-error|output-denied)$/, `after ${length} chunks`);
     }
     const texts = continued.parts.filter(({ type }) => type === "text").map(({ text }) => text);
     assert.equal(texts.join(""), counted(5), `after ${length} chunks`);
@@ -64,5 +65,18 @@ test("an answer that is interrupted anywhere has no open part, and can be contin
   // Providers reject a message that is empty, or has only reasoning.
   for (const { content } of calls.mock.calls.flatMap((call) => call.arguments[0].prompt)) {
     assert.ok(content.some(({ type }) => type !== "reasoning"), JSON.stringify(content));
+  }
+});
+
+test("the next attempt runs a stored call itself, also after an interim result", async (t) => {
+  t.mock.method(console, "log", () => {});
+  const end = whole.findIndex(({ type }) => type === "tool-output-available");
+  const { toolCallId } = whole[end];
+
+  for (const interim of [[], [{ ...whole[end], output: "soon", preliminary: true }]]) {
+    const written = [...whole.slice(0, end), ...interim];
+    const { parts } = await toMessage("a", await complete([...written, ...(await resume(written))]));
+    const calls = parts.filter(({ type }) => type === "tool-weather");
+    assert.deepEqual(calls.map((call) => [call.toolCallId, call.output]), [[toolCallId, whole[end].output]]);
   }
 });

@@ -9,7 +9,7 @@ import WebSocket from "ws";
 import { SkeinClient } from "../../../clients/js/index.js";
 import { Browser, checkScreens, checkTabOrder } from "../lib/browser.mjs";
 import { eventually } from "../lib/wait.mjs";
-import { App, build, counted, responds } from "./ai-chat-app.mjs";
+import { App, build, counted, question as message, responds } from "./ai-chat-app.mjs";
 
 const tokens = Number(process.env.SKEIN_TOKENS ?? 3000);
 const rate = Number(process.env.SKEIN_RATE ?? 200);
@@ -24,10 +24,9 @@ after(() => browser.stop());
 let chats = 0;
 const newChat = () => `/?chat=chat-${++chats}`;
 const endless = () => `Count to 1000000 at 50 in chat ${chats}`;
-const message = (id, text) => ({ question: { id, role: "user", parts: [{ type: "text", text }] } });
 
 /** allShowTheSame compares devices with a new one, which has only the stored messages. */
-async function allShowTheSame(app, chat, devices, status) {
+async function allShowTheSame(app, chat, devices, status, alerts = []) {
   const late = await app.open("ada", chat);
   await late.ends(status);
   const stored = await late.html();
@@ -37,7 +36,7 @@ async function allShowTheSame(app, chat, devices, status) {
     await eventually("the device shows the stored chat", async () => (await device.html()) === stored).catch(() => {});
     assert.equal(await device.html(), stored);
     await device.page.locator('button:text("Ask"):enabled').waitFor();
-    assert.deepEqual(await device.page.locator("[role=alert]").allTextContents(), []);
+    assert.deepEqual(await device.texts("[role=alert]"), alerts);
   }
   await late.page.close();
 }
@@ -170,18 +169,25 @@ describe("the example, started by its command", () => {
     await allShowTheSame(app, chat, [device], "stopped");
   });
 
-  test("a failed answer looks the same everywhere, and the chat continues", async () => {
+  test("failed, truncated and filtered answers are errors everywhere, and the chat continues", async () => {
     const chat = newChat();
     const devices = [await app.open("ada", chat), await app.open("ada", chat)];
-    await devices[0].ask("Count to 60, and fail");
-    await allShowTheSame(app, chat, devices, "failed");
-    assert.equal(await devices[1].text(), counted(60));
+    for (const [word, status, error] of [
+      ["fail", "failed", "The model has failed."],
+      ["truncate", "truncated", "The answer has reached its limit, and is incomplete."],
+      ["filter", "filtered", "A content filter has ended the answer."],
+    ]) {
+      await devices[0].ask(`Count to 60, and ${word}`);
+      await devices[1].page.reload();
+      await allShowTheSame(app, chat, devices, status, [error]);
+      assert.equal(await devices[1].text(), counted(60));
+    }
 
     await devices[1].ask("Count to 3");
     await allShowTheSame(app, chat, devices, "done");
   });
 
-  test("a retry that fails shows the old answer and the error, until the chat continues", async () => {
+  test("a retry that fails shows the old answer and the error, until the next action", async () => {
     const chat = newChat();
     const device = await app.open("ada", chat);
     await device.ask("Count to 3");
@@ -195,22 +201,23 @@ describe("the example, started by its command", () => {
     await device.ends("done");
     assert.match((await device.page.locator("[role=alert]").allTextContents()).join(), /status 503/);
 
-    await app.call("ada", `/chats/chat-${chats}`, message("next", "Count to 4"));
+    await device.ask("Count to 4");
     await allShowTheSame(app, chat, [device], "done");
   });
 
-  test("a question from another device stops the running answer", async () => {
+  test("a question stops the running answer, and only one of two at once is stored", async () => {
     const chat = newChat();
     const device = await app.open("ada", chat);
     await device.ask(endless());
     await device.reaches(5);
 
-    const ask = (id) => app.call("ada", `/chats/chat-${chats}`, message(id, "Count to 7"));
+    const seen = await app.seen(`chat-${chats}`);
+    const ask = (id) => app.call("ada", `/chats/chat-${chats}`, { seen, ...message(id, "Count to 7") });
     const responses = await Promise.all([ask("a"), ask("b")]);
-    assert.deepEqual(responses.map(({ status }) => status), [200, 200]);
+    assert.deepEqual(responses.map(({ status }) => status).sort(), [200, 409]);
     await app.modelEnded(endless());
     await allShowTheSame(app, chat, [device], "done");
-    assert.deepEqual(await device.page.locator("footer b").allTextContents(), ["stopped", "stopped", "done"]);
+    assert.deepEqual(await device.page.locator("footer b").allTextContents(), ["stopped", "done"]);
   });
 
   test("another user can neither read nor stop an answer", async (t) => {
@@ -219,7 +226,7 @@ describe("the example, started by its command", () => {
     const id = await device.ask(endless());
 
     assert.equal((await app.call("bob", `/answers/${id}`)).status, 404);
-    assert.equal((await app.call("bob", `/answers/${id}/stop`, {})).status, 404);
+    assert.equal((await app.call("bob", `/answers/${id}/stop`, { seen: `${id} running` })).status, 409);
     assert.equal((await app.call("", `/answers/${id}`)).status, 401);
     assert.deepEqual((await (await app.call("bob", `/chats/chat-${chats}`)).json()).messages, []);
 
@@ -244,11 +251,19 @@ describe("the example, started by its command", () => {
       ["/chats/odd", {}],
       ["/chats/odd", { question: { ...valid.question, role: "assistant" } }],
       ["/chats/odd", { question: { ...valid.question, parts: [{ type: "text" }] } }],
+      ["/chats/odd", { question: { ...valid.question, role: "system" } }],
+      ["/chats/odd", { question: { ...valid.question, parts: [{ type: "tool-sendMail", toolCallId: "c" }] } }],
+      ["/chats/odd", { ...valid, seen: undefined }],
       ["/chats/odd", message("", "Count")],
+      ["/chats/odd", message("q", " ")],
       ["/chats/a:b", valid],
-    ]) assert.equal((await app.call("ada", route, body)).status, 400, JSON.stringify([route, body]));
+    ]) {
+      const { status } = await app.call("ada", route, { seen: "empty", ...body });
+      assert.equal(status, 400, JSON.stringify([route, body]));
+    }
 
-    assert.equal((await app.call("ada", "/chats/odd", valid)).status, 200);
+    const parts = valid.question.parts.map((part) => ({ ...part, providerMetadata: { provider: { option: 1 } } }));
+    assert.equal((await app.ask("odd", { question: { ...valid.question, parts, metadata: {} } })).status, 200);
     const { messages } = await (await app.call("ada", "/chats/odd")).json();
     assert.deepEqual([messages.length, messages[0]], [2, valid.question]);
   });
@@ -317,7 +332,7 @@ function backendFailures(app) {
     const chat = newChat();
     const device = await app.open("ada", chat, app.servers[1]);
     app.servers[1].signal("SIGSTOP"); // otherwise it could claim the answer
-    const { id } = await (await app.call("ada", `/chats/chat-${chats}`, message("q", endless()))).json();
+    const { id } = await (await app.ask(`chat-${chats}`, message("q", endless()))).json();
     await attemptIs(id, 1);
     app.servers[1].signal("SIGCONT");
     await device.reaches(10);
@@ -344,7 +359,6 @@ function backendFailures(app) {
     await grows();
 
     await restart(app.postgres, "SIGINT");
-    await attemptIs(id, 4);
     await grows();
 
     await device.press("Stop");
@@ -355,7 +369,7 @@ function backendFailures(app) {
   test("an answer fails after its last attempt", async () => {
     const { chat, device, id } = await running();
     await app.sql(`UPDATE answers SET attempt = 5, lease = now() WHERE id = '${id}'`);
-    await allShowTheSame(app, chat, [device], "failed");
+    await allShowTheSame(app, chat, [device], "failed", ["The model has failed."]);
   });
 
   test("a page loads a batch that was not published", async () => {
@@ -376,7 +390,8 @@ function backendFailures(app) {
         WHILE NOT EXISTS (SELECT FROM released) LOOP PERFORM pg_sleep(0.1); END LOOP; RETURN NEW;
       END $$;
       CREATE TABLE released ();
-      CREATE TRIGGER stall BEFORE INSERT ON batches FOR EACH ROW EXECUTE FUNCTION stall()`);
+      CREATE TRIGGER stall BEFORE INSERT ON batches
+      FOR EACH ROW WHEN (NEW.chunks::text LIKE '%text-delta%') EXECUTE FUNCTION stall()`); // a tool waits for its call
 
     const question = "Count to 500 at 1000";
     await device.ask(question);

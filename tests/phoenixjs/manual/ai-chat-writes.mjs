@@ -1,0 +1,219 @@
+// Writes to examples/ai-chat from stale pages, old tabs and bad networks, in Chromium. tests/workspace runs it.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, afterEach, before, test } from "node:test";
+import { Browser } from "../lib/browser.mjs";
+import { App, build, counted, photo, question } from "./ai-chat-app.mjs";
+
+const stale = "The chat has changed in the meantime. Check it, and try again.";
+const photoRule = "A photo must be a JPEG, PNG, GIF or WebP file of at most 5 MB.";
+const releasedRows = readFileSync(new URL("../../workspace/testdata/ai-chat-0.13.0.sql", import.meta.url), "utf8");
+
+const browser = new Browser();
+const app = new App(browser);
+before(async () => {
+  await Promise.all([browser.startWithoutWindows(), build()]);
+  await app.startFleet("memory", releasedRows);
+});
+afterEach(() => app.closeDevices());
+after(() => app.stop().finally(() => browser.stop()));
+
+let chats = 0;
+const questionsOf = async (chat) => (await app.messages(chat)).filter(({ role }) => role === "user");
+
+/** staleLaptop returns a phone, and a laptop that has seen the first question and then learns nothing by itself. */
+async function staleLaptop(first = "First: count to 3", status = "done") {
+  const chat = `chat-${++chats}`;
+  const [phone, laptop] = [await app.open("ada", `/?chat=${chat}`), await app.open("ada", `/?chat=${chat}`)];
+  await phone.ask(first);
+  await Promise.all([phone.ends(status), laptop.ends(status)]);
+
+  laptop.network.silence();
+  let isAsleep = true;
+  await laptop.page.route("**/chats/*", (route) => {
+    return isAsleep && route.request().method() === "GET" ? route.abort() : route.fallback();
+  });
+  laptop.page.on("request", (request) => (isAsleep &&= request.method() !== "POST"));
+  return { chat, phone, laptop };
+}
+
+test("a stale retry deletes nothing, and its page catches up", async () => {
+  const { chat, phone, laptop } = await staleLaptop();
+  await phone.ask("Second: count to 4");
+  await phone.shows("footer b", ["done", "done"]);
+
+  assert.equal((await laptop.write("Retry")).status(), 409);
+  await laptop.shows(".assistant .text", [counted(3), counted(4)]);
+  await laptop.shows("[role=alert]", [stale]);
+  assert.equal((await questionsOf(chat)).length, 2);
+});
+
+test("a stale question keeps its text and its photo, also if the answer was only regenerated", async () => {
+  const { chat, phone, laptop } = await staleLaptop();
+  await phone.write("Retry");
+  await phone.ends("done");
+
+  await laptop.page.setInputFiles("[type=file]", photo());
+  await laptop.shows(".photo", ["cat.gif"]);
+  await laptop.page.fill("input", "Second: count to 4");
+  assert.equal((await laptop.write("Ask")).status(), 409);
+  await laptop.page.locator(`a[href$="${(await app.messages(chat))[1].id}"]`).waitFor();
+  await laptop.shows("[role=alert]", [stale]);
+  assert.equal(await laptop.page.inputValue("input"), "Second: count to 4");
+
+  assert.equal((await laptop.write("Ask")).status(), 200);
+  await phone.shows("li.user", ["First: count to 3", "Second: count to 4"]);
+  await phone.showsPhoto();
+  assert.equal(await laptop.page.inputValue("input"), "");
+});
+
+test("a stale edit is refused, and replaces the later messages once its page has shown them", async () => {
+  const { phone, laptop } = await staleLaptop();
+  await phone.ask("Second: count to 4");
+  await phone.shows("footer b", ["done", "done"]);
+
+  await laptop.page.getByLabel("Edit").click();
+  await laptop.page.fill("input", "Edited: count to 2");
+  assert.equal((await laptop.write("Ask")).status(), 409);
+  await laptop.shows("li.user", ["First: count to 3", "Second: count to 4"]);
+
+  assert.equal((await laptop.write("Ask")).status(), 200);
+  await phone.shows("li.user, .assistant .text", ["Edited: count to 2", counted(2)]);
+});
+
+test("a stale stop leaves alone an answer that its page has never shown", async () => {
+  const { chat, phone, laptop } = await staleLaptop("Count to 3, and wait", "running");
+  await phone.write("Stop");
+  await phone.ends("stopped");
+  const id = await phone.ask("Count to 4, and wait");
+
+  assert.equal((await laptop.write("Stop")).status(), 409);
+  await laptop.shows("footer b", ["stopped", "running"]);
+  assert.equal(await app.seen(chat), `${id} running`);
+
+  assert.equal((await laptop.write("Stop")).status(), 200);
+  await laptop.ends("stopped");
+  const repeated = await app.call("ada", `/answers/${id}/stop`, { seen: `${id} running` });
+  assert.equal(repeated.status, 200);
+});
+
+test("a question is stored once if its response is lost, or its request is repeated", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  const faults = [(route) => route.abort(), (route) => route.continue()];
+
+  for (const [i, fault] of faults.entries()) {
+    await device.page.route("**/chats/*", async (route) => {
+      if (route.request().method() !== "POST") return route.fallback();
+      await route.fetch();
+      await fault(route);
+    });
+    await device.page.fill("input", `Question ${i}: count to 3`);
+    await device.press("Ask");
+
+    await device.shows("footer b", Array(i + 1).fill("done"));
+    assert.deepEqual([await device.page.inputValue("input"), await device.texts("[role=alert]")], ["", []]);
+    assert.equal((await questionsOf(chat)).length, i + 1);
+  }
+});
+
+test("a tab keeps its question while its user is logged out, or another one is logged in", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  const logIn = (value) => device.page.context().addCookies([{ name: "chat_user", value, url: app.servers[0].url }]);
+  await device.page.fill("input", "Private: count to 3");
+
+  for (const [user, status, error] of [
+    ["bob", 409, "Another user has logged in. This page belongs to ada."],
+    ["", 401, "You are logged out. Log in again in another tab."],
+  ]) {
+    await logIn(user);
+    assert.equal((await device.write("Ask")).status(), status);
+    await device.shows("[role=alert], li", [error]);
+  }
+  assert.equal(await app.sql(`SELECT count(*) FROM answers WHERE chat = '${chat}'`), "0");
+
+  await logIn("ada");
+  await device.write("Ask");
+  await device.shows("li.user, footer b", ["Private: count to 3", "done"]);
+});
+
+test("a page of 0.13.0 can read, and is told to reload when it writes", async () => {
+  const headers = { cookie: "chat_user=ada", "content-type": "application/json" };
+  const url = `${app.servers[0].url}/chats/chat-${++chats}`;
+  const response = await fetch(url, { method: "POST", headers, body: JSON.stringify(question("q", "Count to 3")) });
+
+  assert.equal(response.status, 409);
+  assert.equal(await response.text(), "This page is out of date. Copy your text, and reload it.");
+  assert.deepEqual((await (await fetch(url, { headers })).json()).messages, []);
+});
+
+test("the rows of 0.13.0 open whole, and their chat continues", async () => {
+  const device = await app.open("ada", "/?chat=old");
+  await device.shows("footer b", ["done", "failed", "stopped", "done"]);
+  await device.shows("li.user", ["Count to 3", "Count to 2, and fail", "Count to 9", "Count to 8 at 2"]);
+  assert.equal((await device.texts(".assistant .text")).join(""), counted(3) + counted(2) + counted(8));
+  await device.showsPhoto();
+
+  await device.ask("Count to 1");
+  await device.shows("footer b", ["done", "failed", "stopped", "done", "done"]);
+});
+
+test("a photo has a limit, stays private, and is not loaded with the chat", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  for (const file of [photo(5_000_001), { ...photo(), mimeType: "image/svg+xml" }]) {
+    await device.page.setInputFiles("[type=file]", file);
+    await device.shows("[role=alert], .photo", [photoRule]);
+  }
+
+  await device.page.setInputFiles("[type=file]", photo(5_000_000));
+  await device.shows("[role=alert], .photo", ["cat.gif"]);
+  await device.ask("Count to 3");
+  await device.ends("done");
+  assert.equal((await device.write("Retry")).status(), 200);
+  await device.ends("done");
+
+  const [{ parts: [stored] }] = await app.messages(chat);
+  assert.deepEqual(Buffer.from(await (await app.call("ada", stored.url)).arrayBuffer()), photo(5_000_000).buffer);
+  assert.equal((await app.call("bob", stored.url)).status, 404);
+  assert.equal((await app.call("bob", "/chats/x", { seen: "empty", ...question("q", "Count", stored) })).status, 400);
+});
+
+test("the server refuses other URLs, other types and larger photos", async () => {
+  const dataURL = (type, size) => `data:${type};base64,${Buffer.alloc(size).toString("base64")}`;
+  for (const [url, status] of [
+    [`${app.servers[0].url}/style.css`, 400],
+    [dataURL("text/html", 10), 400],
+    [dataURL("image/png", 5_000_001), 413],
+    [dataURL("image/png", 7_000_000), 413],
+  ]) {
+    const response = await app.ask("files", question("q", "Count", { type: "file", mediaType: "image/png", url }));
+    assert.equal(response.status, status);
+    assert.ok((await response.text()).endsWith(photoRule));
+  }
+  assert.deepEqual(await app.messages("files"), []);
+});
+
+test("a replaced answer does not return while the chat is loaded slowly", async () => {
+  const device = await app.open("ada", `/?chat=chat-${++chats}`);
+  const old = await device.ask("Count to 3");
+  await device.ends("done");
+
+  await device.page.route("**/chats/*", (route) => route.request().method() === "GET" || route.fallback());
+  const { id } = await (await device.write("Retry")).json();
+  await device.page.locator(`a[href$="${id}"]`).waitFor();
+  await device.ends("done");
+  assert.ok(!(await device.html()).includes(old));
+});
+
+test("without the outbox reader, a finished answer appears", async (t) => {
+  app.outbox.signal("SIGSTOP");
+  t.after(() => app.outbox.signal("SIGCONT"));
+
+  const device = await app.open("ada", `/?chat=chat-${++chats}`);
+  await device.ask("Count to 200");
+  await device.shows(".assistant .text, footer b", [counted(200), "done"]);
+  await device.page.locator('button:text("Ask"):enabled').waitFor();
+});
