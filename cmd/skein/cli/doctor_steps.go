@@ -54,7 +54,8 @@ func firstUntried(all []steps.Summary) string {
 		return "No client has joined a topic yet. Check that the page calls join() on its channel. " +
 			"If it keeps reconnecting, a proxy or CDN may remove the query string or the header Sec-WebSocket-Protocol."
 	case join.Worked > 0 && publish.Untried() && all[steps.Push].Untried():
-		return "Nothing has been published yet. If the backend has tried, check the address that it calls."
+		return "Nothing has been published yet. If the backend has tried, check the address that it calls. " +
+			"If it writes to the outbox table, start skein serve with --database, or run skein outbox beside a fleet."
 	case join.Worked > 0 && publish.Worked > 0 && all[steps.Delivery].Untried():
 		return fmt.Sprintf("No message has reached a client yet: %q had no subscriber, or the publish excluded it. Clients join topics such as %q.", publish.Topic, join.Topic)
 	}
