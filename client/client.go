@@ -16,7 +16,8 @@
 // [context.DeadlineExceeded], and still has the gRPC status of the last attempt.
 //
 // After a pause of 1 to 5 seconds, the client checks its connection before it uses it again, so
-// it can be kept between the invocations of a serverless function.
+// it can be kept between the invocations of a serverless function. The check delays a publish
+// by one round trip. Calls that only read, such as [Client.Online], do not wait for it.
 package client
 
 import (

@@ -33,7 +33,7 @@ const (
 // A network can forget a connection without telling either side, and a frozen process sends no pings. A publish on
 // such a connection would end with an unknown result, so after a pause, a health check goes first. No timeout can
 // tell a dead connection from a slow one. So a late check only opens a second connection, and the first of the two
-// that responds carries the calls.
+// that responds carries the calls. A call that only reads can be lost or repeated without harm, so it does not wait.
 type link struct {
 	// Static after construction.
 	dial   func() (*grpc.ClientConn, error)
@@ -68,7 +68,27 @@ func newLink(dial func() (*grpc.ClientConn, error)) (*link, error) {
 
 // Invoke implements [grpc.ClientConnInterface].
 func (l *link) Invoke(ctx context.Context, method string, req, resp any, options ...grpc.CallOption) error {
-	if checked := l.prepare(ctx); checked != nil {
+	send := func(ctx context.Context, conn *grpc.ClientConn) error {
+		err := conn.Invoke(ctx, method, req, resp, options...)
+
+		if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+			l.measure(a.sent.Load(), err)
+		}
+		if status.Code(err) == codes.DeadlineExceeded {
+			l.gauge() //nolint:contextcheck // it serves later calls
+		}
+		return explainWrongPort(err, conn.Target())
+	}
+
+	checked := l.prepare(ctx)
+	if checked != nil && onlyReads(method) {
+		err := l.sendDuringCheck(ctx, checked, send)
+		if !unanswered(err) || ctx.Err() != nil {
+			return err
+		}
+	}
+
+	if checked != nil {
 		select {
 		case <-checked:
 		case <-ctx.Done(): // gRPC returns its status, and sends nothing
@@ -77,22 +97,18 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 
 	conn := l.acquire()
 	defer l.release(conn)
-	err := conn.Invoke(ctx, method, req, resp, options...)
+	return send(ctx, conn)
+}
 
-	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
-		l.measure(a.sent.Load(), err)
-	}
-	if status.Code(err) == codes.DeadlineExceeded {
-		l.gauge() //nolint:contextcheck // it serves later calls
-	}
-	return explainWrongPort(err, conn.Target())
+// unanswered reports whether a call that has ended with err may have got no response.
+func unanswered(err error) bool {
+	code := status.Code(err)
+	return code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable
 }
 
 // measure takes the round trip from a call that has got a response.
 func (l *link) measure(sent *time.Time, err error) {
-	code := status.Code(err)
-	unanswered := code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable
-	if sent == nil || unanswered {
+	if sent == nil || unanswered(err) {
 		return
 	}
 
@@ -248,6 +264,12 @@ func (l *link) use(conn *grpc.ClientConn) {
 	l.mu.Unlock()
 
 	l.release(conn)
+}
+
+func (l *link) isCurrent(conn *grpc.ClientConn) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return conn == l.current
 }
 
 func (l *link) acquire() *grpc.ClientConn {

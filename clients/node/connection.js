@@ -27,7 +27,12 @@ const withoutResponse = [grpc.status.CANCELLED, grpc.status.DEADLINE_EXCEEDED, g
  */
 const trips = new Map();
 
-/** @type {(client: grpc.Client, options: grpc.CallOptions, done: () => void) => grpc.ClientUnaryCall} */
+/**
+ * @param {grpc.Client} client
+ * @param {grpc.CallOptions} options
+ * @param {(error: grpc.ServiceError | null) => void} done
+ * @returns {grpc.ClientUnaryCall}
+ */
 function checkHealth(client, options, done) {
   const empty = () => Buffer.alloc(0);
   return client.makeUnaryRequest("/grpc.health.v1.Health/Check", empty, empty, {}, options, done);
@@ -39,7 +44,7 @@ function checkHealth(client, options, done) {
  * A network can forget a connection without telling either side, and a frozen process sends no pings. A publish on
  * such a connection would end with an unknown result, so after a pause, a health check goes first. No timeout can
  * tell a dead connection from a slow one. So a late check only opens a second connection, and the first of the two
- * that responds carries the calls.
+ * that responds carries the calls. A call that only reads can be lost or repeated without harm, so it does not wait.
  */
 export class Connection {
   #address;
@@ -54,7 +59,7 @@ export class Connection {
   #closed = false;
   /** @type {(() => void) | undefined} is set during a check */
   #endCheck;
-  /** @type {Set<() => void> | undefined} is set while calls have to wait for the check */
+  /** @type {Set<(intact: boolean) => void> | undefined} is set while calls have to wait for the check */
   #waiting;
   #overdue = false; // a call has given up on the check, and its next attempt must not bypass it
 
@@ -133,11 +138,12 @@ export class Connection {
    * pause, because they may have waited in the socket while the process was frozen.
    * @template T
    * @param {number} deadline of the call
-   * @param {() => Promise<T> | T} send
+   * @param {(intact?: boolean) => Promise<T> | T} send learns whether the check has confirmed its connection
    * @param {(expired: boolean) => T} late is called instead, at the deadline or after CONNECT_TIMEOUT
+   * @param {() => void} [meanwhile] is called at once if the call has to wait
    * @returns {Promise<T> | T}
    */
-  afterCheck(deadline, send, late) {
+  afterCheck(deadline, send, late, meanwhile) {
     const now = Date.now(); // The monotonic clock stands still while a machine is suspended.
     const left = deadline - now;
     const paused = Math.abs(now - this.#used) > Math.min(Math.max(QUIET_TRIPS * this.#trip, MIN_QUIET), MAX_QUIET);
@@ -146,10 +152,11 @@ export class Connection {
     const waiting = this.#waiting;
     const hasty = left <= 3 * this.#trip; // too short for the check, a second connection and the call
     if (!waiting || (hasty && !this.#overdue)) return send();
+    meanwhile?.();
     return new Promise((resolve) => {
-      const proceed = () => {
+      const proceed = (/** @type {boolean} */ intact) => {
         clearTimeout(timer);
-        resolve(send());
+        resolve(send(intact));
       };
       const timer = setTimeout(() => {
         waiting.delete(proceed);
@@ -177,10 +184,10 @@ export class Connection {
       sent = performance.now();
       timer ??= setTimeout(() => this.#trySecond(checking.signal), patience);
     });
-    const responded = () => {
+    const responded = (/** @type {grpc.ServiceError | null} */ error) => {
       if (checking.signal.aborted) return;
       trips.set(this.#address, Math.min(Math.max(this.#trip, performance.now() - sent), MAX_TRIP));
-      this.#use(first);
+      this.#use(first, error?.code !== grpc.status.UNAVAILABLE);
       this.#endCheck?.();
     };
     const call = checkHealth(first, { credentials }, responded);
@@ -222,13 +229,14 @@ export class Connection {
   /**
    * #use selects the client for waiting and new calls.
    * @param {grpc.Client} client
+   * @param {boolean} [intact] the check has got a response through it, so calls that it carries can continue
    * @returns {void}
    */
-  #use(client) {
+  #use(client, intact = false) {
     this.#acquire(client);
     this.#release(this.#current);
     this.#current = client;
-    for (const proceed of this.#waiting ?? []) proceed();
+    for (const proceed of this.#waiting ?? []) proceed(intact);
     this.#waiting = undefined;
     this.#finishClosing();
   }

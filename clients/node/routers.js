@@ -26,7 +26,15 @@ const MAX_BROKEN = 3;
 
 const PING_TIMEOUT = 2000; // milliseconds
 
+// These methods change nothing, so they begin during the check of a connection. It is not enough that a call can be
+// repeated, like a publish with an idempotency key: on a dead connection, its result would become uncertain, and a
+// stalled one could deliver it long after its copy.
+const READS = new Set(["history", "list", "count", "isOnline"]);
+
 const channelOptions = {
+  // A router sends so many bytes of a call or a subscription in one round trip. Unlike gRPC for Go, grpc-js never
+  // enlarges its default of 64 KiB.
+  "grpc-node.flow_control_window": 2 ** 20,
   "grpc.max_receive_message_length": MAX_MESSAGE_SIZE,
   "grpc.max_send_message_length": MAX_MESSAGE_SIZE,
   // Detect an unresponsive router within twelve seconds, unless failureTimeout extends PING_TIMEOUT.
@@ -197,13 +205,20 @@ export class Routers {
     }
     let started;
     let cancelled = false;
-    const send = () => {
-      if (cancelled) return { router };
+    const start = () => {
+      started?.cancel();
       started = this.#unary(router, method, request, deadline);
+    };
+    const send = (intact) => {
+      if (cancelled) return { router };
+      if (!started || !intact) start();
       return started.outcome;
     };
-    const late = (expired) => ({ router, error: expired ? deadlineError(router) : connectError(router) });
-    const outcome = router.connection.afterCheck(deadline, send, late);
+    const late = (expired) => {
+      started?.cancel();
+      return { router, error: expired ? deadlineError(router) : connectError(router) };
+    };
+    const outcome = router.connection.afterCheck(deadline, send, late, READS.has(method) ? start : undefined);
     const cancel = () => {
       cancelled = true;
       started?.cancel();

@@ -32,23 +32,23 @@ this.#acquire(client);call.once("metadata",measure);if(call instanceof import_no
 tus",({code})=>{if(!withoutResponse.includes(code))measure();if(code===import_grpc_js.default.status.DEADLINE_EXCEEDED)this.#gauge();this.#release(client)})}#gauge(){
 if(this.#trip<=HEAD_START||this.#gauged===this.#current||this.#closed)return;if(this.#current.getChannel().getConnectivityState(false)!==READY)return;this.#gauged=
 this.#current;const deadline=Date.now()+MAX_TRIP;this.start((client,credentials)=>checkHealth(client,{credentials,deadline},()=>{}),()=>{})}#credentials(onSent){
-return import_grpc_js.default.credentials.createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.
+return import_grpc_js.default.credentials.createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late,meanwhile){const now=Date.
 now();const left=deadline-now;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&
 trips.has(this.#address))this.#check(this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)
-return send();return new Promise(resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(
+return send();meanwhile?.();return new Promise(resolve=>{const proceed=intact=>{(0,import_node_timers.clearTimeout)(timer);resolve(send(intact))};const timer=(0,import_node_timers.setTimeout)(
 ()=>{waiting.delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){
 const first=this.#acquire(this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.
-now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(
-this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const call=checkHealth(
-first,{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(
-timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));
-signal.addEventListener("abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(second)));const channel=second.getChannel();const watch=()=>{if(signal.
-aborted)return;const state=channel.getConnectivityState(true);channel.watchConnectivityState(state,Infinity,()=>process.nextTick(watch));if(state===READY||state===
-TRANSIENT_FAILURE)this.#use(second);if(state!==READY)return;this.#endCheck?.();this.#gauge()};watch()}#use(client){this.#acquire(client);this.#release(this.#current);
-this.#current=client;for(const proceed of this.#waiting??[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){this.#users.set(client,(this.#users.
-get(client)??0)+1);return client}#release(client){const users=(this.#users.get(client)??0)-1;this.#users.set(client,users);if(users>0)return;this.#users.delete(
-client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){if(!this.#closed||this.#waiting?.size)return;this.#endCheck?.();
-this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
+now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=error=>{if(checking.signal.aborted)return;trips.
+set(this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first,error?.code!==import_grpc_js.default.status.
+UNAVAILABLE);this.#endCheck?.()};const call=checkHealth(first,{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=
+void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(
+this.#open({"grpc.use_local_subchannel_pool":1}));signal.addEventListener("abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(second)));const channel=second.
+getChannel();const watch=()=>{if(signal.aborted)return;const state=channel.getConnectivityState(true);channel.watchConnectivityState(state,Infinity,()=>process.
+nextTick(watch));if(state===READY||state===TRANSIENT_FAILURE)this.#use(second);if(state!==READY)return;this.#endCheck?.();this.#gauge()};watch()}#use(client,intact=false){
+this.#acquire(client);this.#release(this.#current);this.#current=client;for(const proceed of this.#waiting??[])proceed(intact);this.#waiting=void 0;this.#finishClosing()}#acquire(client){
+this.#users.set(client,(this.#users.get(client)??0)+1);return client}#release(client){const users=(this.#users.get(client)??0)-1;this.#users.set(client,users);if(users>
+0)return;this.#users.delete(client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){if(!this.#closed||this.#waiting?.
+size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
 History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"ClearHistory":{"requestType":"ClearHistoryRequest","responseType":"ClearHistoryRespo\
@@ -137,21 +137,22 @@ const{code,message:message2}=error;if(!code?.startsWith("ERR_INVALID_ARG_"))thro
 assign(new TypeError(`tls: ${reason.message}`),{code:reason.code})}var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js2.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.Presence\
 Service"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"s\
-tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var PING_TIMEOUT=2e3;var channelOptions={"grpc.max_receive_message_\
-length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.dns_min_time_between_resolutions_ms":1e3,"grpc.initi\
-al_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy","https_proxy","http_proxy"].find(name=>process.
-env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.
-test(host))return void 0;return ownNames().includes(host)?void 0:variable}function ownNames(){try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values(
-(0,import_node_os.networkInterfaces)()).flat().map(({address})=>address)]}catch{return[]}}var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{
-code,uncertain=false,results}){super(message2);Object.assign(this,{code,uncertain},results&&{results})}during(operation){const hint=this.uncertain?" (a router m\
-ay have executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,this)}};var closedError=()=>new SkeinError("the client is closed",{
-code:"CANCELLED"});var connectError=({address,hint})=>new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({
-address,hint})=>new SkeinError(`no connection to ${address} before the timeout${hint}`,{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEAD\
-LINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??
-"UNKNOWN";const uncertain=sent&&(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}
-function notPublished({type_url:type,value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain===
-"skein"&&reason==="NOT_PUBLISHED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure,extra=0}){if(!Array.
-isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
+tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var PING_TIMEOUT=2e3;var READS=new Set(["history","list","count","i\
+sOnline"]);var channelOptions={"grpc-node.flow_control_window":2**20,"grpc.max_receive_message_length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,
+"grpc.keepalive_time_ms":1e4,"grpc.dns_min_time_between_resolutions_ms":1e3,"grpc.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){
+const variable=["grpc_proxy","https_proxy","http_proxy"].find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().
+replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().
+includes(host)?void 0:variable}function ownNames(){try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values((0,import_node_os.networkInterfaces)()).
+flat().map(({address})=>address)]}catch{return[]}}var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message2,{code,uncertain=false,results}){
+super(message2);Object.assign(this,{code,uncertain},results&&{results})}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";
+return new _SkeinError(`${operation}: ${this.message}${hint}`,this)}};var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var connectError=({
+address,hint})=>new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({address,hint})=>new SkeinError(
+`no connection to ${address} before the timeout${hint}`,{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTER\
+NAL","ABORTED","DATA_LOSS"]);function statusError({code,message:message2,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&
+(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message2,{code:name,uncertain})}function notPublished({type_url:type,
+value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISH\
+ED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure,extra=0}){if(!Array.isArray(addresses)||addresses.
+length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.
 test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you tru\
 st the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey)metadata.set("authorization",bearer(apiKey));const{servername,...context}=tls??{};
 const credentials=limitHandshakes(tls?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js2.default.credentials.createInsecure());
@@ -167,19 +168,19 @@ code==="UNAVAILABLE"||repeat&&error.uncertain&&++broken<=MAX_BROKEN;const again=
 throw Object.assign(failure,{uncertain})}}finally{attempts.end()}}async#again(error,router,tries,{deadline,repeat,waits,temporary}){if(error.code==="RESOURCE_EX\
 HAUSTED")return waits&&pause(tries,deadline);if(!temporary||Date.now()>=deadline)return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%
 this.count!==0||pause(tries/this.count,deadline)}#attempt(method,request,deadline){const router=this.current();if(this.closing.aborted){return{outcome:Promise.resolve(
-{router,error:closedError()}),cancel(){},failover:router.failover}}let started;let cancelled=false;const send=()=>{if(cancelled)return{router};started=this.#unary(
-router,method,request,deadline);return started.outcome};const late=expired=>({router,error:expired?deadlineError(router):connectError(router)});const outcome=router.
-connection.afterCheck(deadline,send,late);const cancel=()=>{cancelled=true;started?.cancel()};return{outcome,cancel,failover:router.failover}}#unary(router,method,request,deadline){
-let started;const outcome=new Promise((resolve,reject)=>{const finish=(problem,response)=>problem?reject(problem):resolve({router,response});started=this.#start(
-router,deadline,(client,options)=>client[method](request,options,finish))}).catch(problem=>({router,error:started?started.fail(problem):problem}));return{outcome,
-cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){if(this.closing.aborted)throw closedError();const attempt=this.#start(router,Infinity,
-(client,options)=>client[method](request,options));const cancel=()=>attempt.call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);
-try{for await(const response of attempt.call)yield response;yield{error:new SkeinError("the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{
-error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({address,connection,hint},deadline,begin){let sent=false;const call=connection.
-start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;clearTimeout(timer)});let late=false;const timer=setTimeout(()=>{late=true;call.
-cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);if(late)return connectError({address,hint});const[status]=metadata.
-get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");if(declined)message2+=hint;return statusError({code,message:message2,
-details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console2=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
+{router,error:closedError()}),cancel(){},failover:router.failover}}let started;let cancelled=false;const start=()=>{started?.cancel();started=this.#unary(router,
+method,request,deadline)};const send=intact=>{if(cancelled)return{router};if(!started||!intact)start();return started.outcome};const late=expired=>{started?.cancel();
+return{router,error:expired?deadlineError(router):connectError(router)}};const outcome=router.connection.afterCheck(deadline,send,late,READS.has(method)?start:void 0);
+const cancel=()=>{cancelled=true;started?.cancel()};return{outcome,cancel,failover:router.failover}}#unary(router,method,request,deadline){let started;const outcome=new Promise(
+(resolve,reject)=>{const finish=(problem,response)=>problem?reject(problem):resolve({router,response});started=this.#start(router,deadline,(client,options)=>client[method](
+request,options,finish))}).catch(problem=>({router,error:started?started.fail(problem):problem}));return{outcome,cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){
+if(this.closing.aborted)throw closedError();const attempt=this.#start(router,Infinity,(client,options)=>client[method](request,options));const cancel=()=>attempt.
+call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);try{for await(const response of attempt.call)yield response;yield{error:new SkeinError(
+"the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({
+address,connection,hint},deadline,begin){let sent=false;const call=connection.start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;clearTimeout(
+timer)});let late=false;const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message2,metadata})=>{clearTimeout(timer);
+if(late)return connectError({address,hint});const[status]=metadata.get("grpc-status-details-bin");const declined=message2.startsWith("No connection established");
+if(declined)message2+=hint;return statusError({code,message:message2,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var import_node_console2=__toESM(require("node:console"),1);var import_node_perf_hooks2=require("node:perf_hooks");var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
 var SILENCE=15;var MAX_SILENCE=240;var STEADY_TIME=1e3;var QUIET_ROUNDS=6;function watched(routers,silence){let limit=silence;return{count:routers.count,closing:routers.
 closing,current:()=>routers.current(),async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;const ticks=setInterval(
 ()=>due&&++seconds>limit&&silent.abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.

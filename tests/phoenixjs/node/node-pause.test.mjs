@@ -17,7 +17,8 @@ before(() => fleet.start());
 after(() => fleet.stop());
 
 /**
- * network forwards connections to the router. Those that it has forgotten meet their fate at their next data.
+ * network forwards connections to the router. Those that it has forgotten meet their fate at their next data. With the
+ * fate "alone", they stay intact, and later ones get no response.
  * @param {import("node:test").TestContext} t
  * @param {string} fate
  * @returns {Promise<{address: string, forget(): void}>}
@@ -26,11 +27,12 @@ async function network(t, fate) {
   let generation = 0;
   const server = createServer((near) => {
     const own = generation;
+    const works = () => (fate === "alone" ? own === 0 : own === generation || fate === "intact");
     const far = connect(Number(fleet.routers[0].grpc.split(":")[1]), host).on("error", () => {});
     t.after(() => near.destroy());
-    far.on("data", (data) => (own === generation || fate === "intact") && near.write(data));
+    far.on("data", (data) => works() && near.write(data));
     near.on("error", () => {}).on("close", () => far.destroy()).on("data", (data) => {
-      if (own === generation || fate === "intact") far.write(data);
+      if (works()) far.write(data);
       else if (fate === "reset") near.resetAndDestroy();
     });
   });
@@ -58,6 +60,48 @@ for (const fate of ["intact", "reset", "dropped"]) {
     });
   }
 }
+
+for (const [fate, reads] of Object.entries({ alone: 1, reset: 2, dropped: 2 })) {
+  test(`after a suspension with the connection ${fate}, a read does not wait for the check`, async (t) => {
+    const { address, forget } = await network(t, fate);
+    const client = new Client([address], { timeout: 60_000 });
+    t.after(() => client.close());
+    await client.publish(`read:${fate}`, "e");
+    forget();
+    t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 30_000 });
+    const begun = t.mock.method(grpc.Channel.prototype, "createCall");
+    const methods = () => begun.mock.calls.map((call) => call.arguments[0].split("/").at(-1));
+
+    const history = client.history(`read:${fate}`);
+    const published = client.publish("other", "e", {}, { idempotencyKey: fate });
+    assert.deepEqual(methods(), ["Check", "History"], "only the read begins before the response to the check");
+
+    assert.equal((await history).messages.length, 1);
+    await published;
+    assert.equal(methods().filter((method) => method === "History").length, reads);
+  });
+}
+
+test("a large response needs no further round trip", async (t) => {
+  const near = new Client([(await network(t, "intact")).address], { timeout: 60_000 });
+  t.after(() => near.close());
+  await near.publish("large", "e", { text: "x".repeat(900_000) });
+
+  // The router receives nothing after its response has begun, so it gets no further window.
+  const server = createServer((socket) => {
+    const far = connect(Number(fleet.routers[0].grpc.split(":")[1]), host).on("error", () => {});
+    t.after(() => [socket, far].forEach((end) => end.destroy()));
+    socket.on("error", () => {}).on("data", (data) => far.bytesRead < 10_000 && far.write(data));
+    far.pipe(socket);
+  });
+  await once(server.listen(0, host), "listening");
+  t.after(() => server.close());
+
+  const client = new Client([`${host}:${server.address().port}`], { timeout: 60_000 });
+  t.after(() => client.close());
+  const { messages } = await client.history("large");
+  assert.equal(messages[0].payload.text.length, 900_000);
+});
 
 test("a busy client does not check its connection", async (t) => {
   const client = new Client([fleet.routers[0].grpc], { timeout: 60_000 });
