@@ -5,13 +5,14 @@
 # client.concurrency would reorder a client's messages. Like Skein's, its clients speak JSON.
 
 usage_stats: {disabled: true} # it would send statistics to its makers
-health: {enabled: true}
 
 # Neither server checks tokens, which cost time only when a client connects.
 client: {allow_anonymous_connect_without_token: true}
 
 channel:
-  proxy: {publish: {endpoint: "http://127.0.0.1/publish"}} # a variable has the real address
+  proxy: # variables have the real addresses
+    publish: {endpoint: "http://127.0.0.1/publish"}
+    subscribe: {endpoint: "http://127.0.0.1/subscribe"}
   namespaces: # "Channels and namespaces" recommends one for each feature
     - &open
       name: room
@@ -31,3 +32,16 @@ channel:
     - <<: *kept
       name: inbox
       history_size: 10
+    # Only the rows trips-* use the following ones.
+    - <<: *kept
+      name: paged
+      history_ttl: 24h
+    - <<: *open
+      name: guarded
+      subscribe_proxy_enabled: true
+      publish_proxy_enabled: true
+    - <<: *open
+      name: listed
+      presence: true # "Online presence"
+      allow_presence_for_subscriber: true
+      allow_presence_for_anonymous: true

@@ -85,23 +85,42 @@ func (w workload) startCentrifugo(t *testing.T, shape layout, apiKey string) *se
 	s.listen = process.Addresses(t, nodes)
 	s.http = s.listen
 	for i, address := range s.listen {
-		host, port, err := net.SplitHostPort(address)
-		check(t, err)
-		p := process.New(t, fmt.Sprint("node-", i), centrifugoPath(t), "", "--config", centrifugoSettings())
-		p.In(t.TempDir()).With(env...).With("CENTRIFUGO_HTTP_SERVER_ADDRESS="+host, "CENTRIFUGO_HTTP_SERVER_PORT="+port)
+		own := env
 		if w.grpc && i == 0 {
 			s.grpc = process.Addresses(t, 1)[0]
-			p.With(centrifugoGRPC(t, s.grpc, apiKey)...)
+			own = slices.Concat(env, centrifugoGRPC(t, s.grpc, apiKey))
 		}
-		p.Launch(t)
-		process.Eventually(t, process.Patience, p.ID+" is healthy", func() bool {
-			p.Alive(t)
-			response, err := http.Get("http://" + address + "/health")
-			return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
-		})
-		s.edges = append(s.edges, p)
+		s.edges = append(s.edges, startNode(t, fmt.Sprint("node-", i), address, own))
 	}
 	return s
+}
+
+// startDistantNode starts one node for the rows trips-*, with further variables.
+func startDistantNode(t *testing.T, env ...string) *server {
+	t.Helper()
+	env = append([]string{
+		maxProcs(), "CENTRIFUGO_HTTP_API_INSECURE=true", "CENTRIFUGO_UNI_SSE_ENABLED=true",
+		"CENTRIFUGO_WEBSOCKET_MESSAGE_SIZE_LIMIT=1048576",
+	}, env...)
+	address := process.Addresses(t, 1)
+	return &server{listen: address, http: address, edges: []*process.Process{startNode(t, "node", address[0], env)}}
+}
+
+// startNode returns when the node listens. It does so only after it has reached its Redis.
+func startNode(t *testing.T, id, address string, env []string) *process.Process {
+	t.Helper()
+	host, port, err := net.SplitHostPort(address)
+	check(t, err)
+
+	p := process.New(t, id, centrifugoPath(t), "", "--config", centrifugoSettings())
+	p.In(t.TempDir()).With(env...).With("CENTRIFUGO_HTTP_SERVER_ADDRESS="+host, "CENTRIFUGO_HTTP_SERVER_PORT="+port)
+	p.Launch(t)
+	process.Eventually(t, process.Patience, id+" listens", func() bool {
+		p.Alive(t)
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return p
 }
 
 // centrifugoGRPC returns the variables that open the gRPC API of a node.

@@ -65,18 +65,23 @@ func messageOf(fields ...string) *emptypb.Empty {
 	return m
 }
 
-// startGRPCHandler returns the URL of a backend that lets Skein or Centrifugo broadcast each push.
-func startGRPCHandler(t *testing.T) string {
+// startGRPCHandler returns the URL of a backend that admits each client of Skein or Centrifugo, and lets them
+// broadcast each push.
+func startGRPCHandler(t *testing.T, options ...grpc.ServerOption) string {
 	t.Helper()
 	allow := func(_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 		return messageOf(""), decode(&emptypb.Empty{}) // an empty result
 	}
 
-	s := grpc.NewServer()
+	s := grpc.NewServer(options...)
 	handlerv1.RegisterChannelHandlerServer(s, grpcEcho{})
 	s.RegisterService(&grpc.ServiceDesc{
 		ServiceName: "centrifugal.centrifugo.proxy.CentrifugoProxy",
-		Methods:     []grpc.MethodDesc{{MethodName: "Publish", Handler: allow}},
+		Methods: []grpc.MethodDesc{
+			{MethodName: "Connect", Handler: allow},
+			{MethodName: "Subscribe", Handler: allow},
+			{MethodName: "Publish", Handler: allow},
+		},
 	}, nil)
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -88,6 +93,14 @@ func startGRPCHandler(t *testing.T) string {
 
 type grpcEcho struct {
 	handlerv1.UnimplementedChannelHandlerServer
+}
+
+func (grpcEcho) Connect(context.Context, *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
+	return &handlerv1.ConnectResponse{}, nil
+}
+
+func (grpcEcho) Join(context.Context, *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
+	return &handlerv1.JoinResponse{}, nil
 }
 
 func (grpcEcho) Push(_ context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {

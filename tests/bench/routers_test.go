@@ -22,7 +22,7 @@ func routerChanges(t *testing.T, c contender) []figure {
 	}
 	const routers = 5
 	var wire tap
-	s := c.start(t, setup{edges: 4, routers: routers - 1, tap: &wire})
+	s := c.start(t, setup{edges: 4, routers: routers - 1, through: &wire})
 	process.Eventually(t, time.Minute, "the edges know all routers", func() bool { return s.edgesSee(t, routers-1) })
 	a := connect(t, population{Edges: s.listen, Sockets: sized(4000), PerTopic: 1, Joins: 1, Concurrency: 64})
 	if n := wire.registered.Load(); n < int64(a.topics())*99/100 {

@@ -19,7 +19,7 @@ type row struct {
 }
 
 // selectRows returns the rows that -rows names. It fails for an alternative that names none, which is probably a typo.
-func selectRows(t *testing.T) []row {
+func selectRows(t *testing.T) ([]row, []tripRow) {
 	t.Helper()
 	rows := workloads()
 	if *centrifugoProgram == "" {
@@ -27,6 +27,10 @@ func selectRows(t *testing.T) []row {
 	}
 	var names []string
 	for _, r := range rows {
+		names = append(names, r.name)
+	}
+	trips := tripRows()
+	for _, r := range trips {
 		names = append(names, r.name)
 	}
 	compile := func(pattern string) (*regexp.Regexp, error) { return regexp.Compile("^(" + pattern + ")$") }
@@ -43,5 +47,6 @@ func selectRows(t *testing.T) []row {
 			t.Fatalf("ROWS: this table has no row %q; choose from %s", pattern, strings.Join(names, ", "))
 		}
 	}
-	return slices.DeleteFunc(rows, func(r row) bool { return !chosen.MatchString(r.name) })
+	rows = slices.DeleteFunc(rows, func(r row) bool { return !chosen.MatchString(r.name) })
+	return rows, slices.DeleteFunc(trips, func(r tripRow) bool { return !chosen.MatchString(r.name) })
 }

@@ -24,7 +24,13 @@ type setup struct {
 	cert, key      string   // files; empty without TLS
 	flags          []string // of edges
 	config         string   // YAML
-	tap            *tap     // carries the connections to routers; nil for direct ones
+	through        gateway  // carries the connections to routers; nil for direct ones
+}
+
+// gateway is a proxy for the connections within a fleet.
+type gateway interface {
+	// before returns an address that leads to a router.
+	before(t *testing.T, router string) string
 }
 
 // server is a running fleet, or independent processes of uWebSockets as its edges.
@@ -53,6 +59,7 @@ func maxProcs() string { return "GOMAXPROCS=" + cmp.Or(os.Getenv("GOMAXPROCS"), 
 type contender struct {
 	name   string
 	folder string // with the programs of Skein; empty for another product
+	source string // checkout with the client libraries of these programs; empty if it is unknown
 }
 
 func (c contender) start(t *testing.T, want setup) *server {
@@ -63,7 +70,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 	s := &server{name: c.name, config: filepath.Join(t.TempDir(), "skein.yaml")}
 	check(t, os.WriteFile(s.config, []byte(cmp.Or(want.config, "{}")), 0o600))
 	for range max(want.routers, 1) {
-		c.addRouter(t, s, want.tap).Start(t)
+		c.addRouter(t, s, want.through).Start(t)
 	}
 	for i := range max(want.edges, 1) {
 		id, a := fmt.Sprint("edge-", i), process.Addresses(t, 2)
@@ -79,7 +86,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 }
 
 // addRouter returns a further router that has not started yet.
-func (c contender) addRouter(t *testing.T, s *server, through *tap) *process.Process {
+func (c contender) addRouter(t *testing.T, s *server, through gateway) *process.Process {
 	t.Helper()
 	id, a := fmt.Sprint("router-", len(s.routers)), process.Addresses(t, 4)
 	args := []string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3], "--config", s.config}

@@ -47,13 +47,20 @@ func TestMain(m *testing.M) {
 func sized(n int) int { return max(1, n/max(1, *shrink)) }
 
 func TestTable(t *testing.T) {
-	rows := selectRows(t)
+	rows, trips := selectRows(t)
 	if *centrifugoProgram != "" {
 		fmt.Printf("\n%s", describeCentrifugo(t, rows)) //nolint:forbidigo // it belongs to the table
 	}
-	printHead(columnsOf(contenders(t)))
+
+	if len(rows) > 0 {
+		printHead(columnsOf(contenders(t)))
+	}
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) { printRows(row.name, row.load.compare(t)) })
+	}
+
+	if len(trips) > 0 {
+		measureTrips(t, trips)
 	}
 }
 
@@ -96,19 +103,28 @@ func otherRows() []row {
 
 func skein(t *testing.T) contender {
 	t.Helper()
-	return contender{"Skein", filepath.Dir(process.Built(t, "skein-edge"))}
+	return contender{"Skein", filepath.Dir(process.Built(t, "skein-edge")), process.Root()}
 }
 
 func contenders(t *testing.T) []contender {
 	t.Helper()
 	list := []contender{skein(t)}
 	for _, folder := range filepath.SplitList(*before) {
-		list = append(list, contender{"before", fromRoot(folder)})
+		list = append(list, contender{"before", fromRoot(folder), sourceOf(fromRoot(folder))})
 	}
 	if *centrifugoProgram != "" {
 		return append(list, centrifugo)
 	}
 	return append(list, contender{name: "uWebSockets"})
+}
+
+// sourceOf returns the checkout whose bin/ is a folder, or "".
+func sourceOf(folder string) string {
+	parent := filepath.Join(folder, "..")
+	if _, err := os.Stat(filepath.Join(parent, "clients/js/index.js")); err != nil {
+		return ""
+	}
+	return parent
 }
 
 func columnsOf(list []contender) []column {
