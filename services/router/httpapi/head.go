@@ -17,6 +17,9 @@ const (
 	batchPath   = "/v1/publish/batch"
 )
 
+// usualLines leaves a longer head to [http.Server], which limits the number of its values since Go 1.27.
+const usualLines = 100
+
 // usual reports whether a request is a publish that needs none of the rarer features of HTTP. Its
 // response has a Content-Length, and leaves the connection open.
 func usual(r *http.Request) bool {
@@ -68,6 +71,10 @@ func (h *heads) parse(data []byte) (_ *http.Request, size int) {
 	}
 
 	size = len(data) - h.source.Len() - h.reader.Buffered()
+	if bytes.Count(data[:size], []byte("\n")) > usualLines {
+		return nil, 0
+	}
+
 	h.remember(r, data[:size])
 	return r, size
 }

@@ -4,8 +4,10 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/test/bufconn"
 
@@ -52,7 +54,7 @@ func FuzzHead(f *testing.F) {
 	for _, headers := range usualHeads {
 		for _, further := range []string{
 			"", "\r\nTransfer-Encoding: chunked", "\r\nContent-Length: 3", "\r\nHost: b", "\r\nA: 1\r\na: 2", "\r\nA: 1\r\n 2", "\r\nA: 1\nB: 2", "\r\nA : 1", "\n\nA: 1",
-			"\r\nCONTENT-LENGTH: 2", "\r\nA: 2\r\n Content-Length: 2", "\r\nPragma: no-cache",
+			"\r\nCONTENT-LENGTH: 2", "\r\nA: 2\r\n Content-Length: 2", "\r\nPragma: no-cache", strings.Repeat("\r\nA: 1", 500),
 		} {
 			text := "POST /v1/publish/batch HTTP/1.1\r\n" + headers + further + "\r\n\r\n{}"
 			f.Add([]byte(nil), []byte(text))
@@ -87,6 +89,8 @@ func FuzzHead(f *testing.F) {
 // served returns the request that the handler of a server receives for a head, or nil.
 func served(t *testing.T, head []byte) (request *http.Request) {
 	bubble.Test(t, func(*testing.T) {
+		defer time.Sleep(time.Second) // virtual time: the server lingers after it has closed a connection
+
 		listener, requests := bufconn.Listen(2*laneBytes), make(chan *http.Request, 1)
 		server := http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { requests <- r })}
 		go server.Serve(listener)

@@ -32,7 +32,11 @@ func checkSyntax(text []byte) error {
 		return err
 	}
 
+	// Go 1.26 stops behind the first byte of a wrong character, and Go 1.27 behind its last one.
 	at := max(int(syntax.Offset)-1, 0)
+	for at > 0 && !utf8.RuneStart(text[at]) {
+		at--
+	}
 	before := text[:at]
 	line := bytes.Count(before, []byte("\n")) + 1
 	column := utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]) + 1
@@ -53,7 +57,7 @@ func cause(err *json.SyntaxError, before, rest []byte) string {
 		return fmt.Sprintf("remove the comma before %c", first)
 	case strings.ContainsRune("'“”‘’", first):
 		return "strings need straight double quotes"
-	case first >= utf8.RuneSelf: // package json names only its first byte
+	case first >= utf8.RuneSelf: // Go 1.26 names only its first byte
 		return fmt.Sprintf("invalid character %U", first)
 	}
 	return err.Error()
