@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+
+	"github.com/skein-mesh/skein/pkg/version"
 )
 
 // Level is the release whose behaviour a process keeps. Empty is the current one.
@@ -16,13 +18,43 @@ const (
 	v04 Level = "0.4"
 )
 
+const (
+	firstOf0 = 3  // the minor number of the earliest level
+	lastOf0  = 14 // that of the last release before 1.0; a test compares it with the changelog
+)
+
 // Validate returns an error for an unknown level.
-func (l Level) Validate() error {
-	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12", "0.13", "0.14"}, l) {
+func (l Level) Validate() error { return l.validateFor(version.Number()) }
+
+func (l Level) validateFor(release string) error {
+	// Tools that read YAML, such as Helm, turn the number 0.10 into 0.1, and 1.0 into 1.
+	known := levelsUpTo(release)
+	if l == "" || slices.Contains(known, l) || slices.Contains(known, l+".0") {
 		return nil
 	}
-	// Tools that read YAML, such as Helm, turn the number 0.10 into 0.1.
-	return fmt.Errorf(`compatibility: %q is no release from 0.3 to 0.14; use 0.3 for earlier ones, and write "0.10" in quotes`, string(l))
+
+	return fmt.Errorf(
+		`compatibility: %q is no release from 0.3 to %s; use 0.3 for earlier ones, and write "0.10" in quotes`,
+		string(l), known[len(known)-1])
+}
+
+// levelsUpTo returns the levels of a release of 0.x or 1.x, and of all earlier ones, oldest first.
+func levelsUpTo(release string) (all []Level) {
+	var major, minor int
+	_, _ = fmt.Sscanf(release, "%d.%d", &major, &minor) // .ci/tag checks its form
+
+	add := func(major, first, last int) {
+		for minor := first; minor <= last; minor++ {
+			all = append(all, Level(fmt.Sprintf("%d.%d", major, minor)))
+		}
+	}
+	if major == 0 {
+		add(0, firstOf0, minor)
+	} else {
+		add(0, firstOf0, lastOf0)
+		add(major, 0, minor)
+	}
+	return all
 }
 
 // Unanswered returns the HTTP status for a client whose handler was down, slow or overloaded.

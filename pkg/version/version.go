@@ -25,13 +25,16 @@ var Version string //nolint:gochecknoglobals // the linker can only set a packag
 // build is the commit or the tag of an image, if the linker has set one.
 var build string //nolint:gochecknoglobals // the linker can only set a package variable
 
+// Number returns the number of the release, such as 1.2.3, even if an operator's own number is the [Version].
+func Number() string { return strings.TrimSpace(number) }
+
 // The linker only sets variables that have no initializer of their own.
 var _ = setDefault(&Version)
 
 func setDefault(v *string) bool { //nolint:unparam // an initializer has a value
 	if *v == "" {
 		info, _ := debug.ReadBuildInfo()
-		*v = compose(strings.TrimSpace(number), build, info)
+		*v = compose(Number(), build, info)
 	}
 	return true
 }
