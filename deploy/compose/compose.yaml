@@ -295,7 +295,7 @@ services:
 
   prometheus:
     <<: *program
-    image: prom/prometheus:v3.7.3
+    image: prom/prometheus:v3.13.7
     profiles: [observability]
     volumes:
       - ../observability/prometheus.yaml:/etc/prometheus/prometheus.yml:ro
@@ -307,7 +307,7 @@ services:
 
   grafana:
     <<: *program
-    image: grafana/grafana:12.2.1
+    image: grafana/grafana:12.4.10
     profiles: [observability]
     volumes:
       - ./observability/datasources.yaml:/etc/grafana/provisioning/datasources/skein.yaml:ro

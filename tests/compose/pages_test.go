@@ -31,7 +31,7 @@ func (m *machine) importObservability(t *testing.T) {
 	t.Helper()
 	m.importJaeger(t)
 	m.docker(t, "tag", "jaegertracing/jaeger:2.12.0", "otel/opentelemetry-collector:0.139.0")
-	m.importImage(t, "prom/prometheus:v3.7.3", []string{
+	m.importImage(t, "prom/prometheus:v3.13.7", []string{
 		"USER 65534", "WORKDIR /prometheus", `ENTRYPOINT ["/usr/bin/prometheus"]`,
 		`CMD ["--config.file=/etc/prometheus/prometheus.yml", "--storage.tsdb.path=/prometheus"]`,
 	}, func(i image) {
@@ -40,7 +40,7 @@ func (m *machine) importObservability(t *testing.T) {
 		i.header(&tar.Header{Typeflag: tar.TypeDir, Name: "prometheus/", Mode: 0o755, Uid: 65534})
 	})
 	waits := []string{`ENTRYPOINT ["/bin/sh", "-c", "trap 'exit 0' TERM; /bin/sleep 1d & wait"]`}
-	m.importImage(t, "grafana/grafana:12.2.1", waits, func(i image) {
+	m.importImage(t, "grafana/grafana:12.4.10", waits, func(i image) {
 		i.program("/bin/sh")
 		i.program("/bin/sleep")
 	})
