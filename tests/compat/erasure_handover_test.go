@@ -38,8 +38,8 @@ func TestEarlierRouterContinuesOnlyAfterAnErasedMessage(t *testing.T) {
 	}
 }
 
-// A backend has a token, a prefix and a cursor, and returns to another router after room:1 was cleared. Only a router of
-// 0.12.0 cannot keep the messages of the other topics.
+// A backend has a token, a prefix and a cursor, and returns to another router after room:1 was cleared. Only a router
+// of 0.12.0 cannot keep the messages of the other topics.
 func TestErasureIsAnnouncedToEachCursor(t *testing.T) {
 	t.Parallel()
 	programs := map[string]string{"0.12": programsOf(t, 12), "0.13": programsOf(t, 13), "now": current(t)}

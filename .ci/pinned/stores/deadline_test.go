@@ -17,7 +17,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// A transaction calls expire, which ends ctx as a deadline of the handler would, and returns its first error after that.
+// A transaction calls expire, which ends ctx as a deadline of the handler would, and returns its next error.
 type transaction func(ctx context.Context, t *testing.T, db *sql.DB, expire func()) error
 
 func begin(ctx context.Context, t *testing.T, db *sql.DB) *sql.Tx {

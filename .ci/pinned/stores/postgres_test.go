@@ -66,7 +66,8 @@ func startPostgres(t *testing.T) *postgres {
 	p.launch(t)
 	db := open(t, "pgx", p.source())
 	process.Eventually(t, process.Patience, "PostgreSQL is ready", func() bool { return db.Ping() == nil })
-	db.must(t, "CREATE TABLE m (id int PRIMARY KEY, parent int REFERENCES m INITIALLY DEFERRED)", "INSERT INTO m VALUES (1)")
+	db.must(t, "CREATE TABLE m (id int PRIMARY KEY, parent int REFERENCES m INITIALLY DEFERRED)")
+	db.must(t, "INSERT INTO m VALUES (1)")
 	return p
 }
 
@@ -161,7 +162,8 @@ func TestPostgresRestarts(t *testing.T) {
 	for name, connect := range postgresClients() {
 		expectRetry(t, "a shutdown with "+name, sessions[name]("SELECT 1"))
 		expect(t, retries, "a stop with "+name, connect(t, server.source())("SELECT 1"))
-		expectRetry(t, "a stop behind a proxy with "+name, connect(t, (&postgres{address: emptyProxy(t)}).source())("SELECT 1"))
+		proxy := postgres{address: emptyProxy(t)}
+		expectRetry(t, "a stop behind a proxy with "+name, connect(t, proxy.source())("SELECT 1"))
 	}
 
 	// Such a standby never gets past its start.

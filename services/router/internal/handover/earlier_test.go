@@ -22,7 +22,8 @@ func TestEarlierRoutersGetWhatTheyCanAnnounce(t *testing.T) {
 		"0.13.0, without the token": {erased: true, stopping: true, seen: 3, want: "5 b3"},
 		"today":                     {erased: true, resumed: true, seen: 3, want: "0 ok:b0 b1 b2 gap:a3 b3"},
 	} {
-		se := &session{id: strings.Repeat("x", idLength), backlog: backlogWithCursors(t, "resume-a resume-b b1 b2 a1 b3 clear")}
+		se := &session{id: strings.Repeat("x", idLength)}
+		se.backlog = backlogWithCursors(t, "resume-a resume-b b1 b2 a1 b3 clear")
 		copied := (&Sessions{stopping: c.stopping}).contentsFor(se, &meshv1.TakeRequest{
 			Request: request(*position{se.id, c.seen}.token()), AnnouncesErased: c.erased, AnnouncesResumed: c.resumed,
 		})
