@@ -3,6 +3,13 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 need go "install Go 1.26 or later"
 repository=https://github.com/skein-mesh/skein
+
+# Releases use the latest Go, whose security fixes last longest. An earlier one downloads it, unless GOTOOLCHAIN names
+# a version.
+release_go=go1.27.5
+own_go=$(go env GOVERSION)
+if [[ ${GOTOOLCHAIN-} != go* && $own_go = go1.26* ]]; then export GOTOOLCHAIN=$release_go; fi
+
 programs=(skein skein-edge skein-router skein-presence)
 
 # Names of images have no capitals, but those of GitHub's accounts can.

@@ -6,7 +6,7 @@ gate=(lint scenarios redis messages upgrade browser heavy)
 
 check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package images release cost)
 rest=("${check[@]:1}")
-prerelease=("${check[@]}" releases)
+prerelease=("${check[@]}" releases vuln)
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
 

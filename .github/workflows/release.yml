@@ -11,7 +11,18 @@ permissions:
 concurrency: release-${{ github.ref }}
 
 jobs:
+  # A wrong tag fails here, within a minute.
+  tag:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: .ci/tag --check "$GITHUB_REF_NAME"
+
   check:
+    needs: tag
     uses: ./.github/workflows/parts.yml
     with:
       list: prerelease
@@ -31,7 +42,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # a release contains nothing that another job has compiled
       - uses: actions/setup-node@v5

@@ -10,7 +10,7 @@
 # for the images of a release, and also writes the notices to bin/.
 ARG BINARIES=compiled
 
-FROM golang:1.26-bookworm AS compiled
+FROM golang:1.27-bookworm AS compiled
 WORKDIR /src
 COPY . .
 ARG SERVICE=skein-edge

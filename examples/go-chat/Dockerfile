@@ -1,7 +1,7 @@
 # Builds the image of the chat. Run it in the root of the repository:
 #
 #   docker build -f examples/go-chat/Dockerfile -t go-chat .
-FROM golang:1.26-bookworm AS compiled
+FROM golang:1.27-bookworm AS compiled
 WORKDIR /src
 COPY go.mod go.sum ./
 COPY proto proto

@@ -285,7 +285,31 @@ func TestEveryPartHasAWorkflow(t *testing.T) {
 		".github/workflows/parts.yml":   {`.ci/test --list "$LIST"`, "make check PART=${{ matrix.part }}"},
 		".github/workflows/nightly.yml": {"schedule:", calls + "nightly\n"},
 		".github/workflows/weekly.yml":  {"schedule:", calls + "weekly\n"},
-		".github/workflows/release.yml": {"check:\n    " + calls + "prerelease\n", "publish:\n    needs: check\n"},
+		".github/workflows/release.yml": {
+			`.ci/tag --check "$GITHUB_REF_NAME"`, "check:\n    needs: tag\n    " + calls + "prerelease\n",
+			"publish:\n    needs: check\n",
+		},
+	} {
+		for _, text := range wanted {
+			if !strings.Contains(fileText(t, name), text) {
+				t.Errorf("%s lacks %q", name, text)
+			}
+		}
+	}
+}
+
+// The newest Go is named in several files, and each must follow when it is raised.
+func TestReleasesUseTheNewestGoAndNightlyRunsUseBoth(t *testing.T) {
+	t.Parallel()
+	oldest := regexp.MustCompile(`(?m)^go (1\.\d+)`).FindStringSubmatch(fileText(t, "go.mod"))[1]
+	newest := regexp.MustCompile(`release_go=go(1\.\d+)`).FindStringSubmatch(fileText(t, ".ci/pack.sh"))[1]
+
+	for name, wanted := range map[string][]string{
+		".ci/pack.sh":                   {"$own_go = go" + oldest + "*"},
+		".github/workflows/nightly.yml": {`go: "` + oldest, `go: "` + newest},
+		".github/workflows/parts.yml":   {`default: "` + newest},
+		".github/workflows/release.yml": {`go-version: "` + newest},
+		"deploy/docker/Dockerfile":      {"FROM golang:" + newest},
 	} {
 		for _, text := range wanted {
 			if !strings.Contains(fileText(t, name), text) {

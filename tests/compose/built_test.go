@@ -75,7 +75,7 @@ func (m *machine) prepareBuilds(t *testing.T) {
 	m.run(t, `mkdir proto client internal examples examples/go-chat && touch go.mod go.sum
 		cp "$ROOT/examples/go-chat/Dockerfile" examples/go-chat`)
 
-	m.importImage(t, "golang:1.26-bookworm", []string{"ENV PATH=/bin"}, func(i image) {
+	m.importImage(t, "golang:1.27-bookworm", []string{"ENV PATH=/bin"}, func(i image) {
 		for _, program := range []string{"/bin/sh", "/bin/mkdir", "/bin/cp"} {
 			i.program(program)
 		}

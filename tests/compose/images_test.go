@@ -156,7 +156,7 @@ func (e *engine) importGo(t *testing.T) {
 			changes = append(changes, "ENV "+name+"="+value)
 		}
 	}
-	e.importImage(t, "golang:1.26-bookworm", changes, func(i image) {
+	e.importImage(t, "golang:1.27-bookworm", changes, func(i image) {
 		for _, program := range []string{"/bin/sh", "/bin/mkdir", "/bin/cp"} {
 			i.program(program)
 		}

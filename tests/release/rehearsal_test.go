@@ -41,7 +41,7 @@ func newRehearsal(t *testing.T) *rehearsal {
 		git config commit.gpgSign false; git config tag.gpgSign false
 		git -C "$ROOT" diff --binary HEAD | git apply --index --allow-empty
 		sed -i "0,/^## .*/s//## $VERSION (2030-01-02)/" CHANGELOG.md
-		git commit -qam release; git tag "v$VERSION"`)
+		git commit -qam release --allow-empty; .ci/tag`)
 	return r
 }
 
