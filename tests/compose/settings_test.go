@@ -14,7 +14,9 @@ import (
 )
 
 // releasesWithSettings passed settings in different ways, and each has users who rely on its way.
-var releasesWithSettings = map[string]string{"0.10.0": "77ca150c", "0.11.0": "75830970", "0.12.0": "b0ae7f0c", "0.13.0": "23d25bcd"}
+var releasesWithSettings = map[string]string{
+	"0.10.0": "77ca150c", "0.11.0": "75830970", "0.12.0": "b0ae7f0c", "0.13.0": "23d25bcd",
+}
 
 // versionsForSettings adds the Compose of Debian 13, whose env files do not see the environment of their service.
 func versionsForSettings() map[string]string {
