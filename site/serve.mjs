@@ -5,6 +5,11 @@ import { preview } from "vite";
 import { output } from "./folders.mjs";
 
 const { port } = parseArgs({ options: { port: { type: "string", default: "4173" } } }).values;
+if (!/^\d+$/.test(port)) {
+  console.error(`error: the port is "${port}": use a number, as in --port 8080`);
+  process.exit(2);
+}
+
 const server = await preview({
   configFile: false,
   appType: "mpa",
