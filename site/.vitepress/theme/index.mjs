@@ -1,4 +1,5 @@
 /// <reference types="vitepress/client" />
-import "./style.css";
+import theme from "vitepress/theme-without-fonts";
+import "./style.css"; // after the theme, whose rules it overrides
 
-export { default } from "vitepress/theme-without-fonts";
+export default theme;
