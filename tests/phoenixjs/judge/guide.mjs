@@ -175,7 +175,8 @@ export class Guide {
     const text = method === "PUT" ? world.ledger.text({ inRoom: true }) : "";
     world.note(`${row.author} changes ${row.text} to ${text || "deleted"}`);
     const headers = { cookie: this.#cookies.get(row.author) };
-    world.writes.push(world.backend.callApp({ method, url: `/messages/room:1/${row.id}`, headers }, text));
+    const url = `/messages/room:1/${row.id}?version=${row.version}`;
+    world.writes.push(world.backend.callApp({ method, url, headers }, text));
   }
 
   /** @type {(world: World, route: string, input?: unknown) => Promise<any>} resolves to null if the call fails */

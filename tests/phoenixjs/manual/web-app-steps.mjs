@@ -116,8 +116,15 @@ test("each step of the tutorial has the result that it promises", async (t) => {
   await step("Edit and delete messages", async () => {
     await bob.reload();
     const [path, edit, remove] = editAndDelete.split("\n");
+    const stale = await ada.evaluate(`(() => { ${path}; return path() })()`);
     await ada.evaluate(`(async () => { ${path}; ${edit} })()`);
     await lists(bob, "ada: one", "ada: edited");
+
+    // A tab that has missed the edit can neither overwrite nor delete it.
+    for (const method of ["PUT", "DELETE"]) {
+      assert.equal((await ada.request.fetch(app + stale, { method, data: "stale" })).status(), 409);
+    }
+    await lists(ada, notice, "ada: one", "ada: edited");
     await ada.evaluate(`(async () => { ${path}; ${remove} })()`);
     for (const page of [ada, bob]) await page.locator("li", { hasText: "edited" }).waitFor({ state: "detached" });
   });
