@@ -8,7 +8,7 @@ from werkzeug.exceptions import HTTPException
 
 from . import handlers, login, tickets
 from .db import Json, transaction
-from .login import current_user
+from .login import current_user, writer
 
 app = Flask(__name__)
 app.config["MAX_CONTENT_LENGTH"] = 1 << 20
@@ -38,19 +38,19 @@ def list_tickets() -> list[Json]:
 @app.post("/api/tickets")
 def create_ticket() -> Json:
     with transaction() as db:
-        return tickets.create(db, current_user()["name"], field("text", 100), field("key", 64))
+        return tickets.create(db, writer(), field("text", 100), field("key", 64))
 
 
 @app.get("/api/tickets/<int:ticket>/messages")
 def list_messages(ticket: int) -> list[Json]:
-    require_reader(ticket)
+    require_reader(ticket, current_user()["name"])
     with transaction() as db:
         return tickets.messages(db, ticket)
 
 
 @app.post("/api/tickets/<int:ticket>/messages")
 def reply(ticket: int) -> Json:
-    author = require_reader(ticket)
+    author = require_reader(ticket, writer())
     with transaction() as db:
         tickets.add_message(db, ticket, author, field("text", 2000), field("key", 64))
     return {}
@@ -61,8 +61,7 @@ def explain(error: HTTPException) -> tuple[Json, int]:
     return {"error": error.description}, error.code or 500
 
 
-def require_reader(ticket: int) -> str:
-    user: str = current_user()["name"]
+def require_reader(ticket: int, user: str) -> str:
     with transaction() as db:
         return user if tickets.may_read(db, user, str(ticket)) else abort(403, "This is not your ticket.")
 

@@ -20,6 +20,14 @@ def current_user() -> Json:
     return user or abort(401, "Log in first.")
 
 
+def writer() -> str:
+    """Return the user of a change. Tabs share the cookie, so the page must name the user whom it shows."""
+    user: str = current_user()["name"]
+    if request.args.get("user") != user:
+        abort(409, "This page does not belong to the user who is logged in. Reload it.")
+    return user
+
+
 @routes.put("/session/<name>")
 def log_in(name: str) -> Response:
     session = secrets.token_urlsafe()
@@ -35,7 +43,7 @@ def log_in(name: str) -> Response:
 
 @routes.delete("/session")
 def log_out() -> Json:
-    current_user()
+    writer()
     with transaction() as db:
         end_session(db)
     return {}

@@ -92,7 +92,10 @@ const attempt = (page, topic, event) => page.evaluate(async ([topic, event]) => 
 describe("the inbox, started by its command", () => {
   const inbox = new Inbox();
   let run, edge, ada, grace, bob;
-  const post = async (page, data) => (await page.request.post(`${inbox.url}/api/tickets/1/messages`, { data })).status();
+  async function post(page, data) {
+    const url = `${inbox.url}/api/tickets/1/messages?user=${await page.textContent("#me")}`;
+    return (await page.request.post(url, { data })).status();
+  }
 
   before(async () => {
     await inbox.prepare();
@@ -191,6 +194,24 @@ describe("the inbox, started by its command", () => {
     await tab.evaluate(() => fetch("/api/session/Ken", { method: "PUT" }).then(({ ok }) => ok));
     await shows(tab, "#me", "Ken");
     await tab.context().close();
+  });
+
+  test("an old tab neither writes nor logs out as the user who has logged in since", async () => {
+    const [tab, ken] = [await inbox.logIn("Ada", "#1"), await inbox.logIn("Ken", "#1")];
+    await tab.context().addCookies(await ken.context().cookies()); // the tab's socket does not learn of this login
+
+    for (const act of [
+      () => submit(tab, "#create", "A private matter"),
+      () => submit(tab, "#reply", "A private matter"),
+      () => tab.click("#logout"),
+    ]) {
+      const response = tab.waitForResponse((each) => each.request().method() !== "GET");
+      await act();
+      assert.equal((await response).status(), 409);
+    }
+    await shows(tab, "#error", "does not belong to the user who is logged in");
+    assert.equal(await tab.inputValue("#reply input"), "A private matter");
+    for (const page of [tab, ken]) await page.context().close();
   });
 
   test("the page fits all screens, and works with a keyboard", async () => {

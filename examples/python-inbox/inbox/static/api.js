@@ -3,6 +3,9 @@
 /** LoggedOut is the error of a request without a valid session. */
 export class LoggedOut extends Error {}
 
+/** @type {{user: string}} the user whom the page shows, whose changes must not reach the account of a later login */
+export const page = { user: "" };
+
 /**
  * api repeats a request while the app is unreachable. Each change has a key, so the app stores it once.
  * @template T
@@ -17,7 +20,8 @@ export async function api(method, path, fields) {
     // After the Back button, a cache would return the session of an earlier user.
     // A service worker can ignore no-store, so each request also has a new URL.
     const request = { method, body, headers: { "Content-Type": "application/json" } };
-    const { status, text } = await fetch(`/api${path}?_=${Date.now()}`, { ...request, cache: "no-store" })
+    const query = new URLSearchParams({ user: page.user, _: String(Date.now()) });
+    const { status, text } = await fetch(`/api${path}?${query}`, { ...request, cache: "no-store" })
       .then(async (response) => ({ status: response.status, text: await response.text() }))
       .catch(() => ({ status: 503, text: "" }));
     if (status === 200) return JSON.parse(text);

@@ -1,7 +1,7 @@
 // Connects the page to Skein and to the web app.
 
 import { SkeinClient } from "@skein-mesh/client";
-import { api, LoggedOut } from "./api.js";
+import { api, LoggedOut, page } from "./api.js";
 import * as view from "./view.js";
 
 const { $ } = view;
@@ -50,6 +50,7 @@ function joinTeam() {
 
 /** @type {(user: view.User) => void} */
 function start(user) {
+  page.user = user.name;
   view.showUser(user);
   client = new SkeinClient(document.body.dataset.socket ?? "", { expectedUser: user.name, onError: console.warn });
   client.onState((state) => {
