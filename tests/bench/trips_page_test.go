@@ -70,10 +70,10 @@ func pageTrips() tripTable {
 			{"a push over long-poll", limits(1), 0, inPage("pushLongPoll", nil)},
 			{"a join, until its presence list", limits(1), 0, inPage("presence", world.list)},
 			{"20 `send` calls", limits(1), 0, inPage("send", world.send)},
-			{"a join that needs a new token", limits(3), 1, inPage("renew", nil)},
-			{"the gap in a planned move: `SkeinClient`", limits(3, 4), 1, gapOf("client")},
-			{"the same with phoenix.js", limits(3, 4), 1, gapOf("phoenix")},
-			{"the same with server-sent events and `follow`", limits(2, 3), 1, gapOf("follow")},
+			{"a join that needs a new token", limits(3), 0, inPage("renew", nil)},
+			{"the gap in a planned move: `SkeinClient`", limits(3, 4), 0, gapOf("client")},
+			{"the same with phoenix.js", limits(3, 4), 0, gapOf("phoenix")},
+			{"the same with server-sent events and `follow`", limits(2, 3), 0, gapOf("follow")},
 		},
 	}
 }

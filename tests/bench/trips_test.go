@@ -120,12 +120,14 @@ func measureTrips(t *testing.T, rows []tripRow) {
 	printTrips(tables)
 }
 
-// runLanes starts all worlds before it measures in any, because a start keeps the machine busy.
+// runLanes starts all worlds before it measures in any, because a start keeps the machine busy. If one does not
+// start, it measures nothing.
 func runLanes(t *testing.T, lanes []lane) {
 	const stagger = 130 * time.Millisecond // so that few lanes act at the same moment
 	starting := make(chan struct{}, 6)
 	var started, ended sync.WaitGroup
 	var released atomic.Int64
+	var failed atomic.Bool
 
 	started.Add(len(lanes))
 	for _, l := range lanes {
@@ -136,14 +138,23 @@ func runLanes(t *testing.T, lanes []lane) {
 				started.Done()
 			})
 			defer finishStart()
+			if failed.Load() {
+				return
+			}
 
-			t.Run(l.name, func(t *testing.T) {
+			passed := t.Run(l.name, func(t *testing.T) {
 				l.run(t, func() {
 					finishStart()
 					started.Wait()
+					if failed.Load() {
+						t.SkipNow()
+					}
 					idle(t, 3*time.Second+time.Duration(released.Add(1))*stagger)
 				})
 			})
+			if !passed {
+				failed.Store(true)
+			}
 		})
 	}
 	ended.Wait()
