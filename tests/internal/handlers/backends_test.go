@@ -26,6 +26,8 @@ type server struct {
 	closes       bool   // it closes each connection after one response
 }
 
+func (s server) String() string { return s.name }
+
 const (
 	node     = "node app.mjs http ADDRESS"
 	gunicorn = "gunicorn app --bind ADDRESS --timeout 0"

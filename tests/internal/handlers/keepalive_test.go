@@ -47,14 +47,19 @@ func TestCallsAreAimedAtKeepAliveTimes(t *testing.T) {
 	}
 	must(t, os.WriteFile(to.trusted, certificates, 0o600))
 	sides := untraced.startBeside(t, beforeWarmth, to)
-
-	// The sites only wait, so they do not count towards the limit of parallel tests.
-	var judged sync.WaitGroup
-	for _, r := range running {
-		judged.Go(func() { t.Run(r.name, func(t *testing.T) { r.judge(t, sides) }) })
-	}
-	judged.Wait()
+	sideBySide(t, running, func(t *testing.T, r *runningSite) { r.judge(t, sides) })
 }
+
+// sideBySide runs subtests that only wait, so that they do not count towards the limit of parallel tests.
+func sideBySide[T fmt.Stringer](t *testing.T, cases []T, test func(*testing.T, T)) {
+	var running sync.WaitGroup
+	for _, c := range cases {
+		running.Go(func() { t.Run(c.String(), func(t *testing.T) { test(t, c) }) })
+	}
+	running.Wait()
+}
+
+func (s site) String() string { return s.name }
 
 func (s site) namespace(lane int) string { return fmt.Sprint(s.name, "-lane", lane) }
 
@@ -125,6 +130,9 @@ func (s site) report(t *testing.T, found failures, scores *[2]score) {
 		found.compare(t, s.name)
 	case !s.deceives && found.failed[1] > found.failed[0]:
 		t.Error("more calls fail than in the release")
+	}
+	if s.warm && current.warm.Load() == 0 {
+		t.Error("each push after a pause has waited for a handshake")
 	}
 }
 

@@ -4,6 +4,7 @@ import http from "node:http"
 import http2 from "node:http2"
 import https from "node:https"
 import { buffer } from "node:stream/consumers"
+import { setTimeout as sleep } from "node:timers/promises"
 
 // keeps is the keep-alive time in seconds. states is another time for the header Keep-Alive, or "nothing".
 const [protocol, address, keeps, states] = process.argv.slice(2)
@@ -25,6 +26,7 @@ async function handle(request, response) {
   if (states) response.setHeader("Connection", "keep-alive") // Node then adds no Keep-Alive
   if (states && states !== "nothing") response.setHeader("Keep-Alive", `timeout=${states}`)
   if (script.hang) return
+  if (script.wait) await sleep(script.wait * 1000)
   if (script.peer) {
     const peer = request.headers["x-peer"] ?? request.socket.remotePort
     response.end(JSON.stringify({ reply: { status: "ok", response: { peer, address } } }))

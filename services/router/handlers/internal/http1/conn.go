@@ -41,8 +41,8 @@ func (s *socket) Read(p []byte) (int, error) {
 	return s.Conn.Read(p)
 }
 
-// conn is one connection. It belongs to either a call or the pool, but anybody may call close.
-type conn struct {
+// Conn is one connection. Only Close and SetKeepAlive may be called concurrently with its other methods.
+type Conn struct {
 	socket  *socket
 	stream  net.Conn // the socket, or TLS on top of it
 	close   func()
@@ -52,18 +52,12 @@ type conn struct {
 	limited io.LimitedReader // reads stream
 	in      *bufio.Reader    // reads limited
 	out     bytes.Buffer
-	written chan error // gets the result of writing each request
-
-	// The pool sets these.
-	reused  bool
-	expires time.Time     // while it is idle
-	watch   *time.Timer   // runs [pool.watch]
-	reading bool          // the watch has begun to read; written under the pool's lock
-	watched chan struct{} // gets an element at the end of each such run
+	written chan error    // gets the result of writing each request
+	watched chan struct{} // is closed at the end of the watch; nil without one
 }
 
-func newConn(s *socket, stream net.Conn, cfg Config) *conn {
-	c := &conn{
+func newConn(s *socket, stream net.Conn, cfg Config) *Conn {
+	c := &Conn{
 		socket:  s,
 		stream:  stream,
 		close:   func() { _ = stream.Close() }, // nobody waits for its data any more
@@ -71,7 +65,6 @@ func newConn(s *socket, stream net.Conn, cfg Config) *conn {
 		log:     cfg.Log,
 		limited: io.LimitedReader{R: stream, N: math.MaxInt64},
 		written: make(chan error, 1),
-		watched: make(chan struct{}, 1),
 	}
 	c.in = bufio.NewReader(&c.limited)
 	return c
@@ -82,7 +75,7 @@ var farewell = regexp.MustCompile(`^HTTP/1\.. 408`)
 
 // checkIdle returns an error if the server has closed the connection, or has sent bytes that the next call would take
 // for its response. It reads through TLS, which may have buffered such bytes, and which has messages of its own.
-func (c *conn) checkIdle() error {
+func (c *Conn) checkIdle() error {
 	c.socket.polling = true
 	_, err := c.in.Peek(1)
 	c.socket.polling = false
@@ -98,7 +91,7 @@ func (c *conn) checkIdle() error {
 }
 
 // logSurplus reports the bytes that belong to no response, with the same line as net/http.
-func (c *conn) logSurplus() {
+func (c *Conn) logSurplus() {
 	surplus, err := c.in.Peek(c.in.Buffered())
 	if len(surplus) > 0 && !farewell.Match(surplus) {
 		const line = "Unsolicited response received on idle HTTP channel starting with %q; err=%v"
@@ -107,7 +100,7 @@ func (c *conn) logSurplus() {
 }
 
 // send begins to write a request. A large one gets a goroutine, because a server may respond without reading it.
-func (c *conn) send(req Request, host string) {
+func (c *Conn) send(req Request, host string) {
 	c.out.Reset()
 	req.writeHead(&c.out, host)
 	fitting := min(len(req.Body), max(smallRequest-c.out.Len(), 0))
@@ -123,7 +116,7 @@ func (c *conn) send(req Request, host string) {
 
 // write writes the buffer, and then the rest of the body. After an error, the connection stays open, because it may
 // have a response that explains it.
-func (c *conn) write(rest []byte) {
+func (c *Conn) write(rest []byte) {
 	_, err := c.stream.Write(c.out.Bytes())
 	if err == nil && len(rest) > 0 {
 		_, err = c.stream.Write(rest)
@@ -132,8 +125,8 @@ func (c *conn) write(rest []byte) {
 }
 
 // receive passes the response to read, and reports whether the connection can have another call.
-func (c *conn) receive(gzip bool, read func(*http.Response)) (reusable bool, _ error) {
-	resp, err := c.readHead() //nolint:bodyclose // closing would read the rest; the pool closes the connection
+func (c *Conn) receive(gzip bool, read func(*http.Response)) (reusable bool, _ error) {
+	resp, err := c.readHead() //nolint:bodyclose // closing would read the rest; the caller closes the connection
 	if err != nil {
 		return false, c.cause(err)
 	}
@@ -150,7 +143,7 @@ func (c *conn) receive(gzip bool, read func(*http.Response)) (reusable bool, _ e
 }
 
 // readHead returns the first response that is not informational.
-func (c *conn) readHead() (*http.Response, error) {
+func (c *Conn) readHead() (*http.Response, error) {
 	c.limited.N = c.maxHead
 	if _, err := c.in.Peek(1); err != nil {
 		return nil, err
@@ -175,7 +168,7 @@ func (c *conn) readHead() (*http.Response, error) {
 
 // cause returns why there is no response. The kernel reports a reset only once, so after a failed write, the read
 // shows only the end of the connection.
-func (c *conn) cause(readErr error) error {
+func (c *Conn) cause(readErr error) error {
 	select {
 	case err := <-c.written:
 		if err != nil && errors.Is(readErr, io.EOF) {
@@ -187,7 +180,7 @@ func (c *conn) cause(readErr error) error {
 }
 
 // wroteAll reports whether the whole request was written.
-func (c *conn) wroteAll() bool {
+func (c *Conn) wroteAll() bool {
 	if len(c.written) > 0 { // the usual case needs no timer
 		return <-c.written == nil
 	}

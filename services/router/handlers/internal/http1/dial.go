@@ -17,26 +17,28 @@ import (
 
 var errSlowHandshake = errors.New("net/http: TLS handshake timeout")
 
-// connect opens a connection to the server of a URL.
-func (cfg Config) connect(ctx context.Context, to *url.URL) (*conn, error) {
-	secure := to.Scheme == "https"
+// Address returns the host and the port of a URL, in the form for a dial.
+func Address(to *url.URL) string {
 	port := "80"
-	if secure {
+	if to.Scheme == "https" {
 		port = "443"
 	}
+	return net.JoinHostPort(dnsName(to.Hostname()), cmp.Or(to.Port(), port))
+}
 
-	name := dnsName(to.Hostname())
-	dialed, err := cfg.Dial(ctx, "tcp", net.JoinHostPort(name, cmp.Or(to.Port(), port)))
+// Connect opens a connection to the server of a URL.
+func (cfg Config) Connect(ctx context.Context, to *url.URL) (*Conn, error) {
+	dialed, err := cfg.Dial(ctx, "tcp", Address(to))
 	if err != nil {
 		return nil, err
 	}
 	s := &socket{Conn: rawio.Wrap(dialed)}
-	if !secure {
+	if to.Scheme != "https" {
 		return newConn(s, s, cfg), nil
 	}
 
 	config := cmp.Or(cfg.TLS.Clone(), new(tls.Config))
-	config.ServerName = cmp.Or(config.ServerName, name)
+	config.ServerName = cmp.Or(config.ServerName, dnsName(to.Hostname()))
 	stream := tls.Client(s, config)
 	if err := cfg.handshake(ctx, stream); err != nil {
 		_ = stream.Close() // no request was sent
@@ -52,11 +54,17 @@ func (cfg Config) handshake(ctx context.Context, stream *tls.Conn) error {
 	if err := stream.HandshakeContext(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	if stream.ConnectionState().NegotiatedProtocol == "h2" {
-		return ErrHTTP2
-	}
 	return nil
 }
+
+// HTTP2 reports whether the server has chosen HTTP/2. Another client must then take over [Conn.Stream].
+func (c *Conn) HTTP2() bool {
+	secure, isTLS := c.stream.(*tls.Conn)
+	return isTLS && secure.ConnectionState().NegotiatedProtocol == "h2"
+}
+
+// Stream returns the connection after its handshakes, for another client.
+func (c *Conn) Stream() net.Conn { return c.stream }
 
 // dnsName converts an international name. An invalid one stays as it is, so that the resolver reports it.
 func dnsName(host string) string {

@@ -37,6 +37,7 @@ func FuzzRequestsAreThoseOfATransport(f *testing.F) {
 		}
 		req.Header[name] = []string{value}
 		req.Host = req.Header.Get("Host")
+		req.Close = size%2 == 0 && !strings.EqualFold(name, "Connection") // routers never set that header
 		req.Body = bytes.Repeat([]byte("x"), int(size)+1)
 
 		compare(t, func(w *world) string {
@@ -47,7 +48,7 @@ func FuzzRequestsAreThoseOfATransport(f *testing.F) {
 			case server := <-w.dials:
 				server.SetReadDeadline(time.Now().Add(time.Second))
 				if sent, _ := io.ReadAll(server); len(sent) > 0 {
-					return server.address + " " + string(sent)
+					return server.address + " " + strings.ReplaceAll(string(sent), "\nConnection: keep-alive\r", "")
 				}
 				return <-result
 			}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,17 +23,17 @@ const (
 	maxBody  = 100 // that a test reads
 )
 
-// poster is a [Client], or the transport that it must resemble.
+// poster is a [Conn], or the transport that it must resemble.
 type poster interface {
-	Post(context.Context, Request, func(bool), func(*http.Response)) error
+	Post(context.Context, Request, func(*http.Response)) error
 	CloseIdleConnections()
 }
 
 type standard struct{ *http.Transport }
 
-func (s standard) Post(ctx context.Context, r Request, _ func(bool), read func(*http.Response)) error {
+func (s standard) Post(ctx context.Context, r Request, read func(*http.Response)) error {
 	req := http.Request{
-		Method: http.MethodPost, URL: r.URL, Host: r.Host, Header: r.Header,
+		Method: http.MethodPost, URL: r.URL, Host: r.Host, Header: r.Header, Close: r.Close,
 		Body: io.NopCloser(bytes.NewReader(r.Body)), ContentLength: int64(len(r.Body)),
 	}
 	resp, err := s.RoundTrip(req.WithContext(ctx))
@@ -43,12 +44,58 @@ func (s standard) Post(ctx context.Context, r Request, _ func(bool), read func(*
 	return err
 }
 
+// direct has one connection, which it replaces when it has ended.
+type direct struct {
+	cfg Config
+
+	mu   sync.Mutex // guards idle
+	idle *Conn
+}
+
+func (d *direct) take() *Conn {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.idle
+	d.idle = nil
+	return c
+}
+
+func (d *direct) Post(ctx context.Context, r Request, read func(*http.Response)) (err error) {
+	if _, err := r.check(); err != nil {
+		return err // a transport does not dial for it
+	}
+
+	c := d.take()
+	if c == nil || c.Wake() != nil {
+		if c, err = d.cfg.Connect(ctx, r.URL); err != nil {
+			return err
+		}
+	}
+
+	outcome, err := c.Post(ctx, r, read)
+	if outcome != Reusable {
+		c.Close()
+		return err
+	}
+	c.Watch(func() {})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.idle = c
+	return nil
+}
+
+func (d *direct) CloseIdleConnections() {
+	if c := d.take(); c != nil {
+		c.Close()
+	}
+}
+
 var clients = map[string]func(Config) poster{
-	"direct": func(cfg Config) poster { return New(cfg) },
+	"direct": func(cfg Config) poster { return &direct{cfg: cfg} },
 	"standard": func(cfg Config) poster {
 		return standard{&http.Transport{
 			DialContext: cfg.Dial, TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.HandshakeTime,
-			IdleConnTimeout: cfg.IdleTime, MaxConnsPerHost: cfg.MaxConns, MaxResponseHeaderBytes: cfg.MaxHead,
+			MaxResponseHeaderBytes: cfg.MaxHead,
 		}}
 	},
 }
@@ -63,7 +110,7 @@ func post(ctx context.Context, client poster, req Request) <-chan string {
 	done := make(chan string, 1)
 	go func() {
 		var result string
-		err := client.Post(ctx, req, func(bool) {}, func(resp *http.Response) {
+		err := client.Post(ctx, req, func(resp *http.Response) {
 			body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 			result = fmt.Sprintf("%d %d %q %v", resp.StatusCode, resp.ContentLength, body, err)
 		})
@@ -75,7 +122,7 @@ func post(ctx context.Context, client poster, req Request) <-chan string {
 	return done
 }
 
-// world is a client in virtual time with two connections at most. The test plays its server.
+// world is a client in virtual time. The test plays its server.
 type world struct {
 	t      *testing.T
 	client poster
@@ -93,7 +140,7 @@ func inWorld(t *testing.T, client string, test func(*world)) {
 		w := &world{t: t, dials: make(chan dialed)}
 		w.client = clients[client](Config{
 			Log:  slog.New(slog.DiscardHandler),
-			Dial: w.dial, HandshakeTime: time.Second, IdleTime: time.Minute, MaxConns: 2, MaxHead: 500,
+			Dial: w.dial, HandshakeTime: time.Second, MaxHead: 500,
 		})
 		defer w.client.CloseIdleConnections()
 		test(w)

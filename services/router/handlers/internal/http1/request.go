@@ -43,7 +43,15 @@ func withoutZone(host string) string {
 
 // acceptsGzip reports whether the client offers gzip on its own, and therefore decompresses the response.
 func (r Request) acceptsGzip() bool {
-	return r.Header.Get("Accept-Encoding") == "" && r.Header.Get("Range") == ""
+	return r.value("Accept-Encoding") == "" && r.value("Range") == ""
+}
+
+// value is [http.Header.Get] for a name that is canonical already.
+func (r Request) value(name string) string {
+	if values := r.Header[name]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
 }
 
 // reserved has the headers that are not copied from a request, because writeHead sets or forbids them.
@@ -64,8 +72,13 @@ func (r Request) writeHead(out *bytes.Buffer, host string) {
 
 	line("POST ", r.URL.RequestURI(), " HTTP/1.1")
 	line("Host: ", host)
-	if agent := r.Header.Get("User-Agent"); agent != "" {
+	if agent := r.value("User-Agent"); agent != "" {
 		line("User-Agent: ", textproto.TrimString(agent))
+	}
+	if r.Close {
+		line("Connection: close")
+	} else {
+		line("Connection: keep-alive")
 	}
 	line("Content-Length: ", strconv.Itoa(len(r.Body)))
 	_ = r.Header.WriteSubset(out, reserved) // a buffer returns no errors

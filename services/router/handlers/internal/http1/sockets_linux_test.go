@@ -28,7 +28,7 @@ func overSockets(t *testing.T, handler http.HandlerFunc, test func(*testing.T, C
 				Log:           slog.New(slog.DiscardHandler),
 				Dial:          descriptors.NewLimiter(descriptors.Unlimited, nil).Dial,
 				TLS:           server.Client().Transport.(*http.Transport).TLSClientConfig,
-				HandshakeTime: time.Hour, IdleTime: time.Hour, MaxConns: 4, MaxHead: 500,
+				HandshakeTime: time.Hour, MaxHead: 500,
 			}, request(server.URL))
 		})
 	}
@@ -55,7 +55,7 @@ func TestCheckSeesWhatTheKernelHas(t *testing.T) {
 				server.Close()
 			},
 		} {
-			c, err := cfg.connect(t.Context(), req.URL)
+			c, err := cfg.Connect(t.Context(), req.URL)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -85,12 +85,11 @@ func TestEachCallGetsItsOwnResponse(t *testing.T) {
 	}
 
 	overSockets(t, echo, func(t *testing.T, cfg Config, req Request) {
-		client := New(cfg)
-		defer client.CloseIdleConnections()
-
 		var callers sync.WaitGroup
 		for caller := range 12 {
 			callers.Go(func() {
+				client := &direct{cfg: cfg}
+				defer client.CloseIdleConnections()
 				for n := range 40 {
 					own := req
 					own.Body = fmt.Appendf(nil, "%02d%02d%s", caller, n, strings.Repeat(" ", 200*n))
@@ -99,5 +98,42 @@ func TestEachCallGetsItsOwnResponse(t *testing.T) {
 			})
 		}
 		callers.Wait()
+	})
+}
+
+// The check relies on two properties of crypto/tls: it shows the bytes that it has already taken from the kernel, and
+// a read that ends at its deadline does not end the connection.
+func TestCheckSeesWhatTLSHasBuffered(t *testing.T) {
+	servers := make(chan net.Conn)
+	hijack := func(w http.ResponseWriter, _ *http.Request) {
+		server, _, _ := http.NewResponseController(w).Hijack()
+		servers <- server
+	}
+
+	overSockets(t, hijack, func(t *testing.T, cfg Config, req Request) {
+		c, err := cfg.Connect(t.Context(), req.URL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		c.send(req, "app.test")
+		server := <-servers
+		defer server.Close()
+
+		for range 3 {
+			c.Watch(func() { t.Error("the watch has ended an open connection") })
+			expect(t, c.Wake(), nil)
+		}
+
+		// Loopback delivers both records before the writes return, so the first read takes them together.
+		io.WriteString(server, ok)
+		io.WriteString(server, "surplus")
+		reusable, err := c.receive(false, func(resp *http.Response) { io.Copy(io.Discard, resp.Body) })
+		expect(t, err, nil)
+		for began := time.Now(); reusable && c.Wake() == nil; {
+			if time.Since(began) > time.Minute {
+				t.Fatal("the surplus was not noticed")
+			}
+		}
 	})
 }

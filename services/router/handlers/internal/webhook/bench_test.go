@@ -3,7 +3,9 @@ package webhook
 import (
 	"context"
 	"net"
+	"net/url"
 	"testing"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -30,22 +32,23 @@ func BenchmarkPush(b *testing.B) {
 	defer listener.Close()
 	go fasthttp.Serve(listener, func(c *fasthttp.RequestCtx) { c.SetBodyString(usualResponse) })
 
-	for _, client := range []string{"direct", "standard"} {
-		b.Run(client, func(b *testing.B) {
-			conn := sharing("http://"+listener.Addr().String(), nil)
-			defer conn.Close()
-			conn.pool.dial = rawio.Dialer(new(net.Dialer).DialContext)
-			conn.pool.multiplexed.Store(client == "standard")
+	settings := &Settings{Calls: 64}
+	conn := New(&url.URL{Scheme: "http", Host: listener.Addr().String()}, Config{
+		Dial: rawio.Dialer(new(net.Dialer).DialContext), Settings: func() *Settings { return settings }, MaxResponse: 1000,
+	})
+	defer conn.Close()
+	push := func() {
+		ctx, cancel := context.WithCancel(b.Context())
+		defer cancel()
+		if _, err := handlerv1.NewChannelHandlerClient(conn).Push(ctx, usualPush); err != nil {
+			b.Fatal(err)
+		}
+	}
 
-			b.ReportAllocs()
-			for b.Loop() {
-				ctx, cancel := context.WithCancel(b.Context())
-				_, err := handlerv1.NewChannelHandlerClient(conn).Push(ctx, usualPush)
-				cancel()
-				if err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
+	push()
+	<-time.After(2 * time.Second) // until calls share connections
+	b.ReportAllocs()
+	for b.Loop() {
+		push()
 	}
 }

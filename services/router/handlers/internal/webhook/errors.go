@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net/http"
 	"strconv"
@@ -41,6 +42,11 @@ func unanswered(ctx context.Context, path string, sent bool, err error) error {
 // deadline, and is cancelled by a timer instead.
 func expired(ctx context.Context) bool {
 	return errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+}
+
+// misconfigured reports whether an error of a TLS handshake remains until an operator acts.
+func misconfigured(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
 }
 
 func atLimit(err error) bool { return errors.Is(err, descriptors.ErrLimit) }

@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/skein-mesh/skein/internal/callstream"
-	"github.com/skein-mesh/skein/pkg/bubble"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/jsonform"
 )
@@ -59,19 +58,6 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestConnectionsAreRenewed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		p := pool{size: func() int { return 0 }}
-		first := p.current()
-		time.Sleep(renewTime) // virtual time
-		kept := p.current() == first
-		time.Sleep(time.Second) // virtual time
-		if !kept || p.current() == first {
-			t.Error("a transport must serve for exactly its time")
-		}
-	})
 }
 
 // A response that was read can be sent to an edge, and is JSON when it is written again.
@@ -133,7 +119,7 @@ func TestResponseOverHTTP2IsReadToItsEnd(t *testing.T) {
 		TLS: server.Client().Transport.(*http.Transport).TLSClientConfig.Clone, Settings: func() *Settings { return &Settings{Calls: 1} }, MaxResponse: 100,
 	})
 	defer conn.Close()
-	for range 2 { // on a new connection, and on one of the pool
+	for range 2 { // on a new connection, and on a reused one
 		if _, err := handlerv1.NewChannelHandlerClient(conn).Push(t.Context(), &handlerv1.PushRequest{}); err != nil {
 			t.Fatal(err)
 		}

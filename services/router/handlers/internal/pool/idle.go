@@ -1,0 +1,158 @@
+package pool
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// unwatchedTime is how long an idle connection has no reader. A busy one gets its next call sooner, and so never
+	// needs a goroutine. The time only delays the close of a connection that the server has left, because each call
+	// checks its connection itself.
+	unwatchedTime = 100 * time.Millisecond
+	// maxWarm is how many connections stay ready for longer than idleTime.
+	maxWarm = 4
+)
+
+// schedule sets the timer of an idle connection to the next moment at which tend has work.
+func (p *Pool) schedule(c *conn, now time.Time) {
+	idle := c.idle(now)
+	next := unwatchedTime
+	if c.watched {
+		next = p.deadline(c, now)
+		if idle < idleTime {
+			next = min(next, idleTime)
+		}
+		if idle < margin && p.needsSpare(c, now) {
+			next = min(next, margin)
+		}
+	}
+
+	if c.timer == nil {
+		c.timer = time.AfterFunc(next-idle, func() { p.tend(c) })
+		return
+	}
+	c.timer.Reset(next - idle)
+}
+
+// deadline returns the idle time at which a connection has done its job.
+func (p *Pool) deadline(c *conn, now time.Time) time.Duration {
+	switch c {
+	case p.proof.young, p.proof.unused:
+		return proofTime
+	case p.proof.elder:
+		return c.stated.bound() + margin
+	}
+
+	untilTooOld := maxAge - now.Sub(c.born)
+	return min(p.idleLimit(c, true), c.idle(now)+untilTooOld)
+}
+
+// tend looks after a connection whose timer has fired.
+func (p *Pool) tend(c *conn) {
+	p.mu.Lock()
+	if c.calls == 0 && !c.closed {
+		p.review(c, time.Now())
+	}
+	p.unlock()
+
+	if err := c.probes.apply(c.wire); err != nil {
+		p.sawEnd(c) // nothing would show that its machine has vanished
+	}
+}
+
+// review takes the steps that are due for an idle connection.
+func (p *Pool) review(c *conn, now time.Time) {
+	idle := c.idle(now)
+	if !c.watched && idle >= unwatchedTime {
+		c.watched = true
+		c.watch(func() { p.sawEnd(c) })
+	}
+
+	switch {
+	case p.proof.has(c):
+		if idle >= p.deadline(c, now) {
+			p.conclude(c, now)
+		}
+	case !p.usable(c, true, now), idle >= idleTime && p.isSurplus(c):
+		p.retire(c, now)
+	case idle >= margin && p.needsSpare(c, now):
+		p.renew(c)
+	}
+	if c.closed {
+		return
+	}
+
+	mayStay := c != p.proof.young && c != p.proof.unused
+	if mayStay && idle >= idleTime {
+		c.warm = true
+		c.probes.wanted.Store(true)
+	}
+	p.schedule(c, now)
+}
+
+func (p *Pool) isSurplus(c *conn) bool {
+	return slices.Contains(p.ready[:max(len(p.ready)-maxWarm, 0)], c)
+}
+
+// sawEnd is called when a watched connection has ended.
+func (p *Pool) sawEnd(c *conn) {
+	p.mu.Lock()
+	defer p.unlock()
+
+	c.broken = true
+	if c.calls == 0 && !c.closed {
+		now := time.Now()
+		p.closedByPeer(c, c.idle(now), now)
+		p.end(c)
+	}
+}
+
+// sweep applies new evidence to the connections that can take calls.
+func (p *Pool) sweep(now time.Time) {
+	for _, c := range slices.Concat(p.ready, p.fresh) {
+		switch {
+		case !p.usable(c, true, now):
+			p.retire(c, now)
+		case c.warm && c.calls == 0:
+			p.schedule(c, now)
+		}
+	}
+}
+
+// retire gives a connection no further calls. After its last one, it becomes the elder witness, or ends.
+func (p *Pool) retire(c *conn, now time.Time) {
+	c.retired = true
+	remove(&p.ready, c)
+	remove(&p.fresh, c)
+
+	switch {
+	case c.calls > 0, c.closed:
+	case p.suitsAsElder(c, now):
+		p.proof.dismiss(c)
+		p.proof.elder = c
+		p.schedule(c, now)
+	default:
+		p.end(c)
+	}
+}
+
+// end closes a connection that has no call.
+func (p *Pool) end(c *conn) {
+	if c.closed {
+		return
+	}
+	c.retired, c.closed = true, true
+	p.ended = append(p.ended, c)
+
+	remove(&p.ready, c)
+	remove(&p.fresh, c)
+	p.proof.dismiss(c)
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	if c.replaces != nil {
+		c.replaces.renewing = false
+		c.replaces = nil
+	}
+}

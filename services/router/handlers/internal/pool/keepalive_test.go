@@ -1,0 +1,201 @@
+package pool
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func dots(n int) string { return strings.Repeat(".", n) }
+
+func TestWhichCallsWaitAfterAPause(t *testing.T) {
+	silent, multiplexed := app{keeps: time.Minute}, app{keeps: never, http2: true}
+	for name, c := range map[string]struct {
+		app        app
+		repeatable bool
+		pause      time.Duration
+		calm       string // the calls of a router that has just started
+		afterBusy  string // and of one that has had steady calls for 4 s
+	}{
+		"HTTP/2":                    {multiplexed, false, 3 * second, "W" + dots(30), dots(30)},
+		"HTTP/2, long pauses":       {multiplexed, false, 45 * second, "W.....", "....."},
+		"HTTP/2, too long":          {multiplexed, false, time.Minute, "WWW", "WWW"},
+		"states 60 s":               {stating(time.Minute), false, 3 * second, "WW" + dots(17) + "W..", dots(17) + "W."},
+		"states 60 s, long pauses":  {stating(time.Minute), false, 20 * second, "WW..W..W", "..W..W"},
+		"states 5 s":                {stating(5 * second), false, 3 * second, "WW......", "......"},
+		"states 5 s, too close":     {stating(5 * second), false, 4 * second, "WWWWW", "WWWW"},
+		"states 2 s":                {stating(2 * second), false, 1600 * time.Millisecond, "WWWWW", "WWWW"},
+		"states 60 s and keeps 6 s": {app{keeps: 6 * second, states: "timeout=60"}, false, 2 * second, "WW.WW......", ".W......"},
+		"states nothing, pushes":    {silent, false, 3 * second, "WWWWW", "WWWW"},
+		"states nothing, joins":     {silent, true, 3 * second, "WWWWW", dots(15)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(t *testing.T, start func(...app) *site) {
+				expect(t, "calm", start(c.app).series(c.repeatable, len(c.calm), c.pause), c.calm)
+
+				s := start(c.app)
+				s.pushes(10, 300*time.Millisecond)
+				expect(t, "after steady calls", s.series(c.repeatable, len(c.afterBusy), c.pause), c.afterBusy)
+			})
+		})
+	}
+}
+
+// The first server shows a long time, and then the balancer chooses one with a short time. Pushes are aimed at that.
+func TestProofOfOneServerSaysNothingAboutAnother(t *testing.T) {
+	for name, apps := range map[string][]app{
+		"silent": {{keeps: never}, {keeps: 4 * second}},
+		"stated": {stating(75 * second), stating(4 * second)},
+		"both":   {stating(75 * second), {keeps: 4 * second}},
+		"HTTP/2": {{keeps: never, http2: true}, {keeps: 4 * second, http2: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(_ *testing.T, start func(...app) *site) {
+				s := start(apps...)
+				s.choose = func(int) int { return 0 }
+				s.pushes(200, 300*time.Millisecond)
+
+				s.locked(func() { s.choose = func(int) int { return 1 } })
+				s.pushes(30, 300*time.Millisecond)
+				s.pushes(10, 4*second-s.roundTrip/2)
+			})
+		})
+	}
+}
+
+func TestRestartEndsTheProof(t *testing.T) {
+	withEachClient(t, func(_ *testing.T, start func(...app) *site) {
+		for _, quiet := range []time.Duration{0, 2 * second, 30 * second, 54 * second, 2 * time.Minute} {
+			s := start(stating(time.Minute))
+			s.pushes(20, 3*second)
+			time.Sleep(quiet) // virtual time
+
+			s.restart(app{keeps: 4 * second, states: "timeout=60"})
+			s.pushes(10, 4*second-s.roundTrip/2)
+		}
+	})
+}
+
+func TestFewConnectionsStayAndNoneForAMinute(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for _, a := range []app{stating(time.Hour), {keeps: never}, {keeps: never, http2: true}} {
+			s := start(a)
+			s.pushes(10, 300*time.Millisecond)
+			var burst sync.WaitGroup
+			for range 30 {
+				burst.Go(func() { s.call(false, second) })
+			}
+			burst.Wait()
+			opened := s.count(all)
+
+			time.Sleep(2 * second) // virtual time
+			if kept := s.count(open); kept > maxWarm+1 || kept < 2 {
+				t.Errorf("%+v: %d connections have stayed, want a witness and 1 to %d others", a, kept, maxWarm)
+			}
+			time.Sleep(55 * second) // virtual time
+			expect(t, "open connections after 57 s", s.count(open), 0)
+			time.Sleep(time.Hour) // virtual time
+			expect(t, "connections without calls", s.count(all)-opened, 0)
+		}
+	})
+}
+
+func TestOnlyWarmConnectionsHaveQuickProbes(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for _, a := range []app{stating(time.Minute), {keeps: never, http2: true}} {
+			s := start(a)
+			s.pushes(5, 3*second)
+			time.Sleep(2 * second) // virtual time
+			expect(t, "warm connections without probes", s.count(func(l *link) bool { return open(l) && !l.probed }), 0)
+
+			o := s.call(false, 0)
+			expect(t, "the call has waited", o.waited, false)
+			s.locked(func() { expect(t, "probes during the call", o.link.probed, false) })
+		}
+	})
+}
+
+// A proxy answers the probes of TCP, although the machine behind it has vanished.
+func TestOneUnansweredCallEndsAllWarmConnections(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for _, a := range []app{stating(time.Minute), {keeps: never, http2: true}} {
+			s := start(a)
+			s.pushes(10, 300*time.Millisecond)
+			var calls sync.WaitGroup
+			for range 3 {
+				calls.Go(func() { s.call(false, second) })
+			}
+			calls.Wait()
+			s.count(func(l *link) bool { l.silenced = true; return true })
+
+			time.Sleep(3 * second) // virtual time
+			calls.Go(func() { expect(t, "the first call has failed", s.call(false, 0).err != nil, true) })
+			s.pushes(3, 2*second)
+			calls.Wait()
+		}
+	})
+}
+
+func TestStatementsAreRead(t *testing.T) {
+	for text, want := range map[string]statement{
+		"timeout=5":                    {timeout: 5 * second},
+		"timeout=5, max=100":           {timeout: 5 * second, requests: 100},
+		` MAX = 3 ,Timeout="20"`:       {timeout: 20 * second, requests: 3},
+		"timeout=60|timeout=5":         {timeout: 5 * second},
+		"timeout=0, max=0":             {},
+		"timeout=-1":                   {},
+		"timeout=1.5":                  {},
+		"timeout=5s":                   {},
+		"timeout=99999999999999999999": {},
+		"300":                          {},
+		"":                             {},
+	} {
+		got := statement{text: "timeout=7", timeout: 7 * second}
+		got.read(http.Header{"Keep-Alive": strings.Split(text, "|")})
+		got.text = ""
+		expect(t, text, got, want)
+	}
+}
+
+func FuzzStatementIsBounded(f *testing.F) {
+	f.Add("timeout=2147483647, max=1")
+	f.Fuzz(func(t *testing.T, text string) {
+		var s statement
+		s.read(http.Header{"Keep-Alive": {text}})
+		if s.bound() <= 0 || s.bound() > maxAge || s.exhausted(0) {
+			t.Errorf("got %+v with the bound %s", s, s.bound())
+		}
+	})
+}
+
+func TestStatedLimitOfRequestsIsKept(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		s := start(app{keeps: time.Minute, states: "timeout=60, max=6"})
+		s.pushes(20, 300*time.Millisecond)
+		expect(t, "steady calls", s.pushes(50, 300*time.Millisecond), dots(50))
+		s.pushes(20, 3*second)
+		expect(t, "connections beyond the limit", s.count(func(l *link) bool { return l.requests > 6 }), 0)
+	})
+}
+
+func TestChecksEndWarmConnections(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for _, c := range []struct {
+			spare int
+			err   error
+			open  int // the warm connection and the elder
+		}{{minSpare, nil, 2}, {minSpare - 1, nil, 0}, {minSpare, io.EOF, 0}} {
+			s := start(stating(time.Minute))
+			s.pool.cfg.Spare = func() int { return c.spare }
+			s.pushes(5, 3*second)
+			time.Sleep(2 * second) // virtual time
+
+			s.pool.checked(c.err)
+			expect(t, fmt.Sprint("open connections after ", c), s.count(open), c.open)
+		}
+	})
+}

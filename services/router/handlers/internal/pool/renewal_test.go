@@ -1,0 +1,149 @@
+package pool
+
+import (
+	"crypto/x509"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+var usualApps = map[string]app{
+	"stated": stating(time.Minute), "silent": {keeps: time.Minute}, "brief": {keeps: 2 * second},
+	"HTTP/2": {keeps: never, http2: true},
+}
+
+func withUsualApps(t *testing.T, test func(*testing.T, app, func(...app) *site)) {
+	for name, a := range usualApps {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(t *testing.T, start func(...app) *site) { test(t, a, start) })
+		})
+	}
+}
+
+func TestNoSteadyCallWaitsForARenewal(t *testing.T) {
+	withUsualApps(t, func(t *testing.T, a app, start func(...app) *site) {
+		for _, pause := range []time.Duration{0, 300 * time.Millisecond, second, 1300 * time.Millisecond} {
+			s := start(a)
+			for began := time.Now(); time.Since(began) < 15*second; {
+				s.pushes(1, pause)
+			}
+
+			for began := time.Now(); time.Since(began) < 70*second; {
+				time.Sleep(pause) // virtual time
+				o := s.call(false, 0)
+				if o.err != nil || o.waited || time.Since(o.link.opened) > renewTime+s.roundTrip {
+					t.Fatalf("with pauses of %s, after %s: got %+v", pause, time.Since(began), o)
+				}
+			}
+		}
+	})
+}
+
+func TestNoConcurrentCallWaitsForARenewal(t *testing.T) {
+	withUsualApps(t, func(t *testing.T, a app, start func(...app) *site) {
+		s := start(a)
+		var waited atomic.Int64
+		var callers sync.WaitGroup
+		for n := range 8 {
+			callers.Go(func() {
+				time.Sleep(time.Duration(n) * 13 * time.Millisecond) // virtual time
+				for began := time.Now(); time.Since(began) < 35*second; {
+					if o := s.call(false, 0); o.err != nil || o.waited && time.Since(began) > 5*second {
+						waited.Add(1)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		expect(t, "calls that have waited or failed", waited.Load(), 0)
+	})
+}
+
+func TestCallsReachANewInstance(t *testing.T) {
+	withUsualApps(t, func(t *testing.T, a app, start func(...app) *site) {
+		for pause, within := range map[time.Duration]time.Duration{second / 2: renewTime, 3 * second: maxAge} {
+			s := start(a)
+			s.pushes(30, pause)
+			s.add(a)
+			s.locked(func() { s.choose = func(int) int { return 1 } })
+
+			for began := time.Now(); time.Since(began) < within; {
+				s.joins(1, pause)
+			}
+			for range 10 {
+				expect(t, fmt.Sprint("the server after pauses of ", pause), s.call(true, 0).link.server, s.servers[1])
+			}
+		}
+	})
+}
+
+func TestBusyCallsLeaveAnOldWarmConnection(t *testing.T) {
+	withUsualApps(t, func(t *testing.T, a app, start func(...app) *site) {
+		s := start(a)
+		s.pushes(2, 0)
+		s.joins(10, 3*second)
+
+		began := time.Now()
+		expect(t, "busy calls", s.joins(14, 300*time.Millisecond)[1:], dots(13))
+		if age := time.Since(s.call(true, 0).link.opened); age > renewTime {
+			t.Errorf("after %s of busy calls, their connection is %s old", time.Since(began), age)
+		}
+	})
+}
+
+func TestChangedCertificatesEndWarmConnections(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for _, pause := range []time.Duration{second / 2, 3 * second} {
+			s := start(app{keeps: never, http2: true}, stating(time.Minute))
+			s.choose = func(int) int { return int(pause / (3 * second)) }
+			s.pushes(8, pause)
+
+			s.pool.certificates() // as each check does
+			expect(t, "without a change", s.pushes(1, pause), ".")
+
+			changed := time.Now()
+			s.locked(func() {
+				s.roots = x509.NewCertPool()
+				s.roots.AddCert(&x509.Certificate{Raw: []byte("another")})
+			})
+			s.pool.certificates()
+			for time.Since(changed) < renewTime {
+				s.pushes(1, pause)
+			}
+			time.Sleep(idleTime) // virtual time
+			expect(t, "old connections", s.count(func(l *link) bool { return open(l) && l.opened.Before(changed) }), 0)
+		}
+	})
+}
+
+func TestFailedRenewalIsReportedByACall(t *testing.T) {
+	withUsualApps(t, func(t *testing.T, a app, start func(...app) *site) {
+		s := start(a)
+		s.pushes(20, 300*time.Millisecond)
+		s.locked(func() { s.refusing = true })
+
+		var o outcome
+		for began := time.Now(); o.err == nil && time.Since(began) < renewTime+second; {
+			o = s.call(false, 0)
+		}
+		expect(t, "the error", fmt.Sprint(o.err), "connection refused")
+	})
+}
+
+func TestNothingIsOpenedAheadForGunicorn(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		s := start(app{keeps: time.Minute, name: "gunicorn"})
+		s.pushes(300, 300*time.Millisecond)
+		expect(t, "connections without a request", s.count(unused), 0)
+	})
+}
+
+func TestShortTimeoutForTheFirstRequestIsNotRaced(t *testing.T) {
+	withEachClient(t, func(_ *testing.T, start func(...app) *site) {
+		for pause := 800 * time.Millisecond; pause < 1200*time.Millisecond; pause += 50 * time.Millisecond {
+			start(app{keeps: time.Minute, first: second}).pushes(40, pause)
+		}
+	})
+}
