@@ -121,7 +121,7 @@ func (c *conn) post(ctx context.Context, req http1.Request, read func(*http.Resp
 	switch {
 	case err != nil && unprocessed.MatchString(err.Error()):
 		return http1.Unsent, err
-	case c.multiplexed, err == nil && c.standard.Available() > 0:
+	case c.multiplexed, err == nil && !req.Close && !resp.Close && c.standard.Available() > 0:
 		return http1.Reusable, err
 	}
 	return http1.Spent, err

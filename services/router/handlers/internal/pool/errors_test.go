@@ -31,7 +31,8 @@ func newPeer(t *testing.T, multiplexed bool) *peer {
 	t.Cleanup(func() { server.Close() })
 	p := &peer{server: server, stream: make(chan uint32, 1)}
 
-	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return client, nil }}
+	dial := func(context.Context, string, string) (net.Conn, error) { return client, nil }
+	transport := &http.Transport{DialContext: dial}
 	if multiplexed {
 		transport.Protocols = new(http.Protocols)
 		transport.Protocols.SetUnencryptedHTTP2(true)

@@ -90,10 +90,10 @@ func (s *statement) read(header http.Header) {
 }
 
 // isShort reports whether the stated time does not even cover idleTime.
-func (s statement) isShort() bool { return s.timeout > 0 && s.timeout < proofTime }
+func (s *statement) isShort() bool { return s.timeout > 0 && s.timeout < proofTime }
 
 // bound returns the longest idle time that the statement allows.
-func (s statement) bound() time.Duration {
+func (s *statement) bound() time.Duration {
 	if s.timeout == 0 {
 		return maxAge
 	}
@@ -105,4 +105,4 @@ func (s statement) bound() time.Duration {
 func reliable(timeout time.Duration) time.Duration { return timeout / 5 * 4 }
 
 // exhausted reports whether so many requests reach the stated limit.
-func (s statement) exhausted(requests int) bool { return s.requests > 0 && requests >= s.requests }
+func (s *statement) exhausted(requests int) bool { return s.requests > 0 && requests >= s.requests }

@@ -14,6 +14,7 @@ func dots(n int) string { return strings.Repeat(".", n) }
 
 func TestWhichCallsWaitAfterAPause(t *testing.T) {
 	silent, multiplexed := app{keeps: time.Minute}, app{keeps: never, http2: true}
+	overstating := app{keeps: 6 * second, states: "timeout=60"}
 	for name, c := range map[string]struct {
 		app        app
 		repeatable bool
@@ -29,7 +30,7 @@ func TestWhichCallsWaitAfterAPause(t *testing.T) {
 		"states 5 s":                {stating(5 * second), false, 3 * second, "WW......", "......"},
 		"states 5 s, too close":     {stating(5 * second), false, 4 * second, "WWWWW", "WWWW"},
 		"states 2 s":                {stating(2 * second), false, 1600 * time.Millisecond, "WWWWW", "WWWW"},
-		"states 60 s and keeps 6 s": {app{keeps: 6 * second, states: "timeout=60"}, false, 2 * second, "WW.WW......", ".W......"},
+		"states 60 s and keeps 6 s": {overstating, false, 2 * second, "WW.WW......", ".W......"},
 		"states nothing, pushes":    {silent, false, 3 * second, "WWWWW", "WWWW"},
 		"states nothing, joins":     {silent, true, 3 * second, "WWWWW", dots(15)},
 	} {

@@ -57,21 +57,17 @@ func (p *plan) apps() (all []app) {
 	first := oneOf(r, 0, 0, second, 2*second)
 	for range count {
 		keeps := oneOf(r, second/10, second, 2*second, 3*second, 5*second, 5*second, 20*second, time.Minute, 75*second)
-		overstates := app{keeps: keeps, states: "timeout=75"}
-		a := oneOf(r, stating(keeps), stating(keeps), app{keeps: keeps}, app{keeps: keeps}, overstates)
+		overstating := app{keeps: keeps, states: "timeout=75"}
+		a := oneOf(r, stating(keeps), stating(keeps), app{keeps: keeps}, app{keeps: keeps}, overstating)
+		deceives := count > 1 && a == overstating && a != stating(keeps)
 		a.first, a.http2 = first, p.http2
 
-		p.unfair = p.unfair || !p.http2 && (keeps < 2*second || a == overstates.with(first) && count > 1)
+		p.unfair = p.unfair || !p.http2 && (keeps < 2*second || deceives)
 		p.times = append(p.times, keeps, max(first, second))
 		all = append(all, a)
 	}
 	p.history = append(p.history, fmt.Sprintf("%s: %+v", time.Now().Format(time.TimeOnly), all))
 	return all
-}
-
-func (a app) with(first time.Duration) app {
-	a.first = first
-	return a
 }
 
 func (p *plan) play() {

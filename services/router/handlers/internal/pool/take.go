@@ -95,8 +95,7 @@ func (p *Pool) take(call *Call, now time.Time) *conn {
 }
 
 func (p *Pool) takeReady(call *Call, now time.Time) *conn {
-	for i := len(p.ready) - 1; i >= 0; i-- {
-		c := p.ready[i]
+	for i, c := range slices.Backward(p.ready) { // removing c moves only the connections after it
 		if !p.usable(c, call.Repeatable, now) {
 			p.retire(c, now)
 			continue
