@@ -5,7 +5,8 @@
 // The calls are joins and pushes. The tests of services/edge/callout have leaves, connects and origins.
 //
 // It also aims calls at the moments when servers and load balancers close idle connections, across a distant link, and
-// counts the failures beside those of 0.13.0.
+// counts the failures beside those of 0.13.0. Further tests show that warm connections hide no change of the address,
+// the certificates or the machine, and occupy no worker.
 //
 // The tests run in network namespaces of their own, and need root. SKEIN_RELEASED_BIN selects other programs
 // to compare with.
