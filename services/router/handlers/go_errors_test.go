@@ -2,8 +2,7 @@ package handlers
 
 import (
 	"crypto/tls"
-	"io"
-	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,7 +16,7 @@ func TestAdviceKnowsTheErrorsOfGo(t *testing.T) {
 	start := func(config *tls.Config) (address string, trusting Deps) {
 		server := httptest.NewUnstartedServer(http.NotFoundHandler())
 		server.TLS = config
-		server.Config.ErrorLog = log.New(io.Discard, "", 0)
+		server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 		server.StartTLS()
 		t.Cleanup(server.Close)
 		return server.URL, Deps{TLS: server.Client().Transport.(*http.Transport).TLSClientConfig.Clone}

@@ -8,7 +8,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"math/big"
 	"net"
 	"net/http"
@@ -136,8 +136,9 @@ func (s *site) add(apps ...app) {
 	for _, a := range apps {
 		l := &listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 		l.server = &http.Server{
-			IdleTimeout: a.keeps, ReadHeaderTimeout: cmp.Or(a.first, time.Minute), ErrorLog: log.New(io.Discard, "", 0),
-			Handler: s.handler(a), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: a.streams},
+			IdleTimeout: a.keeps, ReadHeaderTimeout: cmp.Or(a.first, time.Minute),
+			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
+			Handler:  s.handler(a), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: a.streams},
 		}
 		s.locked(func() { s.servers = append(s.servers, l) })
 
