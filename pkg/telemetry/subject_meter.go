@@ -84,7 +84,7 @@ func (d *divided[I]) instrumentOf(labels attribute.Set) I {
 		found, _ = d.create(s.provider.Meter(d.meter.name, d.meter.options...)) // the main meter has reported its error
 		s.instruments.Store(d.name, found)
 	}
-	return found.(I) //nolint:forcetypeassert // a name has one type
+	return found.(I) //nolint:errcheck,forcetypeassert // a name has one type
 }
 
 type groupCounter struct {

@@ -75,7 +75,7 @@ func (g *group) subjectOf(labels attribute.Set) *subject {
 		g.sweepIfDue() // a process that nobody scrapes must not grow either
 		found, _ = g.byName.LoadOrStore(name, g.all.newSubject(identity{g, name}))
 	}
-	return found.(*subject) //nolint:forcetypeassert // the only type in the map
+	return found.(*subject) //nolint:errcheck,forcetypeassert // the only type in the map
 }
 
 func (s *subjects) newSubject(id identity) *subject {
@@ -110,7 +110,7 @@ func (g *group) sweep() (remaining []*subject) {
 
 	g.swept = time.Now()
 	for _, value := range g.byName.Range {
-		found := value.(*subject) //nolint:forcetypeassert // the only type in the map
+		found := value.(*subject) //nolint:errcheck,forcetypeassert // the only type in the map
 		name := found.identity.name
 		if name == "" || g.exists(name) {
 			remaining = append(remaining, found)
