@@ -44,13 +44,14 @@ func formsOf(t *testing.T, p pair) (usual, unusual map[string]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return map[string]string{
-			"PEM": string(p.public), "bare PEM": strings.TrimSpace(string(p.public)),
-			"JWK": string(members.Keys[0]), "JWKS": string(set), "indented JWKS": string(indented) + "\n",
-		}, map[string]string{
-			"DER": derOf(p), "base64": b64(derOf(p)), "hex": hex.EncodeToString([]byte(derOf(p))), "base64 of PEM": b64(string(p.public)),
-			"variable": "JWK='" + string(set) + "'",
-		}
+	usual = map[string]string{
+		"PEM": string(p.public), "bare PEM": strings.TrimSpace(string(p.public)),
+		"JWK": string(members.Keys[0]), "JWKS": string(set), "indented JWKS": string(indented) + "\n",
+	}
+	return usual, map[string]string{
+		"DER": derOf(p), "base64": b64(derOf(p)), "hex": hex.EncodeToString([]byte(derOf(p))), "base64 of PEM": b64(string(p.public)),
+		"variable": "JWK='" + string(set) + "'",
+	}
 }
 
 func TestAnAppendedPublicKeyLeavesTheOldOneValid(t *testing.T) {

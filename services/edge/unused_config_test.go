@@ -11,8 +11,9 @@ import (
 
 func TestNoOptionIsIgnoredSilently(t *testing.T) {
 	for args, want := range map[string]string{
-		"--supabase":                                        "",
-		"--connect-handler=app:1":                           "connect-handler: has no effect. Set connect to handler",
+		"--supabase":              "",
+		"--connect-handler=app:1": "connect-handler: has no effect. Set connect to handler",
+
 		"--connect-handler=app:1|--connect=handler":         "",
 		"--connect-handler=app:1|--check-origin=Handler":    "",
 		"--token-audience=chat":                             "token-audience: has no effect",

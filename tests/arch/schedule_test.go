@@ -305,6 +305,7 @@ func TestReleasesUseTheNewestGoAndNightlyRunsUseBoth(t *testing.T) {
 	newest := regexp.MustCompile(`release_go=go(1\.\d+)`).FindStringSubmatch(fileText(t, ".ci/pack.sh"))[1]
 
 	for name, wanted := range map[string][]string{
+		".ci/lint":                      {"GOTOOLCHAIN=go" + oldest},
 		".ci/pack.sh":                   {"$own_go = go" + oldest + "*"},
 		".github/workflows/nightly.yml": {`go: "` + oldest, `go: "` + newest},
 		".github/workflows/parts.yml":   {`default: "` + newest},

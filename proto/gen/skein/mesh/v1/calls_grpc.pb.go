@@ -28,14 +28,14 @@ const (
 //
 // HandlerCallService is served by routers, for edges. Releases before 0.4.0 lack it, and use the
 // unary calls of skein.handler.v1.ChannelHandler between edge and router.
+//
+//	edge <-- an empty batch, which accepts the stream
+//	edge --> calls, and cancellations of calls
+//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
+//	         that has timed out can have a second one, which the edge ignores
+//	edge <-- last, when the router stops and its calls have finished
 type HandlerCallServiceClient interface {
 	// CallHandlers carries calls of handlers and their results in batches.
-	//
-	//	edge <-- an empty batch, which accepts the stream
-	//	edge --> calls, and cancellations of calls
-	//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
-	//	         that has timed out can have a second one, which the edge ignores
-	//	edge <-- last, when the router stops and its calls have finished
 	//
 	// Both sides send an empty batch every second. If the stream ends without last, a handler may
 	// have received any call that has no result.
@@ -69,14 +69,14 @@ type HandlerCallService_CallHandlersClient = grpc.BidiStreamingClient[CallHandle
 //
 // HandlerCallService is served by routers, for edges. Releases before 0.4.0 lack it, and use the
 // unary calls of skein.handler.v1.ChannelHandler between edge and router.
+//
+//	edge <-- an empty batch, which accepts the stream
+//	edge --> calls, and cancellations of calls
+//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
+//	         that has timed out can have a second one, which the edge ignores
+//	edge <-- last, when the router stops and its calls have finished
 type HandlerCallServiceServer interface {
 	// CallHandlers carries calls of handlers and their results in batches.
-	//
-	//	edge <-- an empty batch, which accepts the stream
-	//	edge --> calls, and cancellations of calls
-	//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
-	//	         that has timed out can have a second one, which the edge ignores
-	//	edge <-- last, when the router stops and its calls have finished
 	//
 	// Both sides send an empty batch every second. If the stream ends without last, a handler may
 	// have received any call that has no result.
