@@ -3,6 +3,7 @@ package edge
 import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -26,14 +27,26 @@ func (c conn) Info() transport.Info {
 }
 
 // Move implements [drain.Conn].
-func (c conn) Move(reason string) bool {
+func (c conn) Move(reason string) bool { return c.move(reason, (*session.Session).Move) }
+
+func (c conn) move(reason string, moveSession func(*session.Session, string) bool) bool {
 	if s := c.session(); s != nil {
 		if suspender, ok := c.Conn.(transport.Suspender); ok {
 			suspender.SuspendOnMove(s.Info().Topics)
 		}
-		return s.Move(reason)
+		return moveSession(s, reason)
 	}
 	return c.Close(wsframe.CodeRestart, reason)
+}
+
+// movePaced is [drain.Deps.MovePaced]. While the only server drains, an immediate attempt to connect could only fail.
+func (e *Edge) movePaced(movable drain.Conn, reason string) bool {
+	c, ok := movable.(conn)
+	hasNoOtherEdge := e.deps.Solo != nil && e.isDraining()
+	if !ok || hasNoOtherEdge {
+		return movable.Move(reason)
+	}
+	return c.move(reason, (*session.Session).MovePaced)
 }
 
 // restartingConn is a connection that may delay a restart only for its requests, and not because its

@@ -22,6 +22,11 @@
 // A moved client calls handlers when it returns, so [Deps.Admit] can delay its move. A rebalance
 // waits without a limit, and a drain until it would miss [Config.Deadline].
 //
+// # Paced moves
+//
+// Clients pause for a random time before they reconnect. [Deps.MovePaced] spares them that, unless a
+// drain has become too fast for its handlers, or closes its connections in a burst.
+//
 // # Goroutines
 //
 // Only the goroutine of Run closes connections.
@@ -93,6 +98,7 @@ type Deps struct {
 	Work          func() int                                            // returns the number of calls and closed sessions that are not complete; may be nil
 	MoveTarget    func(now time.Time) (movedUntil uint64, rate float64) // returns how many connections hints want to move in total, and the rate; rate 0 stops moves
 	Admit         func(Conn) (handler string, ok bool)                  // reports whether the handlers have room for a client, or else names one that has none; may be nil
+	MovePaced     func(c Conn, reason string) bool                      // replaces [Conn.Move] if the client needs no pause before it returns; may be nil
 	Abandon       func()                                                // ends the wait for closing connections; only [Drain.Prepare] needs it
 	Changed       func()                                                // called after a drain has started or was cancelled
 	Log           *slog.Logger
@@ -323,7 +329,13 @@ func (d *Drain) admitMove(now time.Time, c Conn) bool {
 
 // end closes a connection. It returns false if the connection was already closing.
 func (d *Drain) end(c Conn, why reason) bool {
-	moved := c.Move(why.String())
+	move := Conn.Move
+	isPaced := why != drained || d.sweep.isPaced()
+	if isPaced && d.deps.MovePaced != nil {
+		move = d.deps.MovePaced
+	}
+
+	moved := move(c, why.String())
 	if !moved {
 		return false
 	}
@@ -404,6 +416,7 @@ func (d *Drain) sweepOne(now time.Time, c Conn) bool {
 
 	if !ok {
 		d.limit.met(now, byDeadline, handler)
+		d.sweep.overdue = true
 	}
 	d.end(c, drained)
 	return true

@@ -26,6 +26,7 @@ type conn struct {
 	lastMsg      time.Time
 	closed       time.Time // zero while it is open
 	reason       string
+	paced        bool // the client was told to return without a pause
 	unresponsive bool // the client does not respond to the close
 }
 
@@ -51,6 +52,12 @@ func (c *conn) Move(reason string) bool {
 	}
 	c.closed, c.reason = time.Now(), reason
 	return true
+}
+
+func movePaced(c Conn, reason string) bool {
+	moved := c.Move(reason)
+	c.(*conn).set(func(c *conn) { c.paced = c.paced || moved })
+	return moved
 }
 
 func (c *conn) set(change func(c *conn)) {
@@ -79,7 +86,7 @@ func newEdge(t *testing.T, cfg Config) *edge {
 	e, tel := &edge{}, telemetry.Nop()
 	var err error
 	e.Drain, err = New(cfg, Deps{
-		Conns: e.all, Open: e.open, Remaining: e.left, Refuse: e.refuse, StopListening: e.closeListener, MoveTarget: e.goal, Admit: e.admitNext, Changed: e.changed, Log: tel.Log, Meter: tel.Meter,
+		Conns: e.all, Open: e.open, Remaining: e.left, Refuse: e.refuse, StopListening: e.closeListener, MoveTarget: e.goal, Admit: e.admitNext, MovePaced: movePaced, Changed: e.changed, Log: tel.Log, Meter: tel.Meter,
 	})
 	if err != nil {
 		t.Fatal(err)

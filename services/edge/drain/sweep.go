@@ -13,6 +13,8 @@ const (
 	// maxChecks is the number of busy connections that one tick may check without closing
 	// any.
 	maxChecks = 64
+	// clientPause is the time over which clients spread their reconnects by themselves.
+	clientPause = time.Second
 )
 
 // sweep closes all connections at a constant rate: first those without pending requests,
@@ -27,11 +29,14 @@ type sweep struct {
 
 	slack   time.Duration // time that the sweep may still wait
 	waiting time.Time     // when the last step had to wait; zero if it did not
+	overdue bool          // it has closed a connection for which the handlers had no room
 
 	count int // length of todo at the start
 	todo  []Conn
 	stuck int // length of busy at the end of middle; 0 before
 	busy  []Conn
+
+	skipped int // connections that were busy at their first check
 }
 
 // newSweep returns a sweep that takes at most cfg.Spread, plus the time that it waits.
@@ -52,6 +57,17 @@ func newSweep(conns []Conn, cfg Config, now time.Time) *sweep {
 
 // canWait reports whether the sweep meets its deadline if it waits for another tick.
 func (s *sweep) canWait() bool { return s.slack >= tick }
+
+// isPaced reports whether the sweep alone spreads the reconnects of the clients that it closes now.
+func (s *sweep) isPaced() bool {
+	count, period := s.count, s.first
+	if len(s.todo) == 0 {
+		count, period = s.skipped, s.total-s.middle
+	}
+
+	isBurst := period < clientPause && period < time.Duration(count)*tick
+	return !s.overdue && !isBurst
+}
 
 // step closes the connections that are due. It must be called every tick. end may leave a
 // connection open and return false, but only while the sweep can wait.
@@ -92,6 +108,7 @@ func (s *sweep) closeIdle(spent time.Duration, end func(Conn) bool) bool {
 		c := take(&s.todo)
 		if !info.NoPending && !info.Closing {
 			s.busy = append(s.busy, c)
+			s.skipped++
 		}
 	}
 	return true

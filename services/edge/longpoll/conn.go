@@ -47,6 +47,7 @@ type Conn struct {
 
 var (
 	_ traits.Conn         = (*Conn)(nil)
+	_ traits.Announcer    = (*Conn)(nil)
 	_ transport.Suspender = (*Conn)(nil)
 )
 
@@ -106,6 +107,11 @@ func (c *Conn) HasRoom() bool { return c.core.HasRoom(&c.server.settings().conns
 // status of the end. Only the first call has an effect and returns true.
 func (c *Conn) Close(code wsframe.Code, reason string) bool {
 	return c.core.Close(phx.EndingOf(code), reason)
+}
+
+// CloseAnnounced implements [traits.Announcer].
+func (c *Conn) CloseAnnounced(notice wsframe.Frame, reason string) bool {
+	return c.core.CloseAnnounced(notice, reason)
 }
 
 // Info implements [transport.Conn].

@@ -86,10 +86,14 @@ type closure struct {
 // Close closes the socket, and reports whether this call was the first. Operators can see the
 // reason among the endings of the user. It may be called by any goroutine.
 func (s *Session) Close(code wsframe.Code, reason string) bool {
-	s.mu.Lock()
-	s.noteClosure(closure{phx.EndingOf(code), reason, s.users(nil)})
-	s.mu.Unlock()
+	s.noteClose(code, reason)
 	return s.conn.Close(code, reason)
+}
+
+func (s *Session) noteClose(code wsframe.Code, reason string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noteClosure(closure{phx.EndingOf(code), reason, s.users(nil)})
 }
 
 // noteClosure keeps the first closure until the connection has ended. The lock is held.

@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 )
 
 // Conn is the client's connection. All methods may be called from any goroutine. They
@@ -130,13 +131,34 @@ func (s *Session) NoPending() bool {
 // Presence shows the client as online while it reconnects. Move reports whether it
 // closed the connection. It may be called by any goroutine.
 func (s *Session) Move(reason string) bool {
+	return s.move(func() bool { return s.Close(wsframe.CodeRestart, reason) })
+}
+
+// MovePaced is [Session.Move] for a caller that spreads its moves over time. It also tells the clients of
+// Skein's packages that they need no random pause before they return.
+func (s *Session) MovePaced(reason string) bool {
+	s.mu.Lock()
+	notice, wanted := s.client.MoveNotice(reason)
+	s.mu.Unlock()
+
+	announcer, canAnnounce := s.conn.(traits.Announcer)
+	if !wanted || !canAnnounce {
+		return s.Move(reason)
+	}
+	return s.move(func() bool {
+		s.noteClose(wsframe.CodeRestart, reason)
+		return announcer.CloseAnnounced(notice, reason)
+	})
+}
+
+func (s *Session) move(closeConn func() bool) bool {
 	first := false
 	s.run(func() {
 		first = !s.client.Moving()
 		s.step(protocol.Move{}) // before Close, because Closed may run before Close returns
 	})
 
-	moved := s.Close(wsframe.CodeRestart, reason)
+	moved := closeConn()
 	if first && !moved { // the connection is closing for another reason
 		s.post(protocol.Move{Undo: true})
 	}

@@ -37,7 +37,10 @@ type Conn struct {
 	lastFrame atomic.Int64
 }
 
-var _ traits.Conn = (*Conn)(nil)
+var (
+	_ traits.Conn      = (*Conn)(nil)
+	_ traits.Announcer = (*Conn)(nil)
+)
 
 func (c *Conn) settings() *duplex.Settings { return &c.mount.server.settings().conns }
 
@@ -96,6 +99,14 @@ func (c *Conn) Close(code wsframe.Code, reason string) bool {
 		return c.stream().Close(code, reason)
 	}
 	return c.core.Close(phx.EndingOf(code), reason)
+}
+
+// CloseAnnounced implements [traits.Announcer].
+func (c *Conn) CloseAnnounced(notice wsframe.Frame, reason string) bool {
+	if c.streams {
+		return c.stream().CloseAnnounced(notice, reason)
+	}
+	return c.core.CloseAnnounced(notice, reason)
 }
 
 // Info implements [transport.Conn]. Age has a resolution of one second.

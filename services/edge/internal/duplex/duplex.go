@@ -136,6 +136,17 @@ func (c *Conn) Close(why phx.Ending, reason string) bool {
 	return c.BeginClose(why, reason)
 }
 
+// CloseAnnounced implements the method of traits.Announcer.
+func (c *Conn) CloseAnnounced(notice wsframe.Frame, reason string) bool {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if c.phase == Open {
+		c.endValues(true)
+		c.Out.PushLast(notice)
+	}
+	return c.BeginClose(phx.EndedRestart, reason)
+}
+
 // BeginClose is [Conn.Close] with Mu held. A disconnect also stops the messages of a
 // connection that is already closing.
 func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
@@ -98,6 +99,16 @@ func (Greet) apply(s *step) {
 
 	f, _ := s.version.Push(p) // never fails for text
 	s.send(f)
+}
+
+// MoveNotice returns the frame that announces a paced move. wanted is false for a stock client of a socket, which has
+// not asked for the edge's events.
+func (c *Client) MoveNotice(reason string) (notice wsframe.Frame, wanted bool) {
+	payload := phx.WithMember(nil, "reason", []byte(phx.Text(reason)))
+	p := phx.Push{JoinRef: phx.Null, Topic: phx.Text(TopicPhoenix), Event: rights.EventMove, Payload: payload}
+
+	notice, _ = c.version.Push(p) // never fails for text
+	return notice, c.who().expected != nil || c.version == phx.Stream
 }
 
 func userPayload(user string) []byte { return phx.WithMember(nil, "user", []byte(phx.Text(user))) }

@@ -10,6 +10,9 @@ const (
 // EventUser tells such a client the user of its socket or of a channel, with the payload {"user": NAME}.
 const EventUser = "skein:user"
 
+// EventMove tells such a client to connect again without a pause, with the payload {"reason": REASON}.
+const EventMove = "skein:move"
+
 // Reasons for a client that expects another user. They never name the actual one.
 const (
 	ErrOtherUser Error = "another user"

@@ -47,6 +47,9 @@ const (
 // as a message without data.
 const heartbeat = ":\n"
 
+// moveComment announces a paced move. It is no event, because streams cannot ask for it, and so all libraries get it.
+const moveComment = ": " + rights.EventMove + "\n"
+
 // Conn is a connection that sends frames of [wsframe.Raw], and nothing of its own.
 type Conn interface {
 	transport.Conn
@@ -60,6 +63,7 @@ type Conn interface {
 
 var (
 	_ traits.Conn          = (*Stream)(nil)
+	_ traits.Announcer     = (*Stream)(nil)
 	_ transport.EndHandler = (*Stream)(nil)
 )
 
@@ -268,6 +272,23 @@ func (s *Stream) Close(code wsframe.Code, reason string) bool {
 	return s.Conn.Close(code, reason)
 }
 
+// CloseAnnounced implements [traits.Announcer]. A comment in the last event takes the place of the notice.
+func (s *Stream) CloseAnnounced(_ wsframe.Frame, reason string) bool {
+	s.mu.Lock()
+	if s.opening == nil && !s.ended {
+		s.write(append([]byte(moveComment), moveEvent(reason)...))
+		s.ended = true
+	}
+	s.mu.Unlock()
+
+	return s.Close(wsframe.CodeRestart, reason)
+}
+
+// moveEvent returns the last event of a stream whose client should connect to another edge.
+func moveEvent(reason string) []byte {
+	return append(retry(retryAfterMove), notice(phx.Null, eventDisconnected, because(reason))...)
+}
+
 // end closes the stream because of a topic or its joins. status applies if there is no response yet.
 func (s *Stream) end(status int, name phx.Term, reason string) {
 	code := wsframe.CodeRestart
@@ -287,7 +308,7 @@ func (s *Stream) last(code wsframe.Code, status int, name phx.Term, reason strin
 		refusal := handshake.Refusal{Status: status, Body: reason, RetryAfter: s.opening.retryAfter}
 		s.Conn.Send(wsframe.Raw(s.opening.refuse(refusal, name)))
 	case code == wsframe.CodeRestart && name == phx.Null:
-		s.write(append(retry(retryAfterMove), notice(name, eventDisconnected, because(reason))...))
+		s.write(moveEvent(reason))
 	default:
 		s.write(notice(name, eventDisconnected, because(reason)))
 	}

@@ -3,6 +3,7 @@
 package traits
 
 import (
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -15,6 +16,13 @@ type Conn interface {
 	transport.Outbox
 	transport.Attacher
 	latest.Outbox
+}
+
+// Announcer is a [Conn] that can tell its client to return without a pause.
+type Announcer interface {
+	// CloseAnnounced is Close with [wsframe.CodeRestart], but the client first receives the notice. The client may
+	// leave as soon as it has the notice, so no message follows it, and the closing has begun by then.
+	CloseAnnounced(notice wsframe.Frame, reason string) bool
 }
 
 // Request is the transport of a broadcast over HTTP, whose session ends with its response.
