@@ -13,9 +13,15 @@ function now() {
 // src/base/backoff.js
 var longestPause = 1e4;
 var maxRetryTime = 6e4;
+var repeatedMove = 5e3;
 var longestWait = (tries) => Math.min(1e3 * 2 ** (tries - 1), longestPause);
+var latestPause = NaN;
+var isUsualPause = (pause) => pause === latestPause;
 var backoff = {
-  reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
+  reconnectAfterMs(tries) {
+    latestPause = longestWait(tries) * Math.random();
+    return latestPause;
+  },
   // The socket is open, and the edge rejected the join.
   rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2)
 };
@@ -37,6 +43,26 @@ var RetryAfter = class {
   }
   extend(pause) {
     return Math.max(pause, this.until - now());
+  }
+};
+var SkippedPause = class {
+  constructor() {
+    this.movedAt = -Infinity;
+    this.length = 0;
+  }
+  get lead() {
+    return now() < this.movedAt + repeatedMove ? this.length : 0;
+  }
+  skip(pause) {
+    const isRepeated = now() < this.movedAt + repeatedMove;
+    this.movedAt = now();
+    this.length = isRepeated ? 0 : pause;
+    return pause - this.length;
+  }
+  end() {
+    const rest = this.movedAt + this.length - now();
+    this.length = 0;
+    return Math.max(rest, 0);
   }
 };
 var TokenPace = class {
@@ -1612,11 +1638,11 @@ var LoadSchedule = class {
   outdatedAt(refresh) {
     return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
   }
-  changed(time) {
+  changed(time, delay = 0) {
     if (this.isRequested) return;
     if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
-    this.changedAt = Math.min(this.changedAt, time);
+    this.changedAt = Math.min(this.changedAt, time + delay);
   }
   plan(time, spread) {
     this.count(time);
@@ -1800,10 +1826,10 @@ var Refetcher = class {
   get lag() {
     return this.loadsToCatchUp > 0 && !this.isCalm || now() >= this.staleAt() ? catchingUp : null;
   }
-  changed() {
+  changed(delay) {
     const isFirst = !this.schedule.hasChanges;
     if (this.isCalm) this.loadsToCatchUp = 0;
-    this.schedule.changed(now());
+    this.schedule.changed(now(), delay);
     return isFirst;
   }
   plan(spread) {
@@ -2726,7 +2752,7 @@ var LiveQuery = class {
   }
   addTopic(topic) {
     const { params } = this.options;
-    const onLoad = () => this.invalidate();
+    const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
@@ -2752,9 +2778,9 @@ var LiveQuery = class {
   isReplaying(screen) {
     return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
   }
-  invalidate() {
+  invalidate(delay) {
     this.invalidations++;
-    this.refetcher.changed();
+    this.refetcher.changed(delay);
     this.updateSoon();
   }
   restart() {
@@ -3379,6 +3405,9 @@ var Identity = class {
     this.authenticator?.renewBeforeNextUse();
   }
   edgeIsBusy() {
+    this.authenticator?.keepForNextUse();
+  }
+  extraAttemptFailed() {
     this.authenticator?.keepForNextUse();
   }
   connectionLost() {
@@ -4369,6 +4398,7 @@ var Connector = class {
     this.transitions = 0;
     this.failures = 0;
     this.retryAfter = new RetryAfter();
+    this.skippedPause = new SkippedPause();
     this.timer = void 0;
     this.unwatch = () => {
     };
@@ -4400,6 +4430,7 @@ var Connector = class {
   }
   stop() {
     this.failures = 0;
+    this.skippedPause.end();
     this.enter("closed");
   }
   async attempt() {
@@ -4417,6 +4448,7 @@ var Connector = class {
     }
   }
   fail() {
+    this.skippedPause.end();
     if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
   wait(pause) {
@@ -4591,6 +4623,7 @@ var closeRestart = 1012;
 var closeForbidden = 4403;
 var closeRefused = 4429;
 var brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
+var moveEvent = "skein:move";
 var Connection = class {
   constructor(wire) {
     this.wire = wire;
@@ -4602,6 +4635,7 @@ var Connection = class {
     this.sizes = new SizeGuard(this.channels);
     this.userListeners = /* @__PURE__ */ new Set();
     this.opens = 0;
+    this.isMoveAnnounced = false;
     this.report = reporter(void 0);
     this.onOpen = () => {
     };
@@ -4663,6 +4697,7 @@ var Connection = class {
   opened(announce) {
     if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
+    this.isMoveAnnounced = false;
     this.handshakeLimit.succeeded();
     this.readTimeout.opened();
     this.heartbeats.opened();
@@ -4683,7 +4718,12 @@ var Connection = class {
     if (this.replyDue < Infinity) this.planHeartbeat();
     this.readTimeout.receive(frame);
     this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
-    return true;
+    if (frame.topic === "phoenix" && frame.event === moveEvent) this.moveAnnounced(frame.payload);
+    return this.isOpen;
+  }
+  moveAnnounced(payload) {
+    this.isMoveAnnounced = true;
+    if (!this.wire.polls) this.drop({ code: closeRestart, reason: String(Object(payload).reason ?? "") });
   }
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
@@ -4734,8 +4774,21 @@ var Connection = class {
     if (this.isOpen && isPlanned) this.identity.connectionMoved();
     if (this.isOpen && !isPlanned) this.identity.connectionLost();
     if (this.connector.busy) this.identity.attemptEnded();
-    this.connector.fail();
+    if (this.connector.busy) this.planNextAttempt();
     if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+  }
+  planNextAttempt() {
+    const { connector, identity, isOpen } = this;
+    const restOfPause = connector.skippedPause.end();
+    if (isOpen && this.isMoveAnnounced) {
+      const pause = this.pauseAfter(++connector.failures);
+      connector.wait(isUsualPause(pause) ? connector.skippedPause.skip(pause) : pause);
+    } else if (!isOpen && restOfPause > 0) {
+      identity.extraAttemptFailed();
+      connector.wait(restOfPause);
+    } else {
+      connector.fail();
+    }
   }
   refused(refusal) {
     this.connector.retryAfter.refused(refusal);
@@ -5505,7 +5558,7 @@ var PhoenixSocket = class {
   hangUp({ code = closeNormal, reason = "" } = {}) {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
-    if (conn) closeQuietly(conn, code, reason);
+    if (conn) closeQuietly(conn, code === closeRestart ? closeNormal : code, reason);
     stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer;
     if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
@@ -5860,7 +5913,7 @@ async function readStream(url, options, signal, receive, onData) {
 var lostConnection = (error) => ({ kind: "interrupted", topic: null, payload: { reason: "connection lost", error } });
 function disconnection({ topic, payload }, fields) {
   const temporary = "retry" in fields || payload.reason === "unavailable";
-  return { kind: temporary ? "interrupted" : "dismissed", topic, payload };
+  return { kind: temporary ? "interrupted" : "dismissed", topic, payload, isMoveAnnounced: moveEvent in fields };
 }
 async function refusalIn(response) {
   const { status, headers } = response;
@@ -5884,6 +5937,7 @@ async function* blocksOf(body, onData) {
     for (const line of lines) {
       const [start, name] = line.match(/^(event|data|id|retry): ?/) ?? [];
       if (start) fields[name] = line.slice(start.length);
+      if (line === `: ${moveEvent}`) fields[moveEvent] = "";
       if (line !== "") continue;
       yield fields;
       fields = {};
@@ -6010,6 +6064,7 @@ var Follower = class {
       [open, renewing] = [true, renewing || expired];
       if (!told && !checkLogin) this.receive(topics, event, fields);
     }, () => this.lastDataAt = now());
+    const restOfPause = connector.skippedPause.end();
     if (isAnotherUser) {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     }
@@ -6024,12 +6079,14 @@ var Follower = class {
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget();
     else if (ending.kind === "dismissed") this.renewAfter(ending.payload.reason);
     connector.retryAfter.refused(ending.payload);
+    if (!open && restOfPause > 0) return restOfPause;
     const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
     if (++connector.failures === worthReporting && !hasListener) {
       const text = `follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`;
       this.report(new Error(text, { cause: ending.payload }));
     }
-    return backoff.reconnectAfterMs(connector.failures);
+    const pause = backoff.reconnectAfterMs(connector.failures);
+    return open && ending.isMoveAnnounced ? connector.skippedPause.skip(pause) : pause;
   }
   allows(token) {
     this.fallbackCheck?.warn(this.report);

@@ -69,6 +69,14 @@ const faults = {
     replace: ["message.refs.push(number);", "message.refs.push(number); setTimeout(() => (this.interrupt(), this.flush()), 2000);"],
     scenario: "under way", complaint: /must push once on each join/,
   },
+  "a moved client pauses": {
+    replace: ["return pause - this.length;", "return pause;"],
+    scenario: "moves: .* without a pause", complaint: /must return without a pause/,
+  },
+  "a client that is moved again and again never pauses": {
+    replace: ["this.length = isRepeated ? 0 : pause;", "this.length = pause;"],
+    scenario: "moves: repeated", complaint: /must pause/,
+  },
   "retry times are ignored": {
     replace: ["const time = refusal?.retry_after_ms;", "const time = 0;"],
     scenario: "a refused push", complaint: /must wait 3000 ms/,

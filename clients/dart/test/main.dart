@@ -4,6 +4,7 @@ library;
 import 'channel.dart';
 import 'connection.dart';
 import 'io.dart' if (dart.library.js_interop) 'web.dart';
+import 'move.dart';
 import 'pages.dart';
 import 'patience.dart';
 import 'scene.dart';
@@ -15,6 +16,7 @@ import 'users.dart';
 
 Future<void> main() => run({
   ...connectionTests,
+  ...moveTests,
   ...patienceTests,
   ...channelTests,
   ...screenTests,

@@ -23,6 +23,7 @@ final class Backoff {
   int _failures = 0;
   Timer? _pause;
   Timer? _retryTime;
+  Timer? _aside;
   void Function()? _next;
 
   /// Whether an attempt has failed since the last [reset].
@@ -37,12 +38,28 @@ final class Backoff {
   void wait(void Function() next, {Object? refusal}) {
     cancel();
     _next = next;
-    final limit = min(_first << min(_failures++, 10), _longest);
-    _pause = _timer(limit * (1 - _spread * _random.nextDouble()));
+    _pause = _nextPause();
     if (refusal case {'retry_after_ms': final num time} when time > 0) {
       _retryTime = _timer(min(time, 60000) * (1 + _random.nextDouble() / 4));
     }
   }
+
+  /// Counts a failure, and lets its pause run beside an immediate attempt.
+  void startAside() => _aside = _nextPause();
+
+  /// Whether the pause of [startAside] is under way.
+  bool get hasPauseAside => _aside?.isActive ?? false;
+
+  /// Calls [next] when the pause of [startAside] ends, and counts no failure.
+  void resume(void Function() next) {
+    cancel();
+    _next = next;
+    _pause = _aside;
+    _aside = null;
+  }
+
+  /// Forgets the pause of [startAside].
+  void cancelAside() => _aside?.cancel();
 
   /// Ends the pause early, but not before the time that a refusal has named.
   void skip() {
@@ -59,6 +76,11 @@ final class Backoff {
 
   /// Lets the next pause be the shortest again.
   void reset() => _failures = 0;
+
+  Timer _nextPause() {
+    final limit = min(_first << min(_failures++, 10), _longest);
+    return _timer(limit * (1 - _spread * _random.nextDouble()));
+  }
 
   Timer _timer(num time) =>
       Timer(Duration(milliseconds: time.ceil()), _proceed);

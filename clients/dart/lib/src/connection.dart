@@ -33,6 +33,9 @@ final class Connection {
   static const _refused = 4403;
   static const _postponed = 4429;
 
+  /// A client that is moved again within this time keeps its pause.
+  static const _repeatedMove = Duration(seconds: 5);
+
   final Uri _url;
   final Dial dial;
   final Tokens? tokens;
@@ -66,6 +69,7 @@ final class Connection {
   int _attempts = 0;
   int _refs = 0;
   bool _wantsNewToken = false;
+  Timer? _recentMove;
 
   /// Why the server has refused the latest attempt, if it has.
   String? refusal;
@@ -111,7 +115,10 @@ final class Connection {
   void stop() {
     refusal = null;
     _drop(ClientState.closed);
-    _backoff.reset();
+    _recentMove?.cancel();
+    _backoff
+      ..cancelAside()
+      ..reset();
   }
 
   /// Skips a pause, or checks soon that the connection has survived.
@@ -173,6 +180,7 @@ final class Connection {
   // An older edge sends none unasked.
   void _upgraded() {
     _isUpgraded = true;
+    _backoff.cancelAside();
     _beat();
   }
 
@@ -236,12 +244,35 @@ final class Connection {
       return _ended(ConnectionException(error.message));
     }
     if (!isOpen) return _open(frame);
+    if (frame.announcesMove) return _move();
     // A handshake with the newer token shows whose it is.
     if (frame.isAboutUser && tokens?.current?.lasting != _dialed?.lasting) {
       return start();
     }
     onFrame(frame);
     _checkCaughtUp(frame);
+  }
+
+  // The close would take another round trip, so the client does not wait for it.
+  void _move() {
+    final isRepeated = _recentMove?.isActive ?? false;
+    _recentMove?.cancel();
+    _recentMove = Timer(_repeatedMove, () {});
+    _wantsNewToken = false;
+    if (isRepeated) return _retry();
+
+    _backoff.startAside();
+    start();
+  }
+
+  // The attempt in place of a skipped pause is an extra. If it fails early, the
+  // pause continues, so the client is never later than one that has waited.
+  bool _resumePause() {
+    if (!_backoff.hasPauseAside) return false;
+
+    _drop(ClientState.waiting);
+    _backoff.resume(start);
+    return true;
   }
 
   // A released app reads the status of each attempt, so repetitions have it too.
@@ -276,6 +307,12 @@ final class Connection {
     if (closeCode == _kicked) tokens?.forget();
     if (closeCode != _moved && closeCode != _tooLarge) onLost();
     final largest = _largest.source;
+    final wasExtraAttempt = _resumePause();
+    if (wasExtraAttempt) {
+      _wantsNewToken &= !isStatusHidden; // It must cost the backend nothing.
+      return;
+    }
+
     _retry(refusal: closeCode == _postponed ? details : null);
     if (closeCode == _tooLarge) onTooLarge(largest);
     if (closeCode != _moved) onError(cause, StackTrace.empty);
@@ -283,7 +320,9 @@ final class Connection {
 
   void _retry({Object? refusal}) {
     _drop(ClientState.waiting);
-    _backoff.wait(start, refusal: refusal);
+    _backoff
+      ..cancelAside()
+      ..wait(start, refusal: refusal);
   }
 
   void _drop(ClientState next) {

@@ -87,6 +87,9 @@ final class Frame {
           'token of another user',
         }.contains(Reply(payload).reason)
       : event == 'skein:user' && ref == null;
+
+  /// Whether the edge has paced the close that follows, so no pause is needed.
+  bool get announcesMove => topic == 'phoenix' && event == 'skein:move';
 }
 
 /// The payload of a `phx_reply`.

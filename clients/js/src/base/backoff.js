@@ -4,10 +4,20 @@ import { now } from "./clock.js";
 
 export const longestPause = 10_000;
 const maxRetryTime = 60_000;
+const repeatedMove = 5000; // a client that is moved again within this time keeps its pause
 
 // After n failed attempts, clients wait up to 1, 2, 4, 8, and then 10 seconds.
 /** @type {(tries: number) => number} */
 const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
+
+let latestPause = NaN;
+
+/**
+ * isUsualPause reports whether backoff has just returned this pause. A Socket of phoenix.js wraps its option
+ * reconnectAfterMs, so only the result shows whether the application has passed a function of its own.
+ * @type {(pause: number) => boolean}
+ */
+export const isUsualPause = (pause) => pause === latestPause;
 
 /**
  * backoff contains options for Socket. Without them, all clients of an edge that stops
@@ -15,7 +25,10 @@ const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
  * @type {typeof import("../../index.js").backoff}
  */
 export const backoff = {
-  reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
+  reconnectAfterMs(tries) {
+    latestPause = longestWait(tries) * Math.random();
+    return latestPause;
+  },
   // The socket is open, and the edge rejected the join.
   rejoinAfterMs: (tries) => longestWait(tries) * (0.5 + Math.random() / 2),
 };
@@ -57,6 +70,51 @@ export class RetryAfter {
   /** @type {(pause: number) => number} */
   extend(pause) {
     return Math.max(pause, this.until - now());
+  }
+}
+
+/**
+ * SkippedPause is the pause that a client leaves out after an announced move. The attempt in its place is an extra: if
+ * that fails early, the pause continues, so the client is never later than one that has waited.
+ */
+export class SkippedPause {
+  constructor() {
+    /** @private */
+    this.movedAt = -Infinity;
+    /**
+     * It is 0 unless the latest attempt or connection has skipped a pause.
+     * @private
+     */
+    this.length = 0;
+  }
+
+  /**
+   * By how much the client is ahead of one that has waited. It is 0 once the move is over.
+   * @returns {number}
+   */
+  get lead() {
+    return now() < this.movedAt + repeatedMove ? this.length : 0;
+  }
+
+  /**
+   * skip takes the usual pause, and returns the one that applies.
+   * @type {(pause: number) => number}
+   */
+  skip(pause) {
+    const isRepeated = now() < this.movedAt + repeatedMove;
+    this.movedAt = now();
+    this.length = isRepeated ? 0 : pause;
+    return pause - this.length;
+  }
+
+  /**
+   * end follows each attempt and each connection. It returns what is left of the pause, or 0.
+   * @returns {number}
+   */
+  end() {
+    const rest = this.movedAt + this.length - now();
+    this.length = 0;
+    return Math.max(rest, 0);
   }
 }
 

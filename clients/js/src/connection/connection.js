@@ -1,4 +1,4 @@
-import { backoff } from "../base/backoff.js";
+import { backoff, isUsualPause } from "../base/backoff.js";
 import { guarded, usualTimeLimit, reporter } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHidden } from "../base/device.js";
@@ -17,10 +17,13 @@ export const closeSessionGone = 3410; // long-poll, which does not say whether a
 const closeKicked = 1001;
 const closePolicy = 1008;
 const closeTooLarge = 1009;
-const closeRestart = 1012; // the edge moves the client
+export const closeRestart = 1012; // the edge moves the client
 export const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
+
+/** The edge sends this event directly before the close of a move that it has paced. */
+export const moveEvent = "skein:move";
 
 /**
  * Connection owns what the channels of a socket share: the wire, the heartbeats and the identity. Its Connector keeps
@@ -42,6 +45,8 @@ export class Connection {
      */
     this.userListeners = new Set();
     this.opens = 0;
+    /** Whether the edge has announced that it ends this connection in a paced move. */
+    this.isMoveAnnounced = false;
     this.report = reporter(undefined);
     /** It is called before the joins of each connection. */
     this.onOpen = () => {};
@@ -142,6 +147,7 @@ export class Connection {
   opened(announce) {
     if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
+    this.isMoveAnnounced = false;
     this.handshakeLimit.succeeded();
     this.readTimeout.opened();
     this.heartbeats.opened();
@@ -167,7 +173,18 @@ export class Connection {
     if (this.replyDue < Infinity) this.planHeartbeat();
     this.readTimeout.receive(frame);
     this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
-    return true;
+    if (frame.topic === "phoenix" && frame.event === moveEvent) this.moveAnnounced(frame.payload);
+    return this.isOpen;
+  }
+
+  /**
+   * A WebSocket reports its close only after another round trip, so the client does not wait for that. Long-poll does,
+   * because the edge still takes the pushes that are on their way.
+   * @type {(payload: unknown) => void}
+   */
+  moveAnnounced(payload) {
+    this.isMoveAnnounced = true;
+    if (!this.wire.polls) this.drop({ code: closeRestart, reason: String(Object(payload).reason ?? "") });
   }
 
   /** @returns {void} */
@@ -249,8 +266,24 @@ export class Connection {
     if (this.isOpen && isPlanned) this.identity.connectionMoved();
     if (this.isOpen && !isPlanned) this.identity.connectionLost();
     if (this.connector.busy) this.identity.attemptEnded();
-    this.connector.fail();
+    if (this.connector.busy) this.planNextAttempt();
     if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+  }
+
+  /** @returns {void} */
+  planNextAttempt() {
+    const { connector, identity, isOpen } = this;
+    const restOfPause = connector.skippedPause.end();
+
+    if (isOpen && this.isMoveAnnounced) {
+      const pause = this.pauseAfter(++connector.failures);
+      connector.wait(isUsualPause(pause) ? connector.skippedPause.skip(pause) : pause);
+    } else if (!isOpen && restOfPause > 0) {
+      identity.extraAttemptFailed();
+      connector.wait(restOfPause);
+    } else {
+      connector.fail();
+    }
   }
 
   /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */

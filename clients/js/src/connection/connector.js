@@ -1,4 +1,4 @@
-import { RetryAfter, longestPause } from "../base/backoff.js";
+import { RetryAfter, SkippedPause, longestPause } from "../base/backoff.js";
 import { watchDevice } from "../base/device.js";
 import { withoutSecrets } from "../base/secrets.js";
 
@@ -37,6 +37,7 @@ export class Connector {
     /** The number of failed attempts in a row. */
     this.failures = 0;
     this.retryAfter = new RetryAfter();
+    this.skippedPause = new SkippedPause();
     /**
      * It belongs to the current state, and ends with it.
      * @type {ReturnType<typeof setTimeout> | undefined}
@@ -89,6 +90,7 @@ export class Connector {
   /** @returns {void} */
   stop() {
     this.failures = 0;
+    this.skippedPause.end();
     this.enter("closed");
   }
 
@@ -116,6 +118,7 @@ export class Connector {
    * @returns {void}
    */
   fail() {
+    this.skippedPause.end();
     if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
 

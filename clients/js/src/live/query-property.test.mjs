@@ -132,6 +132,7 @@ class World {
       })],
       [8, () => this.change({ announced: this.random(4) > 0 })],
       [2, () => this.pick([() => site.drop(1012), () => site.drop(), () => site.crash()])()],
+      [1, () => site.conn?.readyState === 1 && site.move()],
       [1, () => (site.isDown = this.random(3) === 0) && site.drop()],
       [1, () => site.rejections.set(this.pick(topics), this.pick([undefined, undefined, null, "rejected"]))],
       [2, () => (this.route = this.pick(["works", "works", "works", "works", "hangs", 404, 503]))],

@@ -324,8 +324,9 @@ export class LiveQuery {
    */
   addTopic(topic) {
     const { params } = this.options;
-    // The channel calls onLoad after its first join and after each gap.
-    const onLoad = () => this.invalidate();
+    // The channel calls onLoad after its first join and after each gap. The pause that a moved client has skipped
+    // would also have spread these loads.
+    const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
@@ -370,11 +371,11 @@ export class LiveQuery {
 
   /**
    * @private
-   * @returns {void}
+   * @type {(delay?: number) => void}
    */
-  invalidate() {
+  invalidate(delay) {
     this.invalidations++;
-    this.refetcher.changed();
+    this.refetcher.changed(delay);
     this.updateSoon();
   }
 

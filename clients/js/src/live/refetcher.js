@@ -106,13 +106,14 @@ export class Refetcher {
 
   /**
    * changed asks for a load that begins later than now, with the pauses that protect the app.
-   * The result says whether an update is needed. A further change can only postpone the load.
+   * The result says whether an update is needed. A further change does not hasten the load.
+   * @param {number} [delay] precedes those pauses
    * @returns {boolean}
    */
-  changed() {
+  changed(delay) {
     const isFirst = !this.schedule.hasChanges;
     if (this.isCalm) this.loadsToCatchUp = 0;
-    this.schedule.changed(now());
+    this.schedule.changed(now(), delay);
     return isFirst;
   }
 

@@ -175,12 +175,15 @@ export class LoadSchedule {
     return Math.min(this.changedAt, this.plannedAt, this.refreshAt(refresh));
   }
 
-  /** @type {(time: number) => void} */
-  changed(time) {
+  /**
+   * The delay postpones the load for this change.
+   * @type {(time: number, delay?: number) => void}
+   */
+  changed(time, delay = 0) {
     if (this.isRequested) return; // that load begins later than now, and covers the change
     if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
-    this.changedAt = Math.min(this.changedAt, time);
+    this.changedAt = Math.min(this.changedAt, time + delay);
   }
 
   /**

@@ -479,6 +479,14 @@ export class Identity {
   }
 
   /**
+   * extraAttemptFailed keeps the token, so that the immediate attempt after a move costs the backend nothing.
+   * @returns {void}
+   */
+  extraAttemptFailed() {
+    this.authenticator?.keepForNextUse();
+  }
+
+  /**
    * connectionLost plans a check of the login, because the client now misses the disconnect of a logout.
    * @returns {void}
    */

@@ -186,6 +186,7 @@ class Follower {
       [open, renewing] = [true, renewing || expired];
       if (!told && !checkLogin) this.receive(topics, event, fields);
     }, () => (this.lastDataAt = now()));
+    const restOfPause = connector.skippedPause.end();
     if (isAnotherUser) {
       return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     }
@@ -201,12 +202,15 @@ class Follower {
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
     else if (ending.kind === "dismissed") this.renewAfter(ending.payload.reason);
     connector.retryAfter.refused(ending.payload);
+    if (!open && restOfPause > 0) return restOfPause; // the listener knows of the move, and this attempt was an extra
+
     const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
     if (++connector.failures === worthReporting && !hasListener) {
       const text = `follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`;
       this.report(new Error(text, { cause: ending.payload }));
     }
-    return backoff.reconnectAfterMs(connector.failures);
+    const pause = backoff.reconnectAfterMs(connector.failures);
+    return open && ending.isMoveAnnounced ? connector.skippedPause.skip(pause) : pause;
   }
 
   /**

@@ -96,6 +96,28 @@ test("only a disconnect by a backend needs a new token", async (t) => {
   assert.deepEqual(s.requests.map(({ token }) => token), ["t1", "t1", "t1", "t2"]);
 });
 
+test("only an announced move has no pause, unless it is repeated, and its failed attempt is an extra", async (t) => {
+  t.mock.method(Math, "random", () => 0.8);
+  let isDown = false;
+  const s = start(t, { respond: (r) => (isDown ? r.fail(new TypeError("refused")) : r.accept()) });
+  const end = `retry: 300\n${block("skein:disconnected", null, { reason: "drain" })}`;
+  const attemptsAfter = async (text, milliseconds) => {
+    const [began, earlier] = [Date.now(), s.requests.length];
+    s.requests.at(-1).write(text);
+    await s.pass(milliseconds);
+    return s.requests.slice(earlier).map(({ time }) => time - began);
+  };
+
+  const atOnce = 100; // one step of the clock
+  await s.pass(0);
+  assert.deepEqual(await attemptsAfter(end, 6000), [800]);
+  assert.deepEqual(await attemptsAfter(`: skein:move\n${end}`, 4000), [atOnce]);
+  assert.deepEqual(await attemptsAfter(`: skein:move\n${end}`, 6000), [800]);
+  isDown = true;
+  assert.deepEqual(await attemptsAfter(`: skein:move\n${end}`, 3000), [atOnce, 800, 2400]);
+  assert.deepEqual([s.tokens, s.events.length], [1, 6]);
+});
+
 test("the stream continues until the backend has a new token", async (t) => {
   const answers = [() => "old", () => assert.fail("down"), () => new Promise(() => {}), () => "old", () => "new"];
   const s = start(t, { respond: accept, getToken: (n) => answers[n - 1]() });

@@ -2,6 +2,7 @@
 // reason of a rejection and the heartbeats.
 
 import { withoutSecrets } from "../base/secrets.js";
+import { moveEvent } from "../connection/connection.js";
 
 /** @import { FollowOptions, StreamEvent } from "../../index.js" */
 
@@ -11,6 +12,7 @@ import { withoutSecrets } from "../base/secrets.js";
  * @property {"rejected" | "dismissed" | "interrupted"} kind the last two are temporary, but a client that was dismissed
  *   may have other rights now
  * @property {string | null} topic
+ * @property {boolean} [isMoveAnnounced] the edge has paced the move, so the client needs no pause
  * @property {{ reason: string, status?: number, retry_after_ms?: number, error?: unknown }} payload
  */
 
@@ -74,7 +76,7 @@ const lostConnection = (error) => ({ kind: "interrupted", topic: null, payload: 
 function disconnection({ topic, payload }, fields) {
   // Planned moves and temporary refusals have the field retry.
   const temporary = "retry" in fields || payload.reason === "unavailable";
-  return { kind: temporary ? "interrupted" : "dismissed", topic, payload };
+  return { kind: temporary ? "interrupted" : "dismissed", topic, payload, isMoveAnnounced: moveEvent in fields };
 }
 
 /** @type {(response: Response) => Promise<Ending>} */
@@ -108,6 +110,7 @@ async function* blocksOf(body, onData) {
     for (const line of lines) {
       const [start, name] = line.match(/^(event|data|id|retry): ?/) ?? [];
       if (start) fields[name] = line.slice(start.length);
+      if (line === `: ${moveEvent}`) fields[moveEvent] = "";
       if (line !== "") continue;
       yield fields;
       fields = {};

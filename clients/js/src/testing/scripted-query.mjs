@@ -15,6 +15,7 @@ export class Site {
   joinParams = null; // of the latest join
   epoch = 1;
   conn = null;
+  attempts = []; // the time of each
   errors = [];
 
   value = 1; // what the route returns
@@ -80,6 +81,11 @@ export class Site {
     conn?.onclose?.({ code, reason });
   }
 
+  /** move announces the close, as an edge does that has paced it. */
+  move() {
+    this.conn.onmessage({ data: JSON.stringify([null, null, "phoenix", "skein:move", { reason: "drain" }]) });
+  }
+
   /** closeChannel does what the backend's call of channels/close does. */
   closeChannel(topic = "project:1") {
     this.write(this.joined.get(topic), null, topic, "phx_close", { reason: "removed" });
@@ -107,6 +113,7 @@ export class Site {
       close: () => conn === this.conn && ((this.conn = null), this.joined.clear()),
     };
     this.conn = conn;
+    this.attempts.push(Date.now());
     queueMicrotask(() => {
       if (conn !== this.conn) return;
       if (this.isDown) return this.drop();

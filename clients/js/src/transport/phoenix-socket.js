@@ -2,7 +2,7 @@ import { guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHiding } from "../base/device.js";
 import { utf8 } from "../base/utf8.js";
-import { Connection, closeForbidden, closeNormal, closeSessionGone } from "../connection/connection.js";
+import { Connection, closeForbidden, closeNormal, closeRestart, closeSessionGone } from "../connection/connection.js";
 import { credentialsIn } from "../login/hints.js";
 import { PhoenixChannel } from "./phoenix-channel.js";
 import { closeQuietly, queryOf } from "./websocket.js";
@@ -247,7 +247,7 @@ class PhoenixSocket {
   hangUp({ code = closeNormal, reason = "" } = {}) {
     const { socket, stock } = this;
     const { conn, sendBuffer } = socket;
-    if (conn) closeQuietly(conn, code, reason);
+    if (conn) closeQuietly(conn, code === closeRestart ? closeNormal : code, reason); // a browser cannot send 1012
     // This forgets the connection and its timers at once, in every version.
     stock.replaceTransport.call(socket, socket.transport);
     socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait

@@ -68,7 +68,12 @@ internal class Endpoint(mount: String, params: Map<String, String>, sockets: Web
 }
 
 /** Why a connection has ended. [error] is null if that was planned. */
-internal class Ending(val error: ConnectionException? = null, val retryTime: Duration = Duration.ZERO, val refusal: String? = null) {
+internal class Ending(
+    val error: ConnectionException? = null,
+    val retryTime: Duration = Duration.ZERO,
+    val refusal: String? = null,
+    val isMoveAnnounced: Boolean = false,
+) {
     val needsToken get() = refusal != null || error?.code in needToken
     val revokesToken get() = error?.code == DISCONNECTED
     val tooLarge get() = error?.code == TOO_LARGE
@@ -91,7 +96,8 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     private val arrivals = AtomicInteger()
 
     private val socket = endpoint.dial(token, Listener())
-    private var wasOpen = false
+    var wasOpen = false
+        private set
     private var isClosed = false
     private var lastRef = 0L
     private var largest = 0
@@ -215,7 +221,9 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
         // Blocking the thread of OkHttp slows down the server. JSON that is nested too deeply throws an Error, so all are caught.
         private fun pass(decode: () -> Frame) {
             arrivals.incrementAndGet()
-            frames.trySendBlocking(runCatching(decode))
+            val frame = runCatching(decode)
+            val announcesMove = frame.getOrNull()?.announcesMove == true
+            if (announcesMove) end(Ending(isMoveAnnounced = true)) else frames.trySendBlocking(frame)
         }
     }
 }

@@ -9,7 +9,7 @@ import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.job
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
-import kotlinx.coroutines.withTimeoutOrNull
+import kotlinx.coroutines.selects.select
 import kotlin.time.Duration
 
 /** Keeps a client connected from a connect of the app to its disconnect. */
@@ -31,7 +31,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
         tokens = getToken?.let { Tokens(host, scope, it, ::learn) }
         users.begin(user, hasTokens = getToken != null)
         core.userLearned()
-        scope.launch { stayConnected(tokens) }
+        scope.launch { stayConnected(tokens, SkippedPause(scope)) }
     }
 
     fun disconnect() {
@@ -67,22 +67,31 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
         core.userLearned()
     }
 
-    private suspend fun stayConnected(tokens: Tokens?) {
+    private suspend fun stayConnected(tokens: Tokens?, skipped: SkippedPause) {
         val backoff = Backoff()
         while (true) {
             core.state.value = ConnectionState.Connecting
             networkBack.tryReceive()
             if (tokens != null && !tokens.prepare()) {
-                pause(backoff.next(), Duration.ZERO)
+                skipped.end()
+                pause(Duration.ZERO) { delay(backoff.next()) }
                 continue
             }
             val ending = serve(tokens, backoff)
             core.attemptEnded(ending.refusal.takeIf { ending.error?.code != null }) // The client's own has no status.
             if (ending.refusal == ANOTHER_USER) core.isForeign.value = true
-            report(ending)
+            val restOfPause = skipped.end().takeIf { latest?.wasOpen != true }
+            if (restOfPause == null) report(ending) // A move causes no error, and neither does its extra attempt.
             if (ending.revokesToken) tokens?.forget()
             if (ending.needsToken) tokens?.current?.refused = true
-            pause(backoff.next(least = 0.0), ending.retryTime)
+            if (restOfPause != null) {
+                pause(ending.retryTime) { restOfPause.join() }
+                continue
+            }
+
+            val usual = backoff.next(least = 0.0)
+            val time = if (ending.isMoveAnnounced) skipped.skip(usual) else usual
+            pause(ending.retryTime) { delay(time) }
         }
     }
 
@@ -134,9 +143,15 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
         host.report(if (refusal != null && isNews) RefusedException(refusal, error.code) else error)
     }
 
-    private suspend fun pause(pause: Duration, retryTime: Duration): Unit = coroutineScope {
+    /** A network that is back ends [wait], but not the retry time. */
+    private suspend fun pause(retryTime: Duration, wait: suspend () -> Unit): Unit = coroutineScope {
         core.state.value = ConnectionState.Waiting
         launch { delay(retryTime) }
-        withTimeoutOrNull(pause) { networkBack.receive() }
+
+        val waiting = launch { wait() }
+        select {
+            waiting.onJoin {}
+            networkBack.onReceive { waiting.cancel() }
+        }
     }
 }

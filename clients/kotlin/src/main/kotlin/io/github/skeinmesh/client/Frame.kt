@@ -37,6 +37,9 @@ internal class Frame(
     val isAboutUser
         get() = if (event == "phx_reply") status == "error" && reason.endsWith(ANOTHER_USER) else event == USER_EVENT && ref == null
 
+    /** The edge has paced the close that follows, so the client needs no pause. */
+    val announcesMove get() = topic == HEARTBEAT_TOPIC && event == "skein:move"
+
     fun encode() = JsonArray(listOf(joinRef, ref, topic, event).map(::JsonPrimitive) + payload).toString()
 
     companion object {
