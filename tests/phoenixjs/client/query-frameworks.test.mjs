@@ -167,6 +167,31 @@ test("the component of docs/react.md shows its project and its status", async (t
   page.errors.length = 0;
 });
 
+test("the composable of docs/vue.md renders initialData on a server, and only for its first arguments", async (t) => {
+  const page = Object.assign(new Page(t), { latency: 500 });
+  const { onMounted, shallowReactive, toRefs, toValue, watch } = Vue;
+  const scope = { client: page.client, onMounted, shallowReactive, toRefs, toValue, watch };
+  const recipe = evaluate(blocks("docs/vue.md", "js")[1], scope, "useQuery");
+  const id = Vue.ref(1);
+  const component = Vue.defineComponent(() => {
+    const { data, status } = recipe.useQuery(() => `project:${id.value}`, () => `/${id.value}`, { initialData: 0 });
+    return () => Vue.h("p", `${status.value} ${data.value}`);
+  });
+  const container = document.createElement("div");
+  container.innerHTML = await (await import("vue/server-renderer")).renderToString(Vue.createSSRApp(component));
+  assert.deepEqual([container.textContent, page.joins], ["stale 0", []]);
+
+  const warn = t.mock.method(console, "warn").mock;
+  const app = Vue.createSSRApp(component);
+  app.mount(container);
+  const after = (milliseconds) => page.pass(milliseconds).then(() => container.textContent);
+  assert.equal(await after(100), "stale 0");
+  assert.equal(await after(500), "current /1=1");
+  id.value = 2;
+  assert.deepEqual([await after(100), warn.callCount()], ["loading undefined", 0]);
+  app.unmount();
+});
+
 test("the composable of docs/vue.md follows its arguments, and ends with its component", async (t) => {
   const page = new Page(t);
   const { onMounted, shallowReactive, toRefs, toValue, watch } = Vue;

@@ -31,6 +31,28 @@ class ImmediateChannel {
   port2 = { postMessage: () => setImmediate(() => this.port1.onmessage()) };
 }
 
+for (const suffix of ["", "-18"]) {
+  for (const hook of ["useQuery", "useList"]) {
+    test(`${hook} of react${suffix} keeps initialData through the two mounts of Strict Mode`, async (t) => {
+      const { StrictMode, act, createElement: h, createRoot, [hook]: useLive } = bundled(suffix);
+      const site = Object.assign(new Site(t), { latency: 1000, value: [{ id: 2 }] });
+      const options = { load: site.load, initialData: [{ id: 1 }], ...(hook === "useList" && { event: "item" }) };
+      const seen = new Set();
+      function Screen() {
+        const { status, data, items = data } = useLive(site.client, "project:1", options);
+        seen.add(`${status} ${items?.[0]?.id}`);
+        return null;
+      }
+
+      const root = createRoot(document.createElement("div"));
+      await act(async () => root.render(h(StrictMode, null, h(Screen))));
+      await act(() => site.pass(1100));
+      await act(async () => root.unmount());
+      assert.deepEqual([[...seen], site.loads.length], [["stale 1", "current 2"], 1]);
+    });
+  }
+}
+
 /** watchers returns the callbacks through which the client keeps the data of hooks. */
 function watchers(client, method) {
   const active = new Set();

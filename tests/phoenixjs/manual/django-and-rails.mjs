@@ -17,7 +17,8 @@ import { addresses, binaries, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 import { checkSessions } from "./session-checks.mjs";
 
-const [[configure, generate, serve], [rules], python, ruby, [jsx]] = ["sh", "yaml", "python", "ruby", "jsx"]
+const languages = ["sh", "yaml", "python", "ruby", "jsx", "django", "erb"];
+const [[configure, generate, serve], [rules], python, ruby, [tracker, ...newLines], [djangoTag], [railsTag]] = languages
   .map((language) => blocks("docs/django-and-rails.md", language));
 const root = path.join(import.meta.dirname, "../../..");
 const folder = mkdtempSync(path.join(tmpdir(), "skein-trackers-"));
@@ -38,7 +39,7 @@ function start(command) {
 }
 
 /** page returns the HTML of an app that renders each component of the manual. */
-function page() {
+function page(jsx = tracker) {
   const contents = `${jsx}
     import { createRoot } from "react-dom/client"
     createRoot(document.querySelector("main")).render(
@@ -50,6 +51,13 @@ function page() {
     jsx: "automatic", bundle: true, minify: true, write: false,
   });
   return `<!doctype html><main></main><script>${outputFiles[0].text}</script>`;
+}
+
+/** template returns the page of the section "Render the first data". Its script is a file, as in a real app. */
+function template(tag) {
+  const jsx = tracker.replace(/^export const client = .*/m, newLines[0]).replace(/const .* = useQuery.*/, newLines[1]);
+  writeFileSync("tracker.js", page(jsx).match(/<script>(.*)<\/script>$/s)[1]);
+  return `<!doctype html><meta charset="utf-8"><main></main>${tag}<script src="/tracker.js"></script>`;
 }
 
 // Each function creates an app with the additions of session-checks.mjs, and returns its command and its tables.
@@ -70,7 +78,10 @@ SESSION_ENGINE = "django.contrib.sessions.backends.signed_cookies"`);
   writeFileSync("tracker/models.py", python[0]);
   sh(`${manage} makemigrations tracker`);
   writeFileSync("tracker/migrations/0002_live.py", python[1]);
+  mkdirSync("tracker/templates");
+  writeFileSync("tracker/templates/project.html", template(djangoTag));
   writeFileSync("site_/urls.py", `${python[2]}
+${python[4]}
 from django.contrib import auth
 from django.http import HttpResponse
 from django.views.decorators.csrf import csrf_exempt
@@ -93,6 +104,7 @@ urlpatterns += [
     path("login/ada", login),
     path("logout", csrf_exempt(lambda request: auth.logout(request) or HttpResponse())),
     path("page", lambda request: HttpResponse()),
+    path("tracker.js", lambda request: HttpResponse(open("tracker.js").read(), content_type="text/javascript")),
 ]`);
   writeFileSync("tracker/tests.py", `
 from django.db import connection
@@ -118,11 +130,13 @@ Project.objects.create(name="Website").members.add(ada); Project.objects.create(
 }
 
 function rails(address) {
-  sh("mkdir -p bin config db app/models app/controllers");
+  sh("mkdir -p bin config db app/models app/controllers app/views/pages");
+  const [publicMethods, privateMethods] = ruby[3].split(/^ *private$/m);
   writeFileSync("config/application.rb", `
 require "rails"
 require "active_record/railtie"
 require "action_controller/railtie"
+require "action_view/railtie"
 require "jwt"
 module Tracker
   class Application < Rails::Application
@@ -144,9 +158,13 @@ test: {adapter: postgresql, database: rails_test}`,
       get "login/ada", to: "application#login"
       post "logout", to: "application#logout"
       get "page", to: "application#page"
+      get "tracker.js", to: "application#script"
+      get "projects/:project_id", to: "pages#project"
     end`,
     "app/models/application_record.rb": "class ApplicationRecord < ActiveRecord::Base\nself.abstract_class = true\nend",
-    "app/controllers/api_controller.rb": ruby[3],
+    "app/controllers/api_controller.rb": `${publicMethods}end`,
+    "app/controllers/pages_controller.rb": ruby[4],
+    "app/views/pages/project.html.erb": template(railsTag),
     "app/controllers/application_controller.rb": `class ApplicationController < ActionController::Base
       skip_forgery_protection
       rescue_from(ActiveRecord::RecordNotFound) { head :not_found }
@@ -159,13 +177,15 @@ test: {adapter: postgresql, database: rails_test}`,
       end
       def logout = reset_session
       def page = head(:ok)
+      def script = send_file("tracker.js", type: "text/javascript")
       def current_user = User.find_by(id: session[:user])
       def login
         session[:user] = 1
         session[:seconds] = params[:seconds].to_i
         render html: File.read("index.html").html_safe
       end
-    end`,
+      private
+      ${privateMethods}`,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(name, text, { mode: 0o755 });
   sh(`bin/rails generate model User name:text\n${generate}`);
@@ -253,6 +273,33 @@ for (const framework of [django, rails]) {
     await shows(...empty);
     sql(`UPDATE ${members} SET project_id = 2`);
     await shows("You have no such project", "You have no such project", "My tasks: 1");
+
+    // The routes and the token wait, so only the template can have brought the project.
+    const title = "</script><script>alert(1)</script><!-- é";
+    sql(`UPDATE ${members} SET project_id = 1; UPDATE ${tasks} SET project_id = 1, title = '${title}'`);
+    let release;
+    let released;
+    await tab.goto("about:blank");
+    await tab.route("**/api/**", (route) => released.then(() => route.continue()));
+    const showsRendered = async () => {
+      released = new Promise((resolve) => (release = resolve));
+      const response = await tab.goto(`http://${address}/projects/1`);
+      assert.match(response.headers()["cache-control"], /no-store/);
+      const shown = await tab.locator("main section").first().textContent();
+      assert.equal(shown, `Website: 1 open${title}: open, Ada L. not connected`);
+    };
+    await showsRendered();
+    sql(`UPDATE ${tasks} SET title = 'Logo'`);
+    release();
+    await shows("Website: 1 open", "Logo: open, Ada L.", "Logo: open, Ada L.", "My tasks: 1");
+
+    await tab.goto("about:blank");
+    sql(`UPDATE ${tasks} SET title = '${title}'`);
+    await showsRendered();
+    await tab.request.post(`http://${address}/logout`);
+    release();
+    await shows("logged out", "logged out", "logged out");
+    assert.deepEqual(browser.complaints.filter((text) => /^(dialog|exception)/.test(text)), []);
     await tab.close();
   });
 }
