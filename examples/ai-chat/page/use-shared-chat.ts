@@ -7,7 +7,7 @@ import { type Decision, failureOf, isRunning, isWaiting, type Message, stateOf }
 import { request } from "./request";
 import { transport } from "./transport";
 import { useBrowserTools } from "./use-browser-tools";
-import { useStoredMessages } from "./use-stored-messages";
+import { type Questions, useStoredMessages } from "./use-stored-messages";
 
 type Options = Pick<ChatInit<Message>, "onData" | "onError" | "onFinish" | "onToolCall">;
 type Actions = "sendMessage" | "regenerate" | "addToolApprovalResponse" | "addToolOutput" | "clearError";
@@ -15,7 +15,8 @@ type Actions = "sendMessage" | "regenerate" | "addToolApprovalResponse" | "addTo
 /** Unsent is a question that the server has not confirmed. It is an edit if it has a `messageId`. */
 export type Unsent = Pick<Message, "id" | "parts"> & { messageId?: string };
 
-interface Failure {
+/** Writes is what has become of the page's writes to one chat. */
+interface Writes extends Questions {
   error?: Error;
   unsent?: Unsent;
   /** The state of the chat in which the page has cleared the error. */
@@ -24,31 +25,34 @@ interface Failure {
 
 /** useSharedChat is useChat with the stored messages. While an answer is unfinished, its `stop` ends it everywhere. */
 export function useSharedChat(id: string, { onToolCall, ...options }: Options = {}) {
-  const [failures, setFailures] = useState<Record<string, Failure>>({}); // the page can switch between chats
-  const failure = failures[id] ?? {};
-  const note = (change: Failure) => setFailures((all) => ({ ...all, [id]: { ...all[id], ...change } }));
+  const [allWrites, setAllWrites] = useState<Record<string, Writes>>({}); // the page can switch between chats
+  const writes = allWrites[id] ?? {};
+  const note = (change: Writes) => setAllWrites((all) => ({ ...all, [id]: { ...all[id], ...change } }));
 
-  const sendMessages: ChatTransport<Message>["sendMessages"] = (call) => {
+  const sendMessages: ChatTransport<Message>["sendMessages"] = async (call) => {
+    const shown = call.metadata as Message[];
     const isRetry = call.trigger === "regenerate-message";
     const question = { ...call.messages.at(-1)!, messageId: call.messageId };
-    note(isRetry ? { error: undefined } : { error: undefined, unsent: undefined });
+    note({ sent: stateOf(shown), error: undefined, ...(!isRetry && { unsent: undefined }) });
 
-    return transport.sendMessages(call).catch((error) => {
-      note(isRetry ? { error } : { error, unsent: question });
-      chat.setMessages(call.metadata as Message[]);
+    const stream = await transport.sendMessages(call).catch((error) => {
+      note({ error, ...(!isRetry && { unsent: question }) });
+      chat.setMessages(shown);
       void reload();
       throw error;
     });
+    note({ accepted: stateOf(shown) });
+    return stream;
   };
 
   const chat = useChat<Message>({ ...options, id, throttle: 50, transport: { ...transport, sendMessages } });
-  const { messages, isSending, problem, reload } = useStoredMessages(chat);
+  const { messages, isSending, problem, reload } = useStoredMessages(chat, writes);
   const answer = messages.at(-1);
   const seen = stateOf(messages);
   const isInOnToolCall = useBrowserTools(answer, onToolCall);
 
   // If only the response was lost, the question turns up in the chat.
-  const { unsent } = failure;
+  const { unsent } = writes;
   const hasArrived = !isSending && unsent && !unsent.messageId && messages.some((each) => each.id === unsent.id);
   if (hasArrived) note({ error: undefined, unsent: undefined });
 
@@ -57,6 +61,7 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
     await chat.stop();
     chat.setMessages(messages);
     await send({ metadata: messages });
+    chat.clearError(); // an error of useChat would keep the page from following the last answer
   }
 
   /** post writes to the last answer. With isRace, it is no error if another device has been faster. */
@@ -86,8 +91,8 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
     },
   };
 
-  const ending = failure.cleared === seen ? undefined : failureOf(answer?.metadata?.status);
-  const error = useMemo(() => failure.error ?? (ending ? new Error(ending) : undefined), [failure.error, ending]);
+  const ending = writes.cleared === seen ? undefined : failureOf(answer?.metadata?.status);
+  const error = useMemo(() => writes.error ?? (ending ? new Error(ending) : undefined), [writes.error, ending]);
   const idleStatus = error ? "error" : "ready";
   const status: ChatStatus = isSending ? "submitted" : isRunning(answer) ? "streaming" : idleStatus;
   const stop = isRunning(answer) || isWaiting(answer) ? () => post("stop") : undefined;

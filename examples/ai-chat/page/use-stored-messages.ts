@@ -3,24 +3,30 @@
 import type { UseChatHelpers } from "@ai-sdk/react";
 import { useQuery } from "@skein-mesh/client/react";
 import { useEffect, useMemo } from "react";
-import { type Chat, isRunning, type Message } from "../types";
+import { type Chat, isRunning, type Message, stateOf } from "../types";
 import { request } from "./request";
 import { client, user } from "./session";
 
+/** Questions has the `seen` of the page's latest question, and that of the latest one that the server has accepted. */
+export interface Questions {
+  sent?: string;
+  accepted?: string;
+}
+
 /** useStoredMessages returns the latest state of the chat that the page knows, and follows its running answer. */
-export function useStoredMessages(chat: UseChatHelpers<Message>) {
+export function useStoredMessages(chat: UseChatHelpers<Message>, { sent, accepted }: Questions) {
   const streamed = chat.messages.at(-1);
   const isBusy = chat.status === "submitted" || chat.status === "streaming";
   const isSending = isBusy && streamed?.role === "user";
 
-  // Each result notes the last message that the page knew when its load began. It cannot be older than that message.
+  // A load that began before the server accepted a question can lack it, and would bring a replaced answer back.
   const query = useQuery<Chat & { after?: string }>(client, `chat:${user}:${chat.id}`, {
-    load: async (signal) => ({ ...(await request<Chat>(`/chats/${chat.id}`, undefined, signal)), after: streamed?.id }),
+    load: async (signal) => ({ ...(await request<Chat>(`/chats/${chat.id}`, undefined, signal)), after: accepted }),
     refresh: 30_000, // so that a page which misses a change is right within a minute, or says that it is not
   });
   const { reload } = query;
   const stored = query.data?.messages;
-  const mayBeOlder = stored?.at(-1)?.id !== streamed?.id && query.data?.after !== streamed?.id;
+  const mayBeOlder = stored?.at(-1)?.id !== streamed?.id && query.data?.after !== accepted;
 
   const messages = useMemo(() => {
     if (!stored || mayBeOlder || isSending) return chat.messages;
@@ -35,8 +41,8 @@ export function useStoredMessages(chat: UseChatHelpers<Message>) {
   const isFollowed = running !== undefined && running === streamed?.id;
 
   useEffect(() => {
-    if (mayBeOlder && !isSending) void reload();
-  }, [mayBeOlder, isSending, streamed?.id, reload]);
+    if (accepted) void reload();
+  }, [accepted, reload]);
 
   useEffect(() => {
     if (isSending) return;
@@ -46,10 +52,10 @@ export function useStoredMessages(chat: UseChatHelpers<Message>) {
     if (isBusy || !running || hasStreamFailed) return;
     chat.setMessages(messages);
     void chat.resumeStream({ body: { id: running } });
-  }, [isSending, isBusy, isFollowed, running, progress]);
+  }, [isSending, chat.status, isFollowed, running, progress]);
 
   // A question that takes long hides the changes that are loaded meanwhile.
-  const hidesChanges = isSending && query.data?.after === streamed.id;
+  const hidesChanges = isSending && stored && stateOf(stored) !== sent;
   const problem = query.error ?? (hidesChanges ? { reason: "still sending" } : null);
   return { messages, isSending, problem, reload };
 }

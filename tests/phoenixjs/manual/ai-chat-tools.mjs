@@ -182,3 +182,18 @@ test("a tool whose process is killed starts again with the same key", async () =
   const [first, ...later] = keysOf("i@x");
   assert.deepEqual(later, [first]);
 });
+
+test("after a failed question, a page still follows the answer that was waiting", async () => {
+  const { device } = await waiting("Mail j@x, and count to 100000");
+  const failPosts = (route) => (route.request().method() === "POST" ? route.abort() : route.fallback());
+  await device.page.route("**/chats/*", failPosts);
+  await device.page.fill("input", "Count to 3");
+  await device.press("Ask");
+  await device.page.locator("[role=alert]").waitFor();
+
+  await device.write("Approve");
+  await device.ends("running");
+  await device.page.route("**/chats/*", (route) => route.abort()); // so that only the stream has the text
+  await device.reaches((await device.reaches(1)) + 50);
+  await device.write("Stop");
+});

@@ -118,6 +118,22 @@ test("a question is stored once if its response is lost, or its request is repea
   }
 });
 
+test("a page says so while a slow question hides a change, and shows the change when the question fails", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  let post;
+  const holdPost = (route) => (route.request().method() === "POST" ? (post = route) : route.fallback());
+  await device.page.route("**/chats/*", holdPost);
+  await device.page.fill("input", "Mine: count to 3");
+  await device.press("Ask");
+
+  await app.ask(chat, question("other", "Other: count to 3"));
+  await device.shows("[role=status], li.user", ["still sending", "Mine: count to 3"]);
+  await device.page.route("**/chats/*", () => {}); // no further load helps
+  await post.abort();
+  await device.shows("li.user", ["Other: count to 3"]);
+});
+
 test("a tab keeps its question while its user is logged out, or another one is logged in", async () => {
   const chat = `chat-${++chats}`;
   const device = await app.open("ada", `/?chat=${chat}`);
