@@ -34,7 +34,8 @@ func TestErasureUnderRollingRestarts(t *testing.T) {
 
 			b.followErased("prompt", &w.checker, 0)
 			b.followErased("late", &w.checker, time.Duration(random.IntN(3000))*time.Millisecond)
-			b.followCursors("cursors", &w.checker, time.Duration(random.IntN(1500))*time.Millisecond)
+			b.followCursors("one cursor", &w.checker, time.Duration(random.IntN(1500))*time.Millisecond, erasedTopics[:1])
+			b.followCursors("two cursors", &w.checker, time.Duration(random.IntN(1500))*time.Millisecond, erasedTopics)
 			b.publish(60 * time.Millisecond)
 			stopErasing := b.eraseConstantly(&w.checker, seed)
 
@@ -128,11 +129,14 @@ type cursorLoop struct {
 	continued   bool
 }
 
-// followCursors is like [backends.followErased], with cursors for the first of erasedTopics and for two other topics.
-func (b *backends) followCursors(name string, c *checker.Checker, pause time.Duration) {
+// followCursors is like [backends.followErased], with cursors for some of erasedTopics and for two other topics.
+func (b *backends) followCursors(name string, c *checker.Checker, pause time.Duration, withCursor []string) {
 	b.t.Helper()
 	stub := b.stub(b.seedName())
-	l := &cursorLoop{t: b.t, cursors: map[string]string{erasedTopics[0]: "", "room:0": "", "room:quiet": ""}}
+	l := &cursorLoop{t: b.t, cursors: map[string]string{"room:0": "", "room:quiet": ""}}
+	for _, topic := range withCursor {
+		l.cursors[topic] = ""
+	}
 	l.subscribers = map[string]*checker.Subscriber{}
 	for _, topic := range erasedTopics {
 		l.subscribers[topic] = c.Subscriber(name, topic)
@@ -183,7 +187,12 @@ func (l *cursorLoop) confirmed(continued bool) {
 		return
 	}
 
-	l.subscribers[erasedTopics[1]].Load("")
+	for topic, s := range l.subscribers {
+		if _, hasCursor := l.cursors[topic]; !hasCursor {
+			s.Load("")
+		}
+	}
+
 	l.owed = map[string]bool{}
 	for topic := range l.cursors {
 		l.owed[topic] = true
@@ -195,7 +204,7 @@ func (l *cursorLoop) resumed(r *routerv1.Resumed) {
 	switch {
 	case !l.owed[topic]:
 		l.t.Errorf("got %v, although the stream owes none", r)
-	case !r.GetRecovered() && (l.continued || topic != erasedTopics[0]):
+	case !r.GetRecovered() && (l.continued || l.subscribers[topic] == nil):
 		l.t.Errorf("got %v after continued: %t", r, l.continued)
 	case r.GetRecovered() && before != "" && l.subscribers[topic] == nil && r.GetCursor() != before:
 		l.t.Errorf("got %v, want the cursor %s", r, before)
