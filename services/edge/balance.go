@@ -133,6 +133,7 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Rebalancing: e.hints.Rebalancing(),
 		Overrides:   e.hints.Overrides(),
 
+		OpenedForRejection: e.clients.explained.Load(),
 		UnreachableRouters: unreachable,
 		Pace:               e.pace(now),
 	}

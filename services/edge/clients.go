@@ -17,6 +17,8 @@ type clients struct {
 	mounts  []*mountServer
 
 	restarting atomic.Bool // the only edge is closing all connections, and their clients wait for the next process
+
+	explained atomic.Uint64 // connections that were opened only to tell a rejected client the reason
 }
 
 // httpServers yields the HTTP transports of all mounts.

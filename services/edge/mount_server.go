@@ -125,6 +125,7 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 
 	return func(c transport.Conn) transport.Handler {
 		if client.Rejected != "" {
+			p.edge.clients.explained.Add(1)
 			return session.NewRejected(c, client)
 		}
 		if s, ok := c.(*sse.Stream); ok {

@@ -225,9 +225,12 @@ type Edge struct {
 	Pace *Pace `protobuf:"bytes,32,opt,name=pace,proto3" json:"pace,omitempty"`
 	// Rebalancing is true if a rebalance was running at the last hint, even if that hint has
 	// expired. It is unset before the first hint, and if the edge or the planner is older than 0.10.
-	Rebalancing   *bool `protobuf:"varint,33,opt,name=rebalancing,proto3,oneof" json:"rebalancing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rebalancing *bool `protobuf:"varint,33,opt,name=rebalancing,proto3,oneof" json:"rebalancing,omitempty"`
+	// OpenedForRejection is the part of opened that only tells rejected clients the reason, as
+	// explain_rejections does.
+	OpenedForRejection uint64 `protobuf:"varint,34,opt,name=opened_for_rejection,json=openedForRejection,proto3" json:"opened_for_rejection,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Edge) Reset() {
@@ -491,6 +494,13 @@ func (x *Edge) GetRebalancing() bool {
 	return false
 }
 
+func (x *Edge) GetOpenedForRejection() uint64 {
+	if x != nil {
+		return x.OpenedForRejection
+	}
+	return 0
+}
+
 // Pace says what limits the speed of a drain, a rebalance or a rollout at one edge.
 type Pace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -566,7 +576,10 @@ type Fleet struct {
 	// Elected is the id of the instance that plans for the fleet.
 	Elected string `protobuf:"bytes,3,opt,name=elected,proto3" json:"elected,omitempty"`
 	// Instance is the id of the responding instance.
-	Instance      string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
+	Instance string `protobuf:"bytes,4,opt,name=instance,proto3" json:"instance,omitempty"`
+	// Unheard are the edges that are attached to a router, but do not report to this instance. It
+	// is empty while no edge has a group, and before 0.14.0.
+	Unheard       []*UnheardEdge `protobuf:"bytes,5,rep,name=unheard,proto3" json:"unheard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -629,6 +642,68 @@ func (x *Fleet) GetInstance() string {
 	return ""
 }
 
+func (x *Fleet) GetUnheard() []*UnheardEdge {
+	if x != nil {
+		return x.Unheard
+	}
+	return nil
+}
+
+// UnheardEdge is an edge that runs without a valid report.
+type UnheardEdge struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the edge.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Group is that of its last report; unset if this instance has never received one.
+	Group         *string `protobuf:"bytes,2,opt,name=group,proto3,oneof" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnheardEdge) Reset() {
+	*x = UnheardEdge{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnheardEdge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnheardEdge) ProtoMessage() {}
+
+func (x *UnheardEdge) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnheardEdge.ProtoReflect.Descriptor instead.
+func (*UnheardEdge) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *UnheardEdge) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UnheardEdge) GetGroup() string {
+	if x != nil && x.Group != nil {
+		return *x.Group
+	}
+	return ""
+}
+
 // ListRequest requests the state of the fleet.
 type ListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -638,7 +713,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +725,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +738,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{3}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{4}
 }
 
 // ListResponse is the state of the fleet.
@@ -677,7 +752,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -689,7 +764,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -702,7 +777,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{4}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListResponse) GetFleet() *Fleet {
@@ -724,7 +799,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +811,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +824,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{5}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WatchRequest) GetIntervalMs() uint32 {
@@ -770,7 +845,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +857,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +870,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{6}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WatchResponse) GetFleet() *Fleet {
@@ -839,7 +914,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -851,7 +926,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -864,7 +939,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{7}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Overrides) GetSeq() uint64 {
@@ -964,7 +1039,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1051,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1064,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Choice) GetChosen() string {
@@ -1040,7 +1115,7 @@ type EndedRollout struct {
 
 func (x *EndedRollout) Reset() {
 	*x = EndedRollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1127,7 @@ func (x *EndedRollout) String() string {
 func (*EndedRollout) ProtoMessage() {}
 
 func (x *EndedRollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1140,7 @@ func (x *EndedRollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedRollout.ProtoReflect.Descriptor instead.
 func (*EndedRollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EndedRollout) GetRollout() *Rollout {
@@ -1091,17 +1166,23 @@ type Rollout struct {
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Rate is the maximum number of connections to move per second.
 	Rate float64 `protobuf:"fixed64,3,opt,name=rate,proto3" json:"rate,omitempty"`
-	// Paused keeps the connections of both groups where they are.
+	// Paused keeps the connections of both groups where they are. If the rollout can be aborted,
+	// from receives the new connections meanwhile.
 	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Abort is set if this rollout reverses the one before it. It cannot be aborted itself.
-	Abort         bool `protobuf:"varint,5,opt,name=abort,proto3" json:"abort,omitempty"`
+	Abort bool `protobuf:"varint,5,opt,name=abort,proto3" json:"abort,omitempty"`
+	// Canary lets a paused rollout move a few connections once. It means nothing without paused.
+	Canary *Canary `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`
+	// Ungrouped is set by presence if the edges without a group belong to the group "blue". Their
+	// reports then show that name.
+	Ungrouped     bool `protobuf:"varint,7,opt,name=ungrouped,proto3" json:"ungrouped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1194,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1207,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{10}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Rollout) GetFrom() string {
@@ -1164,6 +1245,157 @@ func (x *Rollout) GetAbort() bool {
 	return false
 }
 
+func (x *Rollout) GetCanary() *Canary {
+	if x != nil {
+		return x.Canary
+	}
+	return nil
+}
+
+func (x *Rollout) GetUngrouped() bool {
+	if x != nil {
+		return x.Ungrouped
+	}
+	return false
+}
+
+// Canary is a trial of the target of a rollout. Planners before 0.14.0 ignore it.
+type Canary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id distinguishes it from earlier canaries, and is not 0.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Percent is the share that the operator requested; 0 for a number of connections.
+	Percent float64 `protobuf:"fixed64,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	// Clients is the number of connections that it may move.
+	Clients uint64 `protobuf:"varint,3,opt,name=clients,proto3" json:"clients,omitempty"`
+	// Limits divide that number among the edges. Other edges move no connection.
+	Limits        []*CanaryLimit `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Canary) Reset() {
+	*x = Canary{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Canary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Canary) ProtoMessage() {}
+
+func (x *Canary) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Canary.ProtoReflect.Descriptor instead.
+func (*Canary) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Canary) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Canary) GetPercent() float64 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *Canary) GetClients() uint64 {
+	if x != nil {
+		return x.Clients
+	}
+	return 0
+}
+
+func (x *Canary) GetLimits() []*CanaryLimit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// CanaryLimit is the part of a canary for one edge.
+type CanaryLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Edge is the id of the edge.
+	Edge string `protobuf:"bytes,1,opt,name=edge,proto3" json:"edge,omitempty"`
+	// Incarnation of the edge. A later incarnation moves no connection.
+	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// MovedUntil is the value that the counter moved of the edge must not exceed.
+	MovedUntil    uint64 `protobuf:"varint,3,opt,name=moved_until,json=movedUntil,proto3" json:"moved_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CanaryLimit) Reset() {
+	*x = CanaryLimit{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CanaryLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CanaryLimit) ProtoMessage() {}
+
+func (x *CanaryLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CanaryLimit.ProtoReflect.Descriptor instead.
+func (*CanaryLimit) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CanaryLimit) GetEdge() string {
+	if x != nil {
+		return x.Edge
+	}
+	return ""
+}
+
+func (x *CanaryLimit) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *CanaryLimit) GetMovedUntil() uint64 {
+	if x != nil {
+		return x.MovedUntil
+	}
+	return 0
+}
+
 // Drain is an edge that should have no connections.
 type Drain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1177,7 +1409,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1421,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[11]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1434,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{11}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Drain) GetEdge() string {
@@ -1223,7 +1455,7 @@ var File_skein_fleet_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\x9d\b\n" +
+	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xcf\b\n" +
 	"\x04Edge\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -1260,18 +1492,24 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x124\n" +
 	"\bactivity\x18\x1f \x01(\v2\x18.skein.fleet.v1.ActivityR\bactivity\x12(\n" +
 	"\x04pace\x18  \x01(\v2\x14.skein.fleet.v1.PaceR\x04pace\x12%\n" +
-	"\vrebalancing\x18! \x01(\bH\x00R\vrebalancing\x88\x01\x01B\x0e\n" +
+	"\vrebalancing\x18! \x01(\bH\x00R\vrebalancing\x88\x01\x01\x120\n" +
+	"\x14opened_for_rejection\x18\" \x01(\x04R\x12openedForRejectionB\x0e\n" +
 	"\f_rebalancing\"r\n" +
 	"\x04Pace\x12/\n" +
 	"\x05limit\x18\x01 \x01(\x0e2\x19.skein.fleet.v1.PaceLimitR\x05limit\x12\x18\n" +
 	"\ahandler\x18\x02 \x01(\tR\ahandler\x12\x1f\n" +
 	"\vdeadline_ms\x18\x03 \x01(\x04R\n" +
-	"deadlineMs\"\x8b\x01\n" +
+	"deadlineMs\"\xc2\x01\n" +
 	"\x05Fleet\x12*\n" +
 	"\x05edges\x18\x01 \x03(\v2\x14.skein.fleet.v1.EdgeR\x05edges\x12 \n" +
 	"\vconnections\x18\x02 \x01(\x04R\vconnections\x12\x18\n" +
 	"\aelected\x18\x03 \x01(\tR\aelected\x12\x1a\n" +
-	"\binstance\x18\x04 \x01(\tR\binstance\"\r\n" +
+	"\binstance\x18\x04 \x01(\tR\binstance\x125\n" +
+	"\aunheard\x18\x05 \x03(\v2\x1b.skein.fleet.v1.UnheardEdgeR\aunheard\"B\n" +
+	"\vUnheardEdge\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
+	"\x05group\x18\x02 \x01(\tH\x00R\x05group\x88\x01\x01B\b\n" +
+	"\x06_group\"\r\n" +
 	"\vListRequest\";\n" +
 	"\fListResponse\x12+\n" +
 	"\x05fleet\x18\x01 \x01(\v2\x15.skein.fleet.v1.FleetR\x05fleet\"/\n" +
@@ -1301,13 +1539,25 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x03seq\x18\x05 \x01(\x04R\x03seq\"U\n" +
 	"\fEndedRollout\x121\n" +
 	"\arollout\x18\x01 \x01(\v2\x17.skein.fleet.v1.RolloutR\arollout\x12\x12\n" +
-	"\x04gone\x18\x02 \x01(\tR\x04gone\"o\n" +
+	"\x04gone\x18\x02 \x01(\tR\x04gone\"\xbd\x01\n" +
 	"\aRollout\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
 	"\x04rate\x18\x03 \x01(\x01R\x04rate\x12\x16\n" +
 	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x14\n" +
-	"\x05abort\x18\x05 \x01(\bR\x05abort\"=\n" +
+	"\x05abort\x18\x05 \x01(\bR\x05abort\x12.\n" +
+	"\x06canary\x18\x06 \x01(\v2\x16.skein.fleet.v1.CanaryR\x06canary\x12\x1c\n" +
+	"\tungrouped\x18\a \x01(\bR\tungrouped\"\x81\x01\n" +
+	"\x06Canary\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
+	"\apercent\x18\x02 \x01(\x01R\apercent\x12\x18\n" +
+	"\aclients\x18\x03 \x01(\x04R\aclients\x123\n" +
+	"\x06limits\x18\x04 \x03(\v2\x1b.skein.fleet.v1.CanaryLimitR\x06limits\"d\n" +
+	"\vCanaryLimit\x12\x12\n" +
+	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x1f\n" +
+	"\vmoved_until\x18\x03 \x01(\x04R\n" +
+	"movedUntil\"=\n" +
 	"\x05Drain\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation*o\n" +
@@ -1340,52 +1590,58 @@ func file_skein_fleet_v1_fleet_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(EdgeState)(0),                // 0: skein.fleet.v1.EdgeState
 	(PaceLimit)(0),                // 1: skein.fleet.v1.PaceLimit
 	(*Edge)(nil),                  // 2: skein.fleet.v1.Edge
 	(*Pace)(nil),                  // 3: skein.fleet.v1.Pace
 	(*Fleet)(nil),                 // 4: skein.fleet.v1.Fleet
-	(*ListRequest)(nil),           // 5: skein.fleet.v1.ListRequest
-	(*ListResponse)(nil),          // 6: skein.fleet.v1.ListResponse
-	(*WatchRequest)(nil),          // 7: skein.fleet.v1.WatchRequest
-	(*WatchResponse)(nil),         // 8: skein.fleet.v1.WatchResponse
-	(*Overrides)(nil),             // 9: skein.fleet.v1.Overrides
-	(*Choice)(nil),                // 10: skein.fleet.v1.Choice
-	(*EndedRollout)(nil),          // 11: skein.fleet.v1.EndedRollout
-	(*Rollout)(nil),               // 12: skein.fleet.v1.Rollout
-	(*Drain)(nil),                 // 13: skein.fleet.v1.Drain
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*Activity)(nil),              // 15: skein.fleet.v1.Activity
+	(*UnheardEdge)(nil),           // 5: skein.fleet.v1.UnheardEdge
+	(*ListRequest)(nil),           // 6: skein.fleet.v1.ListRequest
+	(*ListResponse)(nil),          // 7: skein.fleet.v1.ListResponse
+	(*WatchRequest)(nil),          // 8: skein.fleet.v1.WatchRequest
+	(*WatchResponse)(nil),         // 9: skein.fleet.v1.WatchResponse
+	(*Overrides)(nil),             // 10: skein.fleet.v1.Overrides
+	(*Choice)(nil),                // 11: skein.fleet.v1.Choice
+	(*EndedRollout)(nil),          // 12: skein.fleet.v1.EndedRollout
+	(*Rollout)(nil),               // 13: skein.fleet.v1.Rollout
+	(*Canary)(nil),                // 14: skein.fleet.v1.Canary
+	(*CanaryLimit)(nil),           // 15: skein.fleet.v1.CanaryLimit
+	(*Drain)(nil),                 // 16: skein.fleet.v1.Drain
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Activity)(nil),              // 18: skein.fleet.v1.Activity
 }
 var file_skein_fleet_v1_fleet_proto_depIdxs = []int32{
 	0,  // 0: skein.fleet.v1.Edge.state:type_name -> skein.fleet.v1.EdgeState
-	14, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
-	9,  // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
-	15, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
+	17, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
+	10, // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
+	18, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
 	3,  // 4: skein.fleet.v1.Edge.pace:type_name -> skein.fleet.v1.Pace
 	1,  // 5: skein.fleet.v1.Pace.limit:type_name -> skein.fleet.v1.PaceLimit
 	2,  // 6: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
-	4,  // 7: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	4,  // 8: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	12, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
-	13, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
-	14, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
-	14, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
-	11, // 13: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
-	10, // 14: skein.fleet.v1.Overrides.choice:type_name -> skein.fleet.v1.Choice
-	14, // 15: skein.fleet.v1.Choice.since:type_name -> google.protobuf.Timestamp
-	12, // 16: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
-	5,  // 17: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
-	7,  // 18: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
-	6,  // 19: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
-	8,  // 20: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	5,  // 7: skein.fleet.v1.Fleet.unheard:type_name -> skein.fleet.v1.UnheardEdge
+	4,  // 8: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
+	4,  // 9: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
+	13, // 10: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
+	16, // 11: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
+	17, // 12: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
+	17, // 13: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
+	12, // 14: skein.fleet.v1.Overrides.ended_rollout:type_name -> skein.fleet.v1.EndedRollout
+	11, // 15: skein.fleet.v1.Overrides.choice:type_name -> skein.fleet.v1.Choice
+	17, // 16: skein.fleet.v1.Choice.since:type_name -> google.protobuf.Timestamp
+	13, // 17: skein.fleet.v1.EndedRollout.rollout:type_name -> skein.fleet.v1.Rollout
+	14, // 18: skein.fleet.v1.Rollout.canary:type_name -> skein.fleet.v1.Canary
+	15, // 19: skein.fleet.v1.Canary.limits:type_name -> skein.fleet.v1.CanaryLimit
+	6,  // 20: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
+	8,  // 21: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
+	7,  // 22: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
+	9,  // 23: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
+	22, // [22:24] is the sub-list for method output_type
+	20, // [20:22] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_fleet_proto_init() }
@@ -1395,13 +1651,14 @@ func file_skein_fleet_v1_fleet_proto_init() {
 	}
 	file_skein_fleet_v1_activity_proto_init()
 	file_skein_fleet_v1_fleet_proto_msgTypes[0].OneofWrappers = []any{}
+	file_skein_fleet_v1_fleet_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_fleet_proto_rawDesc), len(file_skein_fleet_v1_fleet_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   12,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

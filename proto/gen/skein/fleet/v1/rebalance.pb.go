@@ -458,7 +458,10 @@ type Status struct {
 	// rebalances of the last ten minutes.
 	StayedAway uint64 `protobuf:"varint,9,opt,name=stayed_away,json=stayedAway,proto3" json:"stayed_away,omitempty"`
 	// RecentMoves is the number of moves in these rebalances.
-	RecentMoves   uint64 `protobuf:"varint,10,opt,name=recent_moves,json=recentMoves,proto3" json:"recent_moves,omitempty"`
+	RecentMoves uint64 `protobuf:"varint,10,opt,name=recent_moves,json=recentMoves,proto3" json:"recent_moves,omitempty"`
+	// Canary is the progress of the canary in the overrides. It is empty without one, and unset
+	// if the planner is older than 0.14.0.
+	Canary        *CanaryStatus `protobuf:"bytes,11,opt,name=canary,proto3" json:"canary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -563,6 +566,77 @@ func (x *Status) GetRecentMoves() uint64 {
 	return 0
 }
 
+func (x *Status) GetCanary() *CanaryStatus {
+	if x != nil {
+		return x.Canary
+	}
+	return nil
+}
+
+// CanaryStatus says whether a canary still moves connections.
+type CanaryStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the canary.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Moving is set while the target of the rollout receives the new connections.
+	Moving bool `protobuf:"varint,2,opt,name=moving,proto3" json:"moving,omitempty"`
+	// Stopped is the reason why it ended before it had moved its share, as readable text.
+	Stopped       string `protobuf:"bytes,3,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CanaryStatus) Reset() {
+	*x = CanaryStatus{}
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CanaryStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CanaryStatus) ProtoMessage() {}
+
+func (x *CanaryStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CanaryStatus.ProtoReflect.Descriptor instead.
+func (*CanaryStatus) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CanaryStatus) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *CanaryStatus) GetMoving() bool {
+	if x != nil {
+		return x.Moving
+	}
+	return false
+}
+
+func (x *CanaryStatus) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
+}
+
 // Record describes one rebalance, completed or in progress.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -592,7 +666,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +678,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +691,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{4}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Record) GetNumber() uint64 {
@@ -702,7 +776,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +788,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +801,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{5}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PlanRequest) GetDrain() string {
@@ -750,7 +824,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +836,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +849,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{6}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PlanResponse) GetPlan() *Plan {
@@ -801,7 +875,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +887,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +900,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{7}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{8}
 }
 
 // ApplyResponse is the plan that the planner will execute.
@@ -842,7 +916,7 @@ type ApplyResponse struct {
 
 func (x *ApplyResponse) Reset() {
 	*x = ApplyResponse{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +928,7 @@ func (x *ApplyResponse) String() string {
 func (*ApplyResponse) ProtoMessage() {}
 
 func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +941,7 @@ func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyResponse.ProtoReflect.Descriptor instead.
 func (*ApplyResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{8}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ApplyResponse) GetPlan() *Plan {
@@ -893,7 +967,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +979,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[9]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +992,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{9}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{10}
 }
 
 // StatusResponse is the status.
@@ -932,7 +1006,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -944,7 +1018,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[10]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -957,7 +1031,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{10}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StatusResponse) GetStatus() *Status {
@@ -976,7 +1050,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[11]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1062,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[11]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1075,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{11}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{12}
 }
 
 // HistoryResponse lists the last rebalances.
@@ -1015,7 +1089,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[12]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1101,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[12]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1114,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{12}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryResponse) GetRecords() []*Record {
@@ -1071,7 +1145,7 @@ type OverrideRequest struct {
 
 func (x *OverrideRequest) Reset() {
 	*x = OverrideRequest{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[13]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1157,7 @@ func (x *OverrideRequest) String() string {
 func (*OverrideRequest) ProtoMessage() {}
 
 func (x *OverrideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[13]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1170,7 @@ func (x *OverrideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverrideRequest.ProtoReflect.Descriptor instead.
 func (*OverrideRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{13}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OverrideRequest) GetChange() isOverrideRequest_Change {
@@ -1194,7 +1268,7 @@ type OverrideResponse struct {
 
 func (x *OverrideResponse) Reset() {
 	*x = OverrideResponse{}
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[14]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1280,7 @@ func (x *OverrideResponse) String() string {
 func (*OverrideResponse) ProtoMessage() {}
 
 func (x *OverrideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[14]
+	mi := &file_skein_fleet_v1_rebalance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1293,7 @@ func (x *OverrideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverrideResponse.ProtoReflect.Descriptor instead.
 func (*OverrideResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{14}
+	return file_skein_fleet_v1_rebalance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *OverrideResponse) GetOverrides() *Overrides {
@@ -1257,7 +1331,7 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\x06reason\x18\a \x01(\tR\x06reason\"2\n" +
 	"\x04Gate\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x9c\x03\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xd2\x03\n" +
 	"\x06Status\x12\x18\n" +
 	"\aplanner\x18\x01 \x01(\tR\aplanner\x12+\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x15.skein.fleet.v1.PhaseR\x05phase\x12(\n" +
@@ -1270,7 +1344,12 @@ const file_skein_fleet_v1_rebalance_proto_rawDesc = "" +
 	"\vstayed_away\x18\t \x01(\x04R\n" +
 	"stayedAway\x12!\n" +
 	"\frecent_moves\x18\n" +
-	" \x01(\x04R\vrecentMoves\"\xf9\x02\n" +
+	" \x01(\x04R\vrecentMoves\x124\n" +
+	"\x06canary\x18\v \x01(\v2\x1c.skein.fleet.v1.CanaryStatusR\x06canary\"P\n" +
+	"\fCanaryStatus\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06moving\x18\x02 \x01(\bR\x06moving\x12\x18\n" +
+	"\astopped\x18\x03 \x01(\tR\astopped\"\xf9\x02\n" +
 	"\x06Record\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x17.skein.fleet.v1.TriggerR\atrigger\x12\x16\n" +
@@ -1341,7 +1420,7 @@ func file_skein_fleet_v1_rebalance_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_fleet_v1_rebalance_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_skein_fleet_v1_rebalance_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_skein_fleet_v1_rebalance_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_skein_fleet_v1_rebalance_proto_goTypes = []any{
 	(Trigger)(0),                  // 0: skein.fleet.v1.Trigger
 	(Phase)(0),                    // 1: skein.fleet.v1.Phase
@@ -1349,60 +1428,62 @@ var file_skein_fleet_v1_rebalance_proto_goTypes = []any{
 	(*Plan)(nil),                  // 3: skein.fleet.v1.Plan
 	(*Gate)(nil),                  // 4: skein.fleet.v1.Gate
 	(*Status)(nil),                // 5: skein.fleet.v1.Status
-	(*Record)(nil),                // 6: skein.fleet.v1.Record
-	(*PlanRequest)(nil),           // 7: skein.fleet.v1.PlanRequest
-	(*PlanResponse)(nil),          // 8: skein.fleet.v1.PlanResponse
-	(*ApplyRequest)(nil),          // 9: skein.fleet.v1.ApplyRequest
-	(*ApplyResponse)(nil),         // 10: skein.fleet.v1.ApplyResponse
-	(*StatusRequest)(nil),         // 11: skein.fleet.v1.StatusRequest
-	(*StatusResponse)(nil),        // 12: skein.fleet.v1.StatusResponse
-	(*HistoryRequest)(nil),        // 13: skein.fleet.v1.HistoryRequest
-	(*HistoryResponse)(nil),       // 14: skein.fleet.v1.HistoryResponse
-	(*OverrideRequest)(nil),       // 15: skein.fleet.v1.OverrideRequest
-	(*OverrideResponse)(nil),      // 16: skein.fleet.v1.OverrideResponse
-	(EdgeState)(0),                // 17: skein.fleet.v1.EdgeState
-	(*Overrides)(nil),             // 18: skein.fleet.v1.Overrides
-	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
-	(*Rollout)(nil),               // 20: skein.fleet.v1.Rollout
+	(*CanaryStatus)(nil),          // 6: skein.fleet.v1.CanaryStatus
+	(*Record)(nil),                // 7: skein.fleet.v1.Record
+	(*PlanRequest)(nil),           // 8: skein.fleet.v1.PlanRequest
+	(*PlanResponse)(nil),          // 9: skein.fleet.v1.PlanResponse
+	(*ApplyRequest)(nil),          // 10: skein.fleet.v1.ApplyRequest
+	(*ApplyResponse)(nil),         // 11: skein.fleet.v1.ApplyResponse
+	(*StatusRequest)(nil),         // 12: skein.fleet.v1.StatusRequest
+	(*StatusResponse)(nil),        // 13: skein.fleet.v1.StatusResponse
+	(*HistoryRequest)(nil),        // 14: skein.fleet.v1.HistoryRequest
+	(*HistoryResponse)(nil),       // 15: skein.fleet.v1.HistoryResponse
+	(*OverrideRequest)(nil),       // 16: skein.fleet.v1.OverrideRequest
+	(*OverrideResponse)(nil),      // 17: skein.fleet.v1.OverrideResponse
+	(EdgeState)(0),                // 18: skein.fleet.v1.EdgeState
+	(*Overrides)(nil),             // 19: skein.fleet.v1.Overrides
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+	(*Rollout)(nil),               // 21: skein.fleet.v1.Rollout
 }
 var file_skein_fleet_v1_rebalance_proto_depIdxs = []int32{
-	17, // 0: skein.fleet.v1.Share.state:type_name -> skein.fleet.v1.EdgeState
+	18, // 0: skein.fleet.v1.Share.state:type_name -> skein.fleet.v1.EdgeState
 	2,  // 1: skein.fleet.v1.Plan.shares:type_name -> skein.fleet.v1.Share
 	0,  // 2: skein.fleet.v1.Plan.trigger:type_name -> skein.fleet.v1.Trigger
 	1,  // 3: skein.fleet.v1.Status.phase:type_name -> skein.fleet.v1.Phase
 	3,  // 4: skein.fleet.v1.Status.plan:type_name -> skein.fleet.v1.Plan
 	4,  // 5: skein.fleet.v1.Status.gates:type_name -> skein.fleet.v1.Gate
-	18, // 6: skein.fleet.v1.Status.overrides:type_name -> skein.fleet.v1.Overrides
-	6,  // 7: skein.fleet.v1.Status.current:type_name -> skein.fleet.v1.Record
-	6,  // 8: skein.fleet.v1.Status.last:type_name -> skein.fleet.v1.Record
-	0,  // 9: skein.fleet.v1.Record.trigger:type_name -> skein.fleet.v1.Trigger
-	19, // 10: skein.fleet.v1.Record.began:type_name -> google.protobuf.Timestamp
-	19, // 11: skein.fleet.v1.Record.ended:type_name -> google.protobuf.Timestamp
-	2,  // 12: skein.fleet.v1.Record.before:type_name -> skein.fleet.v1.Share
-	2,  // 13: skein.fleet.v1.Record.after:type_name -> skein.fleet.v1.Share
-	3,  // 14: skein.fleet.v1.PlanResponse.plan:type_name -> skein.fleet.v1.Plan
-	4,  // 15: skein.fleet.v1.PlanResponse.gates:type_name -> skein.fleet.v1.Gate
-	3,  // 16: skein.fleet.v1.ApplyResponse.plan:type_name -> skein.fleet.v1.Plan
-	4,  // 17: skein.fleet.v1.ApplyResponse.gates:type_name -> skein.fleet.v1.Gate
-	5,  // 18: skein.fleet.v1.StatusResponse.status:type_name -> skein.fleet.v1.Status
-	6,  // 19: skein.fleet.v1.HistoryResponse.records:type_name -> skein.fleet.v1.Record
-	20, // 20: skein.fleet.v1.OverrideRequest.rollout:type_name -> skein.fleet.v1.Rollout
-	18, // 21: skein.fleet.v1.OverrideResponse.overrides:type_name -> skein.fleet.v1.Overrides
-	7,  // 22: skein.fleet.v1.RebalanceService.Plan:input_type -> skein.fleet.v1.PlanRequest
-	9,  // 23: skein.fleet.v1.RebalanceService.Apply:input_type -> skein.fleet.v1.ApplyRequest
-	11, // 24: skein.fleet.v1.RebalanceService.Status:input_type -> skein.fleet.v1.StatusRequest
-	13, // 25: skein.fleet.v1.RebalanceService.History:input_type -> skein.fleet.v1.HistoryRequest
-	15, // 26: skein.fleet.v1.RebalanceService.Override:input_type -> skein.fleet.v1.OverrideRequest
-	8,  // 27: skein.fleet.v1.RebalanceService.Plan:output_type -> skein.fleet.v1.PlanResponse
-	10, // 28: skein.fleet.v1.RebalanceService.Apply:output_type -> skein.fleet.v1.ApplyResponse
-	12, // 29: skein.fleet.v1.RebalanceService.Status:output_type -> skein.fleet.v1.StatusResponse
-	14, // 30: skein.fleet.v1.RebalanceService.History:output_type -> skein.fleet.v1.HistoryResponse
-	16, // 31: skein.fleet.v1.RebalanceService.Override:output_type -> skein.fleet.v1.OverrideResponse
-	27, // [27:32] is the sub-list for method output_type
-	22, // [22:27] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	19, // 6: skein.fleet.v1.Status.overrides:type_name -> skein.fleet.v1.Overrides
+	7,  // 7: skein.fleet.v1.Status.current:type_name -> skein.fleet.v1.Record
+	7,  // 8: skein.fleet.v1.Status.last:type_name -> skein.fleet.v1.Record
+	6,  // 9: skein.fleet.v1.Status.canary:type_name -> skein.fleet.v1.CanaryStatus
+	0,  // 10: skein.fleet.v1.Record.trigger:type_name -> skein.fleet.v1.Trigger
+	20, // 11: skein.fleet.v1.Record.began:type_name -> google.protobuf.Timestamp
+	20, // 12: skein.fleet.v1.Record.ended:type_name -> google.protobuf.Timestamp
+	2,  // 13: skein.fleet.v1.Record.before:type_name -> skein.fleet.v1.Share
+	2,  // 14: skein.fleet.v1.Record.after:type_name -> skein.fleet.v1.Share
+	3,  // 15: skein.fleet.v1.PlanResponse.plan:type_name -> skein.fleet.v1.Plan
+	4,  // 16: skein.fleet.v1.PlanResponse.gates:type_name -> skein.fleet.v1.Gate
+	3,  // 17: skein.fleet.v1.ApplyResponse.plan:type_name -> skein.fleet.v1.Plan
+	4,  // 18: skein.fleet.v1.ApplyResponse.gates:type_name -> skein.fleet.v1.Gate
+	5,  // 19: skein.fleet.v1.StatusResponse.status:type_name -> skein.fleet.v1.Status
+	7,  // 20: skein.fleet.v1.HistoryResponse.records:type_name -> skein.fleet.v1.Record
+	21, // 21: skein.fleet.v1.OverrideRequest.rollout:type_name -> skein.fleet.v1.Rollout
+	19, // 22: skein.fleet.v1.OverrideResponse.overrides:type_name -> skein.fleet.v1.Overrides
+	8,  // 23: skein.fleet.v1.RebalanceService.Plan:input_type -> skein.fleet.v1.PlanRequest
+	10, // 24: skein.fleet.v1.RebalanceService.Apply:input_type -> skein.fleet.v1.ApplyRequest
+	12, // 25: skein.fleet.v1.RebalanceService.Status:input_type -> skein.fleet.v1.StatusRequest
+	14, // 26: skein.fleet.v1.RebalanceService.History:input_type -> skein.fleet.v1.HistoryRequest
+	16, // 27: skein.fleet.v1.RebalanceService.Override:input_type -> skein.fleet.v1.OverrideRequest
+	9,  // 28: skein.fleet.v1.RebalanceService.Plan:output_type -> skein.fleet.v1.PlanResponse
+	11, // 29: skein.fleet.v1.RebalanceService.Apply:output_type -> skein.fleet.v1.ApplyResponse
+	13, // 30: skein.fleet.v1.RebalanceService.Status:output_type -> skein.fleet.v1.StatusResponse
+	15, // 31: skein.fleet.v1.RebalanceService.History:output_type -> skein.fleet.v1.HistoryResponse
+	17, // 32: skein.fleet.v1.RebalanceService.Override:output_type -> skein.fleet.v1.OverrideResponse
+	28, // [28:33] is the sub-list for method output_type
+	23, // [23:28] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_rebalance_proto_init() }
@@ -1411,7 +1492,7 @@ func file_skein_fleet_v1_rebalance_proto_init() {
 		return
 	}
 	file_skein_fleet_v1_fleet_proto_init()
-	file_skein_fleet_v1_rebalance_proto_msgTypes[13].OneofWrappers = []any{
+	file_skein_fleet_v1_rebalance_proto_msgTypes[14].OneofWrappers = []any{
 		(*OverrideRequest_Paused)(nil),
 		(*OverrideRequest_Rollout)(nil),
 		(*OverrideRequest_Drain)(nil),
@@ -1423,7 +1504,7 @@ func file_skein_fleet_v1_rebalance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_rebalance_proto_rawDesc), len(file_skein_fleet_v1_rebalance_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
