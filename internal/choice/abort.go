@@ -42,3 +42,30 @@ func Abort(o *fleetv1.Overrides) (*fleetv1.Rollout, error) {
 	return nil, fmt.Errorf("%s; to move all clients to %[3]s, run: skein rollout --from %[2]s --to %[3]s",
 		reason, r.GetTo(), r.GetFrom())
 }
+
+// BackTo is [Abort] for a script, which cannot know what others have done meanwhile. Its request never moves clients to
+// another group than the given one, and repeats an abort that has already begun. rate applies without a rollout.
+func BackTo(o *fleetv1.Overrides, group string, rate float64) (*fleetv1.OverrideRequest, error) {
+	c, r := Of(o), o.GetRollout()
+
+	var back *fleetv1.Rollout
+	switch {
+	case r.GetTo() == group && !Held(o):
+		back = &fleetv1.Rollout{From: r.GetFrom(), To: group, Rate: r.GetRate(), Abort: r.GetAbort()}
+		return &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: back}, Amend: true}, nil
+	case r == nil && c.GetChosen() == group:
+		back = &fleetv1.Rollout{From: c.GetWaiting(), To: group, Rate: rate, Abort: true}
+	default:
+		var err error
+		back, err = Abort(o)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if back.GetTo() != group {
+		return nil, fmt.Errorf("an abort would move the clients to %s, not to %s; see: skein rollout status",
+			back.GetTo(), group)
+	}
+	return &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: back}}, nil
+}

@@ -4,6 +4,8 @@
 //
 //	rules.go     has the table of states and events, which is the only way to change a choice
 //	abort.go     builds the request of an abort, or explains why there is none
+//	canary.go    says when a rollout may begin with a canary, and which edges move its clients
+//	unnamed.go   says when a rollout takes the edges without a group for blue
 //	stored.go    reads and writes the choice in overrides, also in those of earlier releases
 //	watch.go     finds the events that no operator causes, such as a group that has gone
 //	versions.go  orders the versions of overrides, for all services that pass them on

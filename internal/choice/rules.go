@@ -30,6 +30,7 @@ const (
 	Aborted       Event = "You abort the rollout."
 	SourceGone    Event = "The old group has gone."
 	TargetGone    Event = "The new group has gone, while the old one is ready."
+	GoneInPause   Event = "Either group has gone while the rollout is paused."
 	ChosenAbsent  Event = "The chosen group has had no edge for a minute, while the other one is ready."
 	BothAbsent    Event = "Neither group has had an edge for a minute, while other edges are ready."
 )
@@ -61,6 +62,7 @@ func Rules() []Rule {
 		{Abortable, Aborted, Swapped, Settled},
 		{Abortable, SourceGone, Same, Settled},
 		{Abortable, TargetGone, Swapped, Settled},
+		{Abortable, GoneInPause, Swapped, Settled},
 		{Settled, ChosenAbsent, Swapped, Settled},
 		{Settled, BothAbsent, Nobody, Open},
 	}
@@ -128,9 +130,12 @@ func Request(c *fleetv1.Choice, r *fleetv1.Rollout, waitingRuns bool, now time.T
 
 // End returns the choice after a rollout has ended because a group has gone. sourceReady reports that the group from
 // which it moved clients is still there to take them back.
-func End(c *fleetv1.Choice, gone string, sourceReady bool, now time.Time) *fleetv1.Choice {
+func End(c *fleetv1.Choice, ended *fleetv1.EndedRollout, sourceReady bool, now time.Time) *fleetv1.Choice {
 	event := SourceGone
-	if gone == c.GetChosen() && sourceReady {
+	switch {
+	case ended.GetRollout().GetPaused(): // a restart of the source must not complete a rollout that is in doubt
+		event = GoneInPause
+	case ended.GetGone() == c.GetChosen() && sourceReady:
 		event = TargetGone
 	}
 

@@ -64,6 +64,10 @@ func (w *watched) see(f Fleet, seconds int) *watched {
 
 func watching(o *fleetv1.Overrides) *watched { return &watched{overrides: o, now: start} }
 
+func ended(gone string, paused bool) *fleetv1.EndedRollout {
+	return &fleetv1.EndedRollout{Rollout: &fleetv1.Rollout{From: Green, To: Blue, Paused: paused}, Gone: gone}
+}
+
 // causes make each event happen in the way that presence does. Blue is chosen unless the state is open, and green is
 // the group that an event names.
 var causes = map[Event]func(o *fleetv1.Overrides) *fleetv1.Choice{
@@ -76,8 +80,9 @@ var causes = map[Event]func(o *fleetv1.Overrides) *fleetv1.Choice{
 		c, _ := Request(Of(o), &fleetv1.Rollout{From: Blue, To: Green, Abort: true}, true, start)
 		return c
 	},
-	SourceGone: func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), Green, false, start) },
-	TargetGone: func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), Blue, true, start) },
+	SourceGone:  func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), ended(Green, false), false, start) },
+	TargetGone:  func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), ended(Blue, false), true, start) },
+	GoneInPause: func(o *fleetv1.Overrides) *fleetv1.Choice { return End(Of(o), ended(Green, true), false, start) },
 	ChosenAbsent: func(o *fleetv1.Overrides) *fleetv1.Choice {
 		if Of(o) == nil {
 			return nil // no group is chosen, so none can be absent
@@ -113,7 +118,7 @@ func TestEachEventFollowsTheRulesInEachState(t *testing.T) {
 }
 
 func TestManualHasTheRules(t *testing.T) {
-	page, err := os.ReadFile("../../docs/blue-green.md")
+	page, err := os.ReadFile("../../docs/reference/rollouts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +128,7 @@ func TestManualHasTheRules(t *testing.T) {
 		table += fmt.Sprintf("| %s | %s | %s | %s |\n", r.State, r.Event, r.Chosen, r.Next)
 	}
 	if !strings.Contains(string(page), "\n\n"+table+"\n") {
-		t.Errorf("docs/blue-green.md lacks this table:\n%s", table)
+		t.Errorf("docs/reference/rollouts.md lacks this table:\n%s", table)
 	}
 }
 

@@ -46,7 +46,7 @@ func Of(o *fleetv1.Overrides) *fleetv1.Choice {
 
 	c := &fleetv1.Choice{Chosen: r.GetTo(), Waiting: r.GetFrom(), Since: o.GetChanged(), Abortable: !r.GetAbort()}
 	if o.GetRollout() == nil {
-		return End(c, ended.GetGone(), true, o.GetChanged().AsTime())
+		return End(c, ended, true, o.GetChanged().AsTime())
 	}
 	return c
 }
@@ -68,7 +68,7 @@ func Restored(before, o *fleetv1.Overrides) *fleetv1.Choice {
 
 	switch ended := o.GetEndedRollout(); {
 	case before.GetRollout() != nil:
-		return End(known, ended.GetGone(), true, o.GetChanged().AsTime())
+		return End(known, ended, true, o.GetChanged().AsTime())
 	case proto.Equal(ended, before.GetEndedRollout()):
 		return known
 	default: // a whole rollout has happened in between
@@ -76,15 +76,23 @@ func Restored(before, o *fleetv1.Overrides) *fleetv1.Choice {
 	}
 }
 
-// Waits reports whether a group should get no new clients while the chosen one is ready. That also applies to a third
-// group that a rollout empties. While a rollout is paused and can still be aborted, the operator has left the clients
-// with both groups, and neither waits.
-func Waits(o *fleetv1.Overrides, group string) bool {
-	c, r := Of(o), o.GetRollout()
-	undecided := r.GetPaused() && c.GetAbortable()
-	named := group == c.GetWaiting() || group == r.GetFrom()
+// Held reports whether a rollout is paused and can still be aborted. The operator then doubts its target, so the source
+// gets the new clients, although the target is chosen.
+func Held(o *fleetv1.Overrides) bool {
+	return o.GetRollout().GetPaused() && Of(o).GetAbortable()
+}
 
-	return group != "" && named && !undecided
+// Waits reports whether a group should get no new clients while the serving one is ready. That also applies to a third
+// group that a rollout empties.
+func Waits(o *fleetv1.Overrides, group string) bool {
+	r := o.GetRollout()
+	group = GroupIn(o, group)
+	if Held(o) {
+		return group == r.GetTo()
+	}
+
+	named := group == Of(o).GetWaiting() || group == r.GetFrom()
+	return group != "" && named
 }
 
 // Includes reports whether an edge with the given group keeps the chosen group in service. An edge without a group does

@@ -14,6 +14,8 @@
 //	series.go     decides when moved clients that have not reconnected count as gone
 //	progress.go   stops moves that change nothing
 //	gate.go       finds the reasons to wait with moves
+//	membership.go tracks the edges that start, stop and drain
+//	canary.go     lets a paused rollout move a few clients once
 //	edge_load.go  lowers the share of edges that need more CPU or memory
 //	plan_run.go   starts, ends and records rebalance runs
 //	absence.go    counts the clients of recent runs that did not reconnect

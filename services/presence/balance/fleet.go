@@ -36,6 +36,11 @@ func (n *node) close() bool {
 	return n.count-n.target <= max(few, int(share*float64(n.target)))
 }
 
+// drains reports whether the edge drains, and still has connections.
+func (n *node) drains() bool {
+	return n.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && n.GetConnections() > 0
+}
+
 // hinted reports whether the version of the edge supports hints.
 func (n *node) hinted() bool { return n.GetWeight() > 0 }
 
@@ -61,6 +66,8 @@ type pool struct {
 	newest  release // target of a rolling restart, or zero
 	from    string  // group that a rollout empties, if handing
 	handing bool    // a rollout is active
+
+	sourceIsLow bool // load balancers have had time to read the minimum weight of the group from
 }
 
 // fleet is the input and the intermediate result of one step.
@@ -70,6 +77,7 @@ type fleet struct {
 	pools   []*pool
 	rollout *fleetv1.Rollout // nil without a rollout, or if the target group has no serving edge
 	paused  bool
+	trial   bool // the rollout runs only for a canary
 
 	overrides      *fleetv1.Overrides
 	choice         *fleetv1.Choice // of the group that gets the new clients; may be empty
@@ -96,13 +104,28 @@ func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 		n.gives, n.takes = n.serving && n.hinted(), n.serving
 		f.nodes = append(f.nodes, n)
 	}
-	f.avoidPartlyServing()
 	slices.SortFunc(f.nodes, func(a, b *node) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	if f.rollout != nil && !slices.ContainsFunc(f.nodes, func(n *node) bool { return n.serving && n.GetGroup() == f.rollout.GetTo() }) {
 		f.rollout = nil
 	}
+	f.emptyUnreadySources()
+	f.avoidPartlyServing()
 	f.findPools()
 	return f
+}
+
+// leaves reports whether a rollout moves the clients of a group away.
+func (f *fleet) leaves(group string) bool {
+	return f.rollout != nil && !f.rollout.GetPaused() && group == f.rollout.GetFrom()
+}
+
+// emptyUnreadySources lets a rollout also move the clients of edges that have lost their routers.
+func (f *fleet) emptyUnreadySources() {
+	for _, n := range f.nodes {
+		if f.leaves(n.GetGroup()) && n.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING && n.count > 0 {
+			n.serving, n.gives = true, n.hinted()
+		}
+	}
 }
 
 // avoidPartlyServing stops moves to edges that reach fewer routers than other edges,
@@ -110,7 +133,9 @@ func newFleet(s Sample, factor func(*fleetv1.Edge) float64) *fleet {
 func (f *fleet) avoidPartlyServing() {
 	fewest := math.MaxInt
 	for _, n := range f.serving() {
-		fewest = min(fewest, len(n.GetUnreachableRouters()))
+		if !f.leaves(n.GetGroup()) {
+			fewest = min(fewest, len(n.GetUnreachableRouters()))
+		}
 	}
 	for _, n := range f.nodes {
 		n.takes = n.takes && len(n.GetUnreachableRouters()) == fewest
@@ -158,7 +183,7 @@ func (f *fleet) findPools() {
 		}
 	}
 	if f.rollout != nil {
-		pools[f.rollout.GetTo()].handOver(f.rollout, choice.Waits(f.overrides, f.rollout.GetFrom()))
+		pools[f.rollout.GetTo()].handOver(f.rollout, choice.Held(f.overrides))
 	}
 	for _, p := range f.pools {
 		p.roll()
@@ -168,8 +193,11 @@ func (f *fleet) findPools() {
 // rests reports whether the pool of a group should get no new clients. Only outside of a deployment does that depend on
 // its clients, compared with those of the largest pool.
 func (f *fleet) rests(group string, clients, largest int) bool {
+	named := slices.ContainsFunc(f.nodes, func(n *node) bool { return n.serving && n.GetGroup() == f.choice.GetChosen() })
+	standsIn := group == "" && f.choice.GetChosen() == choice.Blue && !named
+
 	switch {
-	case group != "" && group == f.choice.GetChosen():
+	case group != "" && group == f.choice.GetChosen(), standsIn:
 		return false
 	case group != "" && group == f.choice.GetWaiting():
 		chosenServes := slices.ContainsFunc(f.nodes, func(n *node) bool {
@@ -189,22 +217,19 @@ func (p *pool) idle() {
 }
 
 // handOver moves all connections from one group to the other. If the rollout is paused,
-// both groups keep their connections, and get new ones in the same proportion unless the source waits.
-func (p *pool) handOver(r *fleetv1.Rollout, sourceWaits bool) {
+// both groups keep their connections. If it is held, the source also gets the new ones.
+func (p *pool) handOver(r *fleetv1.Rollout, held bool) {
 	p.handing, p.from = true, r.GetFrom()
-	highest := 1
-	for _, n := range p.nodes {
-		highest = max(highest, n.count)
+	waiting := r.GetFrom()
+	if held {
+		waiting = r.GetTo()
 	}
+
 	for _, n := range p.nodes {
 		if r.GetPaused() {
 			n.gives, n.takes = false, false
 		}
-
-		switch {
-		case !sourceWaits:
-			n.share = ceiling * float64(n.count) / float64(highest)
-		case n.GetGroup() == p.from:
+		if n.GetGroup() == waiting {
 			n.share, n.takes = 0, false
 		}
 	}
@@ -234,11 +259,14 @@ func (p *pool) roll() {
 	}
 }
 
-// draining reports whether a draining edge still has connections.
+// draining reports whether a draining edge still has connections, unless a rollout empties its group anyway.
 func (f *fleet) draining() bool {
-	return slices.ContainsFunc(f.nodes, func(n *node) bool {
-		return n.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && n.count > 0
-	})
+	return slices.ContainsFunc(f.nodes, func(n *node) bool { return n.drains() && !f.leaves(n.GetGroup()) })
+}
+
+// urgent reports whether clients wait for an abort, or new clients reach a group that a canary tries.
+func (f *fleet) urgent() bool {
+	return f.emptying() && (f.trial || f.rollout.GetAbort())
 }
 
 // emptying reports whether a rollout has connections to move.

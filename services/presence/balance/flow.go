@@ -133,6 +133,14 @@ func (f *flow) returned(nodes []*node) (moved, back int) {
 	return moved, moved - min(moved, max(0, s.missing-s.recent))
 }
 
+// arrived returns the number of connections that some edges have opened within the window.
+func (f *flow) arrived(nodes []*node) (total int) {
+	for _, t := range f.ticks[1:] {
+		total += sumOf(nodes, t.opened)
+	}
+	return total
+}
+
 // span is the time from a tick with moves until now.
 type span struct {
 	moved   int

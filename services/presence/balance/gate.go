@@ -3,8 +3,6 @@ package balance
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -22,51 +20,12 @@ const (
 	GateEffect = checks.StalledGate // earlier moves have changed nothing
 )
 
-// steadySamples is the number of samples without a change of the edges before connections
-// move.
-const steadySamples = 2
-
 // backShare is the minimum share of moved clients that must have reconnected. It is far
 // below 1, because some clients leave at the same time.
 const backShare = 0.5
 
 // fewMoves is the minimum number of moves to apply backShare.
 const fewMoves = 20
-
-// membership tracks changes of the set of edges.
-type membership struct {
-	edges   string
-	steady  int       // consecutive samples without a change
-	drained time.Time // last time when an edge was draining
-	seen    bool      // at least one sample was processed
-}
-
-// step processes the edges of a sample.
-func (m *membership) step(f *fleet) {
-	var b strings.Builder
-	for _, n := range f.nodes {
-		fmt.Fprintf(&b, "%s/%d/%v ", n.GetId(), n.GetIncarnation(), n.serving)
-	}
-
-	if b.String() == m.edges && m.seen {
-		m.steady++
-	} else {
-		m.edges, m.steady, m.seen = b.String(), 0, true
-	}
-
-	if f.draining() {
-		m.drained = f.at
-	}
-}
-
-// known reports whether the set of edges has been the same for long enough to be
-// complete.
-func (m *membership) known() bool { return m.steady >= steadySamples }
-
-// rolling reports whether an edge drains, or did so within the time cooldown.
-func (m *membership) rolling(at time.Time, cooldown time.Duration) bool {
-	return !m.drained.IsZero() && at.Sub(m.drained) < cooldown
-}
 
 // gates returns the reasons to wait with moves.
 func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
@@ -87,17 +46,17 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	}
 	if silent := p.silence.awaited(f); silent != nil {
 		closeGate(GateMembership, "%s has stopped reporting, but may still have its clients", silent.GetId())
-	} else if !p.members.known() {
+	} else if !p.members.known(f) {
 		closeGate(GateMembership, "edges were added or removed in the last %d seconds", steadySamples)
 	}
 
 	if f.draining() {
 		closeGate(GateDrain, "an edge is draining")
-	} else if p.members.rolling(f.at, p.settings.DrainCooldown) {
+	} else if p.rolling(f) {
 		closeGate(GateDrain, "an edge drained in the last %s", p.settings.DrainCooldown)
 	}
 
-	moved, back := p.flow.returned(f.nodes)
+	moved, back := p.returned(f)
 	fewReturned := moved >= fewMoves && float64(back) < backShare*float64(moved)
 	onlyWaiting := p.plan != nil && moved == 0 && p.flow.series.blocked && movesOf(f.nodes) == 0
 	if fewReturned {

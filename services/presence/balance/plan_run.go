@@ -61,7 +61,7 @@ func (p *Planner) inherits(f *fleet) bool {
 // run.
 func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
-	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known() || p.stalled(f)
+	waiting := f.paused || p.rolling(f) || !p.members.known(f) || p.stalled(f)
 	waiting = waiting || p.silence.awaited(f) != nil
 
 	switch {
@@ -134,7 +134,7 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 	switch {
 	case f.paused:
 		return "stopped: paused by an operator"
-	case p.members.rolling(f.at, p.settings.DrainCooldown):
+	case p.rolling(f):
 		return "stopped: an edge drains"
 	case p.progress.stalled != "":
 		return "stopped: " + p.progress.stalled

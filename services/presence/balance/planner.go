@@ -20,6 +20,9 @@ type Sample struct {
 	Overrides *fleetv1.Overrides // the latest overrides of operators; nil if there are none
 	Drained   time.Time          // when an edge last reported a drain; a new planner continues that cooldown
 
+	// DrainedGroup is the group of the edge that Drained refers to.
+	DrainedGroup string
+
 	// ChosenMayServe is set if the chosen group could have a ready edge, even if Edges has none.
 	ChosenMayServe bool
 }
@@ -43,6 +46,8 @@ type Planner struct {
 	flow     flow
 	pressure pressure
 	progress progress
+	canary   canary
+	lowSince lowWeights
 	applied  bool              // an operator requested a run even if it has few moves
 	decided  bool              // the planner has returned hints
 	plan     *planRun          // nil between two runs
@@ -65,19 +70,21 @@ func (p *Planner) Apply() { p.applied, p.progress = true, progress{} }
 // until the set of edges has been the same in several samples, because some edges may not
 // have reported yet.
 func (p *Planner) Step(s Sample) Decision {
+	stored := s.Overrides
+	s.Overrides = p.canary.step(s, p.decided)
+
 	p.silence.step(s)
 	p.flow.step(s.At, slices.Concat(s.Edges, p.silence.edges), p.settings.ReconnectWait)
 	p.pressure.step(s.Edges, p.plan != nil, p.settings)
 
 	f := newFleet(s, p.pressure.factor)
-	if !p.members.seen {
-		p.members.drained = s.Drained
-	}
-	p.members.step(f)
+	f.trial = p.canary.moving
+	p.members.step(f, s, p.settings)
 
 	p.plan.mark(f)
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
+		p.canary.limit(pool)
 	}
 	p.account(f)
 	p.judgeMoves(f, s.Overrides.GetSeq())
@@ -85,14 +92,15 @@ func (p *Planner) Step(s Sample) Decision {
 
 	p.begin(f)
 	p.setWeights(f)
+	p.trustSourceWeights(f)
 	p.measureResponse(f)
 	gates := p.gates(f)
 	p.end(f, gates)
 
 	p.explain(f)
 	p.plan.note(f)
-	status := p.status(f, s.Overrides, gates)
-	if !p.decided && !p.members.known() {
+	status := p.status(f, stored, gates)
+	if !p.decided && !p.members.known(f) {
 		return Decision{Status: status}
 	}
 
@@ -141,7 +149,7 @@ func (p *Planner) weightsIgnored(f *fleet) bool {
 
 // setWeights computes the weights for load balancers.
 func (p *Planner) setWeights(f *fleet) {
-	rolling := p.members.rolling(f.at, p.settings.DrainCooldown)
+	rolling := p.rolling(f)
 	for _, pool := range f.pools {
 		switch {
 		case f.paused:
@@ -229,7 +237,7 @@ func (p *Planner) explain(f *fleet) {
 			n.reason = fmt.Sprintf("%d above its share of %d", n.count-n.target, n.target)
 		case n.takes && n.weight > neutral && n.deficit() > 0:
 			n.reason = fmt.Sprintf("%d below its share of %d", n.deficit(), n.target)
-		case n.old && p.members.rolling(f.at, p.settings.DrainCooldown):
+		case n.old && p.rolling(f):
 			n.reason = n.release().String() + " is being replaced"
 		default:
 			n.reason = "balanced"
@@ -264,7 +272,7 @@ func (p *Planner) status(f *fleet, overrides *fleetv1.Overrides, gates []*fleetv
 
 	status := &fleetv1.Status{
 		Planner: p.self, Phase: p.phase(f, gates), Plan: plan,
-		Gates: gates, Overrides: overrides, Warnings: p.warnings(f),
+		Gates: gates, Overrides: overrides, Warnings: p.warnings(f), Canary: p.canary.status(),
 	}
 	status.StayedAway, status.RecentMoves = p.stayedAway(f.at)
 	if p.plan != nil {
@@ -285,7 +293,7 @@ func (p *Planner) phase(f *fleet, gates []*fleetv1.Gate) fleetv1.Phase {
 	switch {
 	case f.paused:
 		return fleetv1.Phase_PHASE_PAUSED
-	case f.draining():
+	case f.draining(), p.plan == nil && slices.ContainsFunc(f.nodes, (*node).drains):
 		return fleetv1.Phase_PHASE_DRAINING
 	case p.plan == nil && !p.needed(f):
 		return fleetv1.Phase_PHASE_BALANCED

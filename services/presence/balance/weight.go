@@ -1,6 +1,7 @@
 package balance
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -96,11 +97,36 @@ func (p *pool) weightsPending(wait time.Duration) (late *node) {
 	for _, n := range p.nodes {
 		age := time.Duration(n.GetWeightAgeMs()) * time.Millisecond //nolint:gosec // bounded where it is received
 		mayBeUnread := n.GetWeight() != floor || age < wait
-		if n.hinted() && n.weight == floor && mayBeUnread {
+		trusted := p.sourceIsLow && n.GetGroup() == p.from
+		if n.hinted() && n.weight == floor && mayBeUnread && !trusted {
 			return n
 		}
 	}
 	return nil
+}
+
+// lowWeights has the time since which the hints have given a whole group the minimum weight, by group.
+type lowWeights map[string]time.Time
+
+// trustSourceWeights ends the wait for the weights of a group that a rollout empties. An edge of that group starts with
+// the minimum weight, but looks as if it had just received it. One that keeps restarting would stop all moves.
+func (p *Planner) trustSourceWeights(f *fleet) {
+	low := lowWeights{}
+	for _, n := range f.nodes {
+		low[n.GetGroup()] = cmp.Or(p.lowSince[n.GetGroup()], f.at)
+	}
+	for _, n := range f.nodes {
+		hintsApply := p.decided && !f.paused
+		if n.weight > floor || !hintsApply {
+			delete(low, n.GetGroup())
+		}
+	}
+	p.lowSince = low
+
+	for _, pool := range f.pools {
+		since, isLow := low[pool.from]
+		pool.sourceIsLow = pool.handing && isLow && f.at.Sub(since) >= p.settings.WeightWait+lateReturn
+	}
 }
 
 // polled reports whether a load balancer reads the weight of any edge.

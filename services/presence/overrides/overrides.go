@@ -120,7 +120,7 @@ func checkRollout(r *fleetv1.Rollout) error {
 	case math.IsNaN(rate) || rate <= 0 || rate > MaxRate:
 		return fmt.Errorf("rollout: rate must be more than 0 and at most %g moves per second, got %v", float64(MaxRate), rate)
 	}
-	return nil
+	return checkCanary(r.GetCanary())
 }
 
 // Change describes who changes the overrides.
@@ -154,7 +154,7 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 		if req.GetAmend() && !sameGroups(c.Rollout, latest.GetRollout()) {
 			return nil, hasEnded(c.Rollout)
 		}
-		chosen, err = f.rollout(c.Rollout, choice.Of(latest), by.At)
+		chosen, err = f.rollout(requested(req, latest, edges), latest, by.At)
 	case *fleetv1.OverrideRequest_Drain:
 		err = f.drain(c.Drain)
 	case *fleetv1.OverrideRequest_Undrain:
@@ -265,7 +265,7 @@ func (f fleet) drained(id string) bool {
 // rollout.
 func (f fleet) serves(e *fleetv1.Edge) bool {
 	r := f.overrides.GetRollout()
-	replaced := r != nil && e.GetGroup() == r.GetFrom()
+	replaced := r != nil && f.groupOf(e) == r.GetFrom()
 	return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY && !f.drained(e.GetId()) && !replaced
 }
 
@@ -275,7 +275,9 @@ func Holds(req *fleetv1.OverrideRequest, o *fleetv1.Overrides) bool {
 	case *fleetv1.OverrideRequest_Paused:
 		return o.GetPaused() == c.Paused
 	case *fleetv1.OverrideRequest_Rollout:
-		return proto.Equal(o.GetRollout(), c.Rollout)
+		wanted := requested(req, o, nil)
+		wanted.Ungrouped = o.GetRollout().GetUngrouped()
+		return proto.Equal(o.GetRollout(), wanted)
 	case *fleetv1.OverrideRequest_Drain:
 		return fleet{overrides: o}.drained(c.Drain)
 	case *fleetv1.OverrideRequest_Undrain:

@@ -1,36 +1,90 @@
 package overrides
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/skein-mesh/skein/internal/choice"
+	"github.com/skein-mesh/skein/pkg/cluster"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
+// requested returns the rollout of a request as it is stored. A pause or a resume ends a canary.
+func requested(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*fleetv1.Edge) *fleetv1.Rollout {
+	r := &fleetv1.Rollout{}
+	proto.Merge(r, req.GetRollout())
+	r.Ungrouped = choice.Ungrouped(latest, r, edges)
+	if req.GetAmend() {
+		r.Canary = nil
+	}
+	return r
+}
+
 // rollout stores a requested rollout, and returns the choice that follows from it.
-func (f fleet) rollout(r *fleetv1.Rollout, current *fleetv1.Choice, now time.Time) (*fleetv1.Choice, error) {
+func (f fleet) rollout(r *fleetv1.Rollout, latest *fleetv1.Overrides, now time.Time) (*fleetv1.Choice, error) {
 	if err := checkRollout(r); err != nil {
 		return nil, &Error{Invalid, err.Error()}
+	}
+	if err := admitCanary(r, latest); err != nil {
+		return nil, err
 	}
 
 	before := f.overrides.GetRollout()
 	if ended := f.overrides.GetEndedRollout(); ended.GetGone() == r.GetFrom() {
 		before = ended.GetRollout() // a script may repeat its rollout after it has stopped the old edges
 	}
-	repeated := sameGroups(before, r)
+	repeated := sameGroups(before, r) && r.GetCanary() == nil // a canary needs both groups
+
+	f.overrides.Rollout = r
+	f.overrides.EndedRollout = nil
 
 	// A pause or a new rate must not change the groups, even if the waiting one has stopped meanwhile.
+	current := choice.Of(latest)
 	next, allowed := choice.Request(current, r, repeated || f.known(current.GetWaiting()), now)
 	if !allowed {
 		return nil, wrong(Refused, "no rollout from %[2]s to %[1]s can be aborted; "+
 			"to move all clients to %[2]s anyway, run: skein rollout --from %[1]s --to %[2]s", r.GetFrom(), r.GetTo())
 	}
 
-	f.overrides.Rollout = r
-	f.overrides.EndedRollout = nil
-
 	return next, f.checkGroups(r, repeated)
+}
+
+// admitCanary returns an error if a requested rollout has a canary that cannot begin.
+func admitCanary(r *fleetv1.Rollout, latest *fleetv1.Overrides) error {
+	if r.GetCanary() == nil {
+		return nil
+	}
+	if !r.GetPaused() || r.GetAbort() {
+		return wrong(Invalid, "rollout: a canary needs paused, and cannot be an abort")
+	}
+	if err := choice.CheckCanary(latest, r); err != nil {
+		return &Error{Refused, err.Error()}
+	}
+	return nil
+}
+
+// checkCanary returns an error if a canary, which may be nil, can never be valid.
+func checkCanary(c *fleetv1.Canary) error {
+	isShare := c.GetPercent() >= 0 && c.GetPercent() <= 100
+	switch {
+	case c != nil && c.GetId() == 0:
+		return errors.New("rollout: the canary has no id")
+	case !isShare:
+		return fmt.Errorf("rollout: the percent of the canary must be between 0 and 100, got %v", c.GetPercent())
+	case len(c.GetLimits()) > MaxDrains:
+		return fmt.Errorf("rollout: the canary has limits for more than %d edges", MaxDrains)
+	}
+
+	for _, limit := range c.GetLimits() {
+		if err := cluster.CheckID(limit.GetEdge()); err != nil {
+			return fmt.Errorf("rollout: canary: %w", err)
+		}
+	}
+	return nil
 }
 
 func sameGroups(a, b *fleetv1.Rollout) bool {
@@ -46,7 +100,7 @@ func hasEnded(r *fleetv1.Rollout) error {
 // checkGroups returns an error if a rollout lacks the edges that it needs.
 func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
 	targetServes := slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool {
-		return e.GetGroup() == r.GetTo() && f.serves(e)
+		return f.groupOf(e) == r.GetTo() && f.serves(e)
 	})
 
 	lacksTarget := !r.GetPaused() && !f.known(r.GetTo())
@@ -64,5 +118,9 @@ func (f fleet) checkGroups(r *fleetv1.Rollout, repeated bool) error {
 }
 
 func (f fleet) known(group string) bool {
-	return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return e.GetGroup() == group })
+	return slices.ContainsFunc(f.edges, func(e *fleetv1.Edge) bool { return f.groupOf(e) == group })
+}
+
+func (f fleet) groupOf(e *fleetv1.Edge) string {
+	return choice.GroupIn(f.overrides, e.GetGroup())
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -188,9 +189,12 @@ func (e *events) commands(s Sample) {
 // rolloutChange describes the difference between two rollouts; "" if there is none.
 func rolloutChange(before, now *fleetv1.Rollout) string {
 	name := fmt.Sprintf("rollout from group %s to group %s", now.GetFrom(), now.GetTo())
+	canary := choice.Canary(now)
 	switch {
 	case now == nil:
 		return ""
+	case canary != nil && canary.GetId() != choice.Canary(before).GetId():
+		return fmt.Sprintf("The %s started a canary of %s", name, choice.Share(canary))
 	case before.GetFrom() != now.GetFrom() || before.GetTo() != now.GetTo():
 		return "The " + name + " started"
 	case now.GetPaused() && !before.GetPaused():

@@ -82,6 +82,34 @@ func (a *attendance) fleet(edges []*fleetv1.Edge, now time.Time) choice.Fleet {
 	return f
 }
 
+// unheard returns the edges of the latest list that have no valid report, unless they were draining.
+func (a *attendance) unheard(edges []*fleetv1.Edge) []*fleetv1.UnheardEdge {
+	if !anyGrouped(edges) { // the list is out of date
+		return nil
+	}
+
+	reports := map[string]bool{}
+	for _, e := range edges {
+		reports[e.GetId()] = true
+	}
+
+	var missing []*fleetv1.UnheardEdge
+	for _, id := range a.attached {
+		last, heard := a.heard[id]
+		switch {
+		case !heard:
+			missing = append(missing, &fleetv1.UnheardEdge{Id: id})
+		case !reports[id] && !last.draining:
+			missing = append(missing, &fleetv1.UnheardEdge{Id: id, Group: &last.group})
+		}
+	}
+	return missing
+}
+
+func anyGrouped(edges []*fleetv1.Edge) bool {
+	return slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return e.GetGroup() != "" })
+}
+
 var errNoRouter = errors.New("no router is ready")
 
 // rollCall gives the attendance the edges of a router once a second, while any edge has a group.
@@ -96,8 +124,7 @@ type rollCall struct {
 func (r *rollCall) run(ctx context.Context) error {
 	for now := range wait.Ticks(ctx, balance.StepInterval) {
 		edges, _, _ := r.fleetState.read()
-		grouped := slices.ContainsFunc(edges, func(e *fleetv1.Edge) bool { return e.GetGroup() != "" })
-		if !grouped {
+		if !anyGrouped(edges) {
 			continue
 		}
 

@@ -57,6 +57,7 @@ func (s fleet) now() (*fleetv1.Fleet, <-chan struct{}) {
 	edges, planner, changed := s.fleetState.read()
 	return &fleetv1.Fleet{
 		Edges: edges, Connections: load.Connections(edges), Elected: planner, Instance: s.members.Self().ID,
+		Unheard: s.fleetState.unheard(edges),
 	}, changed
 }
 

@@ -99,9 +99,11 @@ func (b *fleetState) inEffect(f choice.Fleet, now time.Time) (o *fleetv1.Overrid
 		return b.overrides, false
 	}
 
-	chosen := choice.End(choice.Of(b.overrides), group, b.rollout.sourceReady(f, now), now)
-	o = revised(b.overrides, chosen, now)
-	o.EndedRollout = &fleetv1.EndedRollout{Rollout: o.GetRollout(), Gone: group}
+	end := &fleetv1.EndedRollout{Rollout: proto.CloneOf(b.overrides.GetRollout()), Gone: group}
+	end.Rollout.Canary = nil // every report would repeat its limits
+
+	o = revised(b.overrides, choice.End(choice.Of(b.overrides), end, b.rollout.sourceReady(f, now), now), now)
+	o.EndedRollout = end
 	o.Rollout = nil
 
 	return o, certain && overrides.Check(o) == nil // seq has a maximum

@@ -39,6 +39,7 @@ type fleetState struct {
 	attendance attendance
 	watch      choice.Watch
 	drained    time.Time            // of the last report of a draining edge with clients
+	drainedIn  string               // the group of that edge
 	responders map[uint64]responder // by number of the stream
 	version    uint64               // of the reports, at the last change
 	changed    chan struct{}        // closed and replaced when the result of read changes
@@ -88,12 +89,15 @@ func (b *fleetState) report(stream uint64, e *fleetv1.Edge) error {
 	if order == 0 {
 		e.Overrides = b.overrides // one shared copy for all reports
 	}
+
+	// Edges of every release can be part of a first deployment, so they get their name here.
+	e.Group = choice.GroupIn(choice.Later(b.overrides, e.GetOverrides()), e.GetGroup())
 	if err := b.reports.Report(stream, e, time.Now()); err != nil {
 		return err
 	}
 
 	if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
-		b.drained = time.Now()
+		b.drained, b.drainedIn = time.Now(), e.GetGroup()
 	}
 	if b.rollout.heard.IsZero() {
 		b.watch.Successor = e.Rebalancing != nil || e.GetPlanner() != ""
@@ -176,7 +180,7 @@ func (b *fleetState) sample(now time.Time) (s balance.Sample, term uint64, leads
 
 	f := b.attendance.fleet(b.reports.Edges(now), now)
 	inEffect, _ := b.inEffect(f, now)
-	s = balance.Sample{At: now, Edges: f.Edges, Overrides: inEffect, Drained: b.drained}
+	s = balance.Sample{At: now, Edges: f.Edges, Overrides: inEffect, Drained: b.drained, DrainedGroup: b.drainedIn}
 	s.ChosenMayServe = b.watch.MayServe(choice.Of(inEffect), f, now)
 
 	return s, b.term, true
@@ -235,6 +239,13 @@ func (b *fleetState) read() ([]*fleetv1.Edge, string, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.reports.Edges(time.Now()), b.planner, b.changed
+}
+
+// unheard returns the edges that run, but are missing from the given reports.
+func (b *fleetState) unheard(edges []*fleetv1.Edge) []*fleetv1.UnheardEdge {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.attendance.unheard(edges)
 }
 
 // vanished returns the edges that stopped reporting without draining.
