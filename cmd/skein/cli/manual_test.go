@@ -79,6 +79,7 @@ large_client_header_buffers origin_refused proxy_header proxy_http_version proxy
 latest_dropped latest_replaced connectivity_plus path_provider express-session my-app call_skein
 build container_file_t gossip-without-key single-edge single-router second-server add_header proxy_pass_header
 limit-reached uneven-options weaker-rules content-type x-phoenix-authtoken x-phoenix-longpoll-token
+token_missing token_invalid token_unavailable api_key_invalid join_unmatched too_many_channels
 event-source-polyfill full-handler full-history full-http full-relay grpcio-tools
 certificate-rejected configuration-rejected reload-needed new-certs token-key-file loose-consent example-key go-chat export_failed
 channel_ended channel_left connection_rejected join_rejected socket_closed

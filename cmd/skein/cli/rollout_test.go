@@ -24,11 +24,12 @@ func blueGreen(moved uint64) []*fleetv1.Edge {
 }
 
 func TestRollout(t *testing.T) {
+	t.Parallel()
 	f := &fakePlanner{
 		statuses: []*fleetv1.Status{
 			{Phase: fleetv1.Phase_PHASE_BALANCED}, {Phase: fleetv1.Phase_PHASE_WAITING, Gates: []*fleetv1.Gate{{Name: "steering"}}}, {Phase: fleetv1.Phase_PHASE_MOVING},
 		},
-		fleets: [][]*fleetv1.Edge{blueGreen(0), blueGreen(0), blueGreen(500), blueGreen(700), blueGreen(1000)},
+		fleets: [][]*fleetv1.Edge{blueGreen(0), blueGreen(0), blueGreen(0), blueGreen(500), blueGreen(700), blueGreen(1000)},
 	}
 	env := planned(t, f)
 	rates := []string{`, \d+/s, about \d+s`, ", RATE/s, about TIME"}
@@ -49,21 +50,40 @@ func TestRollout(t *testing.T) {
 }
 
 func TestCtrlCEndsTheCommandOnly(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	requests := 0
-	f := &fakePlanner{statuses: []*fleetv1.Status{{}}, fleets: [][]*fleetv1.Edge{blueGreen(1)}, onRequest: func() {
-		if requests++; requests == 4 {
-			cancel()
+	for line, goesOn := range map[string]string{
+		"rollout --from=blue --to=green": "The rollout continues. Pause it with: skein rollout pause\n",
+		"drain b1":                       "b1 continues to drain.\n",
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		t.Cleanup(cancel)
+		requests := 0
+		f := &fakePlanner{statuses: []*fleetv1.Status{{}}, fleets: [][]*fleetv1.Edge{blueGreen(1)}, onRequest: func() {
+			if requests++; requests == 4 {
+				cancel()
+			}
+		}}
+		env := planned(t, f)
+		var out strings.Builder
+		code := Main(ctx, Env{
+			Args: strings.Fields(line + " --interval=1ms"), Getenv: func(name string) string { return env[name] }, Stdout: &out, Stderr: &out,
+		})
+		if code != 1 || !strings.Contains(out.String(), goesOn+"skein: interrupted") || len(f.ordered) != 1 {
+			t.Errorf("exit %d\n%s", code, out.String())
 		}
-	}}
-	env := planned(t, f)
-	var out strings.Builder
-	code := Main(ctx, Env{
-		Args: []string{"rollout", "--from=blue", "--to=green", "--interval=1ms"}, Getenv: func(name string) string { return env[name] }, Stdout: &out, Stderr: &out,
-	})
-	if code != 0 || !strings.HasSuffix(out.String(), "The rollout continues. Pause it with: skein rollout pause\n") || len(f.ordered) != 1 {
-		t.Errorf("exit %d\n%s", code, out.String())
+	}
+}
+
+// The fake planner has no status of a canary, like those before 0.14.0.
+func TestCanaryThatCannotStartChangesNothing(t *testing.T) {
+	f := &fakePlanner{statuses: []*fleetv1.Status{{}}, fleets: [][]*fleetv1.Edge{blueGreen(0)}}
+	commands := [][]string{{"rollout", "--canary=5%"}, {"rollout", "--from=", "--to="}, {"rollout", "abort", "--back-to="}}
+	for _, flags := range []string{"", "0", "0%", "100%", "-5", "0.5", "20 --detach", "20"} {
+		commands = append(commands, strings.Fields("rollout --from=blue --to=green --canary="+flags))
+	}
+
+	compare(t, "canary.txt", transcript(t, planned(t, f), commands...))
+	if len(f.ordered) > 0 {
+		t.Errorf("ordered %v", f.ordered)
 	}
 }
 

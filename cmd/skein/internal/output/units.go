@@ -71,7 +71,7 @@ func Words(value fmt.Stringer, prefix string) string {
 }
 
 // Counted returns a number with its noun in singular or plural.
-func Counted[N int | uint32 | uint64](n N, noun string) string {
+func Counted[N int | int64 | uint32 | uint64](n N, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

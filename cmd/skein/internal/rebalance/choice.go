@@ -34,8 +34,8 @@ func (v *choiceView) String() string { return v.Chosen + ", since " + v.since() 
 
 func (v *choiceView) since() string { return v.Since.Format(time.DateTime) + " UTC" }
 
-// sentence describes the choice among the groups that run, or is "" if there is nothing to say. v may be nil.
-func (v *choiceView) sentence(groups []part) string {
+// sentence describes the choice among the groups that run, or is "" if there is nothing to say. v and r may be nil.
+func (v *choiceView) sentence(groups []part, r *rolloutView) string {
 	runs := func(name string) bool {
 		return slices.ContainsFunc(groups, func(g part) bool { return g.Name == name })
 	}
@@ -51,7 +51,11 @@ func (v *choiceView) sentence(groups []part) string {
 	}
 
 	text := fmt.Sprintf("Group %s has been chosen since %s.", v.Chosen, v.since())
-	if !serves(v.Chosen) && serves(v.Waiting) {
+	held := r != nil && r.Paused && v.State == string(choice.Abortable)
+	switch {
+	case held && serves(v.Waiting):
+		text += fmt.Sprintf(" While the rollout is paused, %s gets the new clients.", v.Waiting)
+	case !serves(v.Chosen) && serves(v.Waiting):
 		text += fmt.Sprintf(" None of its edges is ready, so %s gets the new clients for now.", v.Waiting)
 	}
 	return text

@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -43,6 +44,9 @@ const confirmations = 5
 // another presence instance may be elected.
 const maxTimeouts = 6
 
+// errInterrupted keeps a script from going on as if the operation had finished.
+var errInterrupted = errors.New("interrupted before the end; to start an operation without waiting, use --detach")
+
 // follow shows the progress until it is done or ctx ends; then it prints what
 // continues. It repeats failed calls, also to another instance.
 func (f *follower) follow(
@@ -77,7 +81,7 @@ func (f *follower) follow(
 		switch {
 		case ctx.Err() != nil: // ctrl-C ends the command, but the operation continues
 			p.End(goesOn)
-			return nil //nolint:nilerr // ctrl-C is not an error
+			return errInterrupted
 		case err == nil:
 			p.End("")
 			return last.Failure

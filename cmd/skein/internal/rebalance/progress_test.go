@@ -29,10 +29,14 @@ func (f fixedPlanner) Status(context.Context, *fleetv1.StatusRequest) (*fleetv1.
 }
 
 func (fixedPlanner) List(context.Context, *fleetv1.ListRequest) (*fleetv1.ListResponse, error) {
-	return &fleetv1.ListResponse{Fleet: &fleetv1.Fleet{Edges: []*fleetv1.Edge{
+	return &fleetv1.ListResponse{Fleet: &fleetv1.Fleet{Edges: begun()}}, nil
+}
+
+func begun() []*fleetv1.Edge {
+	return []*fleetv1.Edge{
 		{Id: "b1", Group: "blue", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: 990, Moved: 10},
 		{Id: "g1", Group: "green", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: 10},
-	}}}, nil
+	}
 }
 
 // planner returns a client of a [fixedPlanner] that runs until the test ends.
@@ -69,16 +73,10 @@ func TestRolloutWaitsForThePlanner(t *testing.T) {
 		{rollout(3, "green", "blue"), true, "replaced the rollout: rollout from green to blue at 1/s"},
 		{&fleetv1.Status{Overrides: &fleetv1.Overrides{Seq: 3}}, true, "replaced the rollout: none"},
 	} {
-		err := planner(t, c.status).WithFleet(t.Context(), func(client command.Fleet) error {
-			ours := &tracker{seq: 2, rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
-			got, err := watchRollout(t.Context(), client, ours)
-			if got.Done != c.done || !strings.Contains(got.Line, c.want) {
-				t.Errorf("%v: got %+v", c.status, got)
-			}
-			return err
-		})
-		if err != nil {
-			t.Error(err)
+		ours := newWatch(rollout(2, "blue", "green").GetOverrides(), snapshot{})
+		got := ours.rollout(snapshot{at: time.Now(), edges: begun(), status: c.status})
+		if got.Done != c.done || (got.Failure != nil) != c.done || !strings.Contains(got.Line, c.want) {
+			t.Errorf("%v: got %+v", c.status, got)
 		}
 	}
 }
@@ -132,12 +130,12 @@ func TestRolloutDoesNotTakeASilentGroupForEmpty(t *testing.T) {
 		{[]*fleetv1.Edge{green}, nil, true, "blue has no connections left"},
 	} {
 		overrides := &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}}
-		var got output.Update
+		var got rolledView
 		for range confirmations {
-			got = tr.update(c.edges, &fleetv1.Status{Overrides: overrides, Gates: c.gates}, time.Now())
+			got = tr.update(overrides.GetRollout(), c.edges, &fleetv1.Status{Overrides: overrides, Gates: c.gates}, time.Now())
 		}
-		if got.Done != c.done || !strings.Contains(got.Line, c.want) {
-			t.Errorf("got %q and done %v, want %q and %v", got.Line, got.Done, c.want, c.done)
+		if got.emptied != c.done || !strings.Contains(got.line(), c.want) {
+			t.Errorf("got %q and done %v, want %q and %v", got.line(), got.emptied, c.want, c.done)
 		}
 	}
 }
@@ -207,10 +205,12 @@ func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
 		Overrides: &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}},
 	}
 	out, api := &output.Printer{Stdout: io.Discard}, planner(t, status)
+	ours, now := newWatch(status.GetOverrides(), snapshot{}), time.Now()
 	for _, update := range []func(context.Context, command.Fleet) (output.Update, error){
 		new(planWatch).update,
-		func(ctx context.Context, c command.Fleet) (output.Update, error) {
-			return watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
+		func(context.Context, command.Fleet) (output.Update, error) {
+			now = now.Add(time.Second)
+			return ours.rollout(snapshot{at: now, edges: begun(), status: status}), nil
 		},
 	} {
 		err := new(follower).follow(t.Context(), out, api, "", update)

@@ -21,7 +21,7 @@ import (
 type rolloutFlags struct {
 	follower
 
-	from, to, rate string
+	from, to, rate, canary string
 }
 
 // RolloutCommand returns skein rollout.
@@ -34,34 +34,48 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 		Long: "Moves all clients from one group of edges to another, such as from blue to green, and shows the progress. The load\n" +
 			"balancer sends new clients to the new group immediately. Run it again to change the rate. The edges store the\n" +
 			"rollout, so that it survives a restart of presence. It ends when either group has gone.\n" +
-			"The edge flag --group sets the group of an edge.",
-		Example: "  skein rollout --from blue --to green --rate 500/s\n" +
+			"The edge flag --group sets the group of an edge. If no edge is named blue, edges without a group count as blue.\n\n" +
+			"The command fails if the rollout is aborted or replaced, if the new group rejects its clients or keeps crashing,\n" +
+			"or if you interrupt it. The rollout stays in effect then, so go back with: skein rollout abort\n\n" +
+			"With --canary, it moves only a few clients, and checks that they arrive. If they do, the rollout is paused, and\n" +
+			"the same command without --canary completes it. Otherwise the clients go back, and the command fails.",
+		Example: "  skein rollout --from blue --to green --canary 20\n" +
+			"  skein rollout --from blue --to green --rate 500/s\n" +
 			"  skein rollout pause\n" +
 			"  skein rollout abort\n" +
 			"  skein rollout status",
 		Args: command.Unknown,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if f.from == "" && f.to == "" {
+			// A script whose variables are empty must neither succeed, nor lose its canary.
+			given := cmd.Flags().Changed
+			if !given("from") && !given("to") && !given("canary") {
 				return cmd.Help()
 			}
-			r, err := f.rollout()
+			r, err := f.rollout(given("canary"))
 			if err != nil {
 				return command.Usage(cmd, err)
 			}
-			return roll(cmd.Context(), out, api, r, f.follower)
+
+			run := rolloutRun{follower: f.follower, out: out, api: api}
+			if r.GetCanary() != nil {
+				return run.try(cmd.Context(), r)
+			}
+			return run.roll(cmd.Context(), request(r))
 		},
 	}
 
 	cmd.Flags().StringVar(&f.from, "from", "", "group to move clients away from")
 	cmd.Flags().StringVar(&f.to, "to", "", "group that receives the clients")
-	cmd.Flags().StringVar(&f.rate, "rate", "500/s", "maximum number of connections to move per second, such as 500/s")
+	cmd.Flags().StringVar(&f.rate, "rate", perSecond(defaultRate), "maximum number of connections to move per second, such as 500/s")
+	cmd.Flags().StringVar(&f.canary, "canary", "",
+		"move only this number of clients or this share, such as 20 or 5%, and go back unless they arrive; use at least 20")
 	f.flags(cmd)
 	for _, name := range []string{"from", "to"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, command.CompleteAny(api, command.OfferGroups)) // the flag exists
 	}
 
 	cmd.AddCommand(
-		pauseRolloutCommand(out, api, "pause", "Stop moving clients until resume", true),
+		pauseRolloutCommand(out, api, "pause", "Stop moving clients until resume, and send new ones to the old group", true),
 		pauseRolloutCommand(out, api, "resume", "Continue the rollout after a pause", false),
 		abortCommand(out, api),
 		rolloutStatusCommand(out, api),
@@ -70,7 +84,7 @@ func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 }
 
 // rollout checks all flags before the first call.
-func (f *rolloutFlags) rollout() (*fleetv1.Rollout, error) {
+func (f *rolloutFlags) rollout(withCanary bool) (*fleetv1.Rollout, error) {
 	var p conf.Problems
 	for _, group := range []struct{ flag, name string }{{"from", f.from}, {"to", f.to}} {
 		p.Check(group.name != "", "%s: missing; name a group of edges with --%[1]s GROUP", group.flag)
@@ -80,11 +94,21 @@ func (f *rolloutFlags) rollout() (*fleetv1.Rollout, error) {
 
 	rate, err := parseRate(f.rate)
 	p.Check(err == nil, "rate: %w", err)
-	return &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate}, p.Err()
+	r := &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate, Paused: withCanary}
+
+	if withCanary {
+		r.Canary, err = parseCanary(f.canary)
+		p.Check(err == nil, "canary: %w", err)
+		p.Check(!f.detach, "canary, detach: a canary must wait for its verdict; remove --detach")
+	}
+	return r, p.Err()
 }
 
-// maxRate is the highest rate that presence accepts.
-const maxRate = 1e6
+// Rates in moves per second.
+const (
+	defaultRate = 500
+	maxRate     = 1e6 // the highest that presence accepts
+)
 
 // parseRate reads a number of moves in a second: "500/s" or "500".
 func parseRate(s string) (float64, error) {
@@ -95,24 +119,8 @@ func parseRate(s string) (float64, error) {
 	return rate, nil
 }
 
-// roll starts a rollout and shows its progress.
-func roll(ctx context.Context, out *output.Printer, api *command.Client, r *fleetv1.Rollout, f follower) error {
-	t := tracker{rollout: r}
-	err := api.WithFleet(ctx, func(c command.Fleet) error {
-		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
-		t.seq = resp.GetOverrides().GetSeq()
-		if err != nil || !f.detach {
-			return err
-		}
-		return out.Print(newOverrides(resp.GetOverrides()), fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", r.GetFrom(), r.GetTo()))
-	})
-	if err != nil || f.detach {
-		return err
-	}
-
-	return f.follow(ctx, out, api, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c command.Fleet) (output.Update, error) {
-		return watchRollout(ctx, c, &t)
-	})
+func request(r *fleetv1.Rollout) *fleetv1.OverrideRequest {
+	return &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}}
 }
 
 // currentRollout returns the rollout in effect.
@@ -146,7 +154,8 @@ func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short s
 					text = fmt.Sprintf("The rollout from %s to %s continues at %s.", r.GetFrom(), r.GetTo(), perSecond(r.GetRate()))
 				}
 
-				req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}, Amend: true}
+				req := request(changed)
+				req.Amend = true
 				return override(cmd.Context(), out, c, req, text)
 			})
 		},

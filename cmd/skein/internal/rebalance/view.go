@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -81,13 +82,34 @@ type rolloutView struct {
 	To     string  `json:"to"`
 	Rate   float64 `json:"rate"`
 	Paused bool    `json:"paused"`
+
+	Canary *canaryView `json:"canary,omitempty"`
+}
+
+// canaryView is the size of a canary.
+type canaryView struct {
+	Percent float64 `json:"percent,omitempty"` // missing if the operator has given a number of clients
+	Clients uint64  `json:"clients"`
+
+	share string
+}
+
+// newRollout returns nil for nil.
+func newRollout(r *fleetv1.Rollout) *rolloutView {
+	if r == nil {
+		return nil
+	}
+
+	view := &rolloutView{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: r.GetPaused()}
+	if c := choice.Canary(r); c != nil {
+		view.Canary = &canaryView{Percent: c.GetPercent(), Clients: c.GetClients(), share: choice.Share(c)}
+	}
+	return view
 }
 
 func newOverrides(o *fleetv1.Overrides) overridesView {
 	view := overridesView{Seq: o.GetSeq(), Instance: o.GetInstance(), Paused: o.GetPaused(), Drains: []string{}}
-	if r := o.GetRollout(); r != nil {
-		view.Rollout = &rolloutView{r.GetFrom(), r.GetTo(), r.GetRate(), r.GetPaused()}
-	}
+	view.Rollout = newRollout(o.GetRollout())
 	for _, d := range o.GetDrains() {
 		view.Drains = append(view.Drains, d.GetEdge())
 	}
@@ -118,6 +140,9 @@ func (r rolloutView) String() string {
 	text := fmt.Sprintf("rollout from %s to %s at %s", r.From, r.To, perSecond(r.Rate))
 	if r.Paused {
 		text += ", paused"
+	}
+	if r.Canary != nil {
+		text += " for a canary of " + r.Canary.share
 	}
 	return text
 }

@@ -1,0 +1,198 @@
+package rebalance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
+	"github.com/skein-mesh/skein/internal/wait"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/balance"
+)
+
+var canaryPattern = regexp.MustCompile(`^(?:(\d+)|(\d+(?:\.\d+)?) ?%)$`)
+
+// parseCanary reads a number of clients or a share: "20" or "5%".
+func parseCanary(s string) (*fleetv1.Canary, error) {
+	wrong := fmt.Errorf("%q is neither a number of clients nor a share; use a whole number such as 20, or 5%%", s)
+	parts := canaryPattern.FindStringSubmatch(s)
+	if parts == nil {
+		return nil, wrong
+	}
+
+	c := &fleetv1.Canary{}
+	var err error
+	if parts[1] != "" {
+		c.Clients, err = strconv.ParseUint(parts[1], 10, 64)
+	} else {
+		c.Percent, err = strconv.ParseFloat(parts[2], 64)
+	}
+
+	switch {
+	case err != nil:
+		return nil, wrong
+	case c.GetClients() == 0 && c.GetPercent() == 0:
+		return nil, fmt.Errorf("%q moves no client, and so shows nothing; use at least 20 clients", s)
+	case c.GetPercent() >= 100:
+		return nil, fmt.Errorf("%q is not a part of the clients; use less than 100%%, or omit --canary to move all", s)
+	}
+	return c, nil
+}
+
+// try runs a canary. It leaves the rollout paused if the canary passes, and otherwise goes back.
+func (r rolloutRun) try(ctx context.Context, rollout *fleetv1.Rollout) error {
+	before, err := r.prepare(ctx, rollout)
+	if err != nil {
+		return fmt.Errorf("the canary has not started: %w", err)
+	}
+
+	size(rollout, before)
+	t := &trial{}
+	err = r.api.WithFleet(ctx, func(c command.Fleet) (err error) {
+		t.watch, err = start(ctx, c, request(rollout), before)
+		return err
+	})
+	if err == nil {
+		r.say(t.opening())
+		err = r.wait(ctx, "", t.next)
+	}
+	if err == nil {
+		r.say(t.closing()...)
+		return nil
+	}
+
+	if errors.Is(err, errInterrupted) {
+		err = errors.New("it was interrupted")
+	}
+	return errors.Join(fmt.Errorf("the canary has failed: %w", err), r.goBack(ctx, rollout))
+}
+
+// prepare waits until the fleet is ready for a canary, whose target then gets all new clients for only a few seconds.
+func (r rolloutRun) prepare(ctx context.Context, rollout *fleetv1.Rollout) (s snapshot, err error) {
+	// A wrong address or certificate fails at once, whereas the wait below would try again.
+	err = r.api.WithFleet(ctx, func(c command.Fleet) error {
+		_, err := c.Edges(ctx)
+		return err
+	})
+	if err != nil {
+		return s, err
+	}
+
+	began, line := time.Now(), ""
+	r.out = &output.Printer{Stdout: r.out.Stderr} // JSON output has only the updates of the rollout
+	err = r.wait(ctx, "", func(latest snapshot) output.Update {
+		s = latest
+		rollout.Ungrouped = choice.Ungrouped(s.status.GetOverrides(), rollout, s.edges)
+		s.name(&fleetv1.Overrides{Rollout: rollout})
+		failure, reason := checkCanary(s, rollout), hindrance(s, rollout)
+
+		waits := failure == nil && reason != ""
+		if waits && s.at.Sub(began) >= choice.LongestCanary {
+			failure, waits = errors.New(reason), false
+		}
+		if waits {
+			line = "The canary waits, because " + reason + "."
+		}
+		return output.Update{Line: line, Done: !waits, Failure: failure}
+	})
+	return s, err
+}
+
+// checkCanary returns an error if waiting would not let a canary start.
+func checkCanary(s snapshot, rollout *fleetv1.Rollout) error {
+	if s.status.GetCanary() == nil {
+		return fmt.Errorf("the planner %s is older than 0.14.0; upgrade presence first", s.status.GetPlanner())
+	}
+	return choice.CheckCanary(s.status.GetOverrides(), rollout)
+}
+
+// hindrance returns why a canary would not show anything yet, or "".
+func hindrance(s snapshot, rollout *fleetv1.Rollout) string {
+	for _, g := range s.status.GetGates() {
+		if g.GetName() == balance.GateMembership || g.GetName() == balance.GatePlanner {
+			return g.GetReason()
+		}
+	}
+	for _, e := range s.edges {
+		if e.GetState() == fleetv1.EdgeState_EDGE_STATE_DRAINING && e.GetConnections() > 0 {
+			return "edge " + e.GetId() + " drains"
+		}
+	}
+
+	isRead := func(e *fleetv1.Edge) bool {
+		return e.GetPolled() && e.GetPollAgeMs() < uint64(choice.LongestCanary.Milliseconds()) //nolint:gosec // positive
+	}
+	source, target := s.of(rollout.GetFrom()), s.of(rollout.GetTo())
+	if len(target) > 0 && slices.ContainsFunc(source, isRead) && !slices.ContainsFunc(target, isRead) {
+		return fmt.Sprintf("a load balancer reads the weights of %s, but not those of %s; add %[2]s to it",
+			rollout.GetFrom(), rollout.GetTo())
+	}
+	return ""
+}
+
+// size turns the share of a canary into limits for the edges that have the clients now.
+func size(rollout *fleetv1.Rollout, s snapshot) {
+	edges := s.of(rollout.GetFrom())
+	var all uint64
+	for _, e := range edges {
+		all += e.GetConnections()
+	}
+
+	c := rollout.GetCanary()
+	if c.GetPercent() > 0 {
+		const roundingError = 1e-12
+		c.Clients = uint64(math.Ceil(c.GetPercent() * float64(all) / 100 * (1 - roundingError)))
+	}
+	c.Id = rand.Uint64N(math.MaxInt64) + 1 //nolint:gosec // no secret
+	c.Clients = min(c.GetClients(), all)
+	c.Limits = choice.Limits(edges, c.GetClients())
+}
+
+// goBack aborts the rollout of a failed canary, unless somebody else has changed it. After an interrupt, it only
+// stores the abort.
+func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout) error {
+	storing, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxTimeouts*r.api.Timeout)
+	defer cancel()
+
+	var w *watch
+	var err error
+	for trying := true; trying; trying = err != nil && wait.Sleep(storing, r.interval) {
+		err = r.api.WithFleet(storing, func(c command.Fleet) (err error) {
+			w, err = r.reverse(storing, c, rollout)
+			return err
+		})
+	}
+
+	switch {
+	case err != nil:
+		return fmt.Errorf("the rollout may still be paused, so run skein rollout abort: %w", err)
+	case w == nil || ctx.Err() != nil:
+		return nil
+	}
+	return r.awaitReturn(ctx, w)
+}
+
+// reverse stores the abort of a canary. It returns nil if the overrides do not have that canary.
+func (r rolloutRun) reverse(ctx context.Context, c command.Fleet, rollout *fleetv1.Rollout) (*watch, error) {
+	s, err := takeSnapshot(ctx, c)
+	o := s.status.GetOverrides()
+	if err != nil || choice.Canary(o.GetRollout()).GetId() != rollout.GetCanary().GetId() {
+		return nil, err
+	}
+
+	back, err := choice.Abort(o)
+	if err != nil {
+		return nil, err
+	}
+	r.say("The clients go back to " + rollout.GetFrom() + ".")
+	return start(ctx, c, request(back), s)
+}

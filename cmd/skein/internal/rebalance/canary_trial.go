@@ -1,0 +1,117 @@
+package rebalance
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// trial decides from snapshots when a canary has its verdict. It does no I/O.
+type trial struct{ *watch }
+
+func (t *trial) canary() *fleetv1.Canary { return t.stored.GetRollout().GetCanary() }
+
+// next returns the update of a canary.
+func (t *trial) next(s snapshot) output.Update {
+	if u, ours := t.observe(s); !ours {
+		return u
+	}
+
+	rollout := s.status.GetOverrides().GetRollout()
+	if choice.Canary(rollout).GetId() != t.canary().GetId() {
+		view := newOverrides(s.status.GetOverrides())
+		failure := errors.New("the rollout has changed before its verdict")
+		return output.Update{Line: "In effect now: " + view.String(), View: view, Done: true, Failure: failure}
+	}
+
+	t.unsure = time.Time{}
+	v := t.evidence.verdict(true)
+
+	// A planner of an earlier release, which has taken over, sends no status and moves nobody.
+	planned := s.status.GetCanary()
+	over := planned == nil || planned.GetId() == t.canary().GetId() && !planned.GetMoving()
+	crashed, _ := t.evidence.crashes()
+
+	view := t.progress.update(rollout, s.edges, s.status, s.at)
+	u := output.Update{Line: t.line(v, view.Gates, over), View: view}
+	u.Done = over && s.at.Sub(t.evidence.active) >= afterMoves || crashed != "" || v.isPlain()
+	if u.Done {
+		u.Failure = t.judge(v, s)
+		view.Verdict = v.passed(u.Failure)
+		u.Failure = v.explain(u.Failure)
+		u.View = view
+	}
+	return u
+}
+
+// judge returns why the canary has failed, or nil. It passes only on evidence.
+func (t *trial) judge(v verdict, s snapshot) error {
+	crashed, _ := t.evidence.crashes()
+	switch {
+	case crashed != "":
+		return fmt.Errorf("edge %s of %s has crashed, or has stopped reporting; see its log", crashed, t.to())
+	case v.failed():
+		return errors.New(v.failure())
+	}
+
+	// A silent edge of the target may have rejected clients.
+	for _, e := range s.unheard {
+		group, known := t.evidence.groupOf(e.GetId())
+		if !known || group == t.to() {
+			return t.cannotTell(e.GetId() + " runs, but does not report to presence; see: skein doctor")
+		}
+	}
+
+	switch {
+	case v.hasArrivals() || t.canary().GetClients() == 0:
+		return nil
+	case v.Accepted > 0:
+		return t.cannotTell("none of its clients has joined a topic; check your handlers")
+	case v.Moved == 0:
+		stopped := cmp.Or(s.status.GetCanary().GetStopped(), "see: skein rebalance status")
+		return t.cannotTell(fmt.Sprintf("no client has moved (%s); repeat the canary", stopped))
+	default:
+		return t.cannotTell(fmt.Sprintf("it has accepted no connection after %s. Hidden tabs do not reconnect, "+
+			"so try more clients, and check that your load balancer follows the weights", output.Counted(v.Moved, "move")))
+	}
+}
+
+func (t *trial) cannotTell(because string) error {
+	return fmt.Errorf("it could not tell whether %s works, because %s", t.to(), because)
+}
+
+func (t *trial) opening() string {
+	return fmt.Sprintf("The canary moves %s from %s to %s.", choice.Share(t.canary()), t.from(), t.to())
+}
+
+func (t *trial) line(v verdict, gates []string, over bool) string {
+	line := fmt.Sprintf("%d of %d moved, and %s has accepted %s", v.Moved, t.canary().GetClients(), t.to(),
+		output.Counted(v.Accepted, "connection"))
+	if len(gates) > 0 && !over {
+		line += ", waits for: " + strings.Join(gates, ", ")
+	}
+	return line
+}
+
+// closing returns the last lines of a canary that has passed.
+func (t *trial) closing() []string {
+	v := t.evidence.verdict(true)
+	result := fmt.Sprintf("The canary has passed: %s has accepted %s with %s.", t.to(),
+		output.Counted(v.Accepted, "connection"), output.Counted(v.Channels, "channel"))
+	if !v.hasArrivals() {
+		result = fmt.Sprintf("The canary has passed, but %s had no clients, so nothing shows yet that %s works.",
+			t.from(), t.to())
+	}
+
+	return append(v.rejections(),
+		result,
+		"A canary cannot see faults that need more load, that concern few clients or topics, or that are in your handlers.",
+		fmt.Sprintf("The rollout is paused. Continue with: skein rollout --from %s --to %s", t.from(), t.to()),
+	)
+}

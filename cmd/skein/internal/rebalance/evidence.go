@@ -1,0 +1,224 @@
+package rebalance
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/choice"
+	"github.com/skein-mesh/skein/pkg/grant"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/balance"
+)
+
+// evidence collects what the edges have counted since the start of a rollout. It keeps each process apart, because a
+// restart resets the counters.
+type evidence struct {
+	from, to    string
+	established bool // the target has served before this rollout
+	began, now  time.Time
+	processes   map[processID]*process
+	moving      bool             // the planner has begun to move clients
+	early       map[string]int64 // the connections that both groups have rejected until then, by reason
+	earlyPeriod time.Duration
+
+	moved, returned int64     // returned is the part of moved that accepted connections can explain
+	active          time.Time // when one of the two has last grown
+}
+
+type processID struct {
+	edge        string
+	incarnation uint64
+}
+
+// process is one run of an edge.
+type process struct {
+	first, last *fleetv1.Edge // first is nil if the process has started later than the rollout
+	appeared    time.Time
+	missed      time.Time // since when the snapshots lack it; zero while they have it
+}
+
+func newEvidence(stored *fleetv1.Overrides, before snapshot) *evidence {
+	r := stored.GetRollout()
+	v := &evidence{
+		from: r.GetFrom(), to: r.GetTo(), established: !choice.Of(stored).GetAbortable(),
+		began: before.at, active: before.at, processes: map[processID]*process{},
+	}
+	v.note(before)
+	return v
+}
+
+func uptime(e *fleetv1.Edge) time.Duration {
+	return time.Duration(e.GetUptimeMs()) * time.Millisecond //nolint:gosec // bounded by presence
+}
+
+// note processes a snapshot.
+func (v *evidence) note(s snapshot) {
+	v.now = s.at
+
+	listed := map[processID]bool{}
+	for _, e := range s.edges {
+		id := processID{e.GetId(), e.GetIncarnation()}
+		listed[id] = true
+		if v.processes[id] == nil {
+			v.processes[id] = &process{appeared: s.at}
+			if uptime(e) >= s.at.Sub(v.began) {
+				v.processes[id].first = e
+			}
+		}
+		v.processes[id].last, v.processes[id].missed = e, time.Time{}
+	}
+
+	// A presence instance that has just started lacks the reports of healthy edges too.
+	for id, p := range v.processes {
+		if listed[id] || !p.missed.IsZero() {
+			continue
+		}
+
+		replaced := slices.ContainsFunc(s.edges, func(e *fleetv1.Edge) bool { return e.GetId() == id.edge })
+		attached := slices.ContainsFunc(s.unheard, func(e *fleetv1.UnheardEdge) bool { return e.GetId() == id.edge })
+		if replaced || len(s.edges) > 0 && !attached {
+			p.missed = s.at
+		}
+	}
+
+	source, target := v.count(v.from), v.count(v.to)
+	if returned := min(target.accepted, source.moved); source.moved > v.moved || returned > v.returned {
+		v.moved, v.returned, v.active = source.moved, returned, s.at
+	}
+
+	v.moving = v.moving || source.moved > 0 || s.status.GetPhase() == fleetv1.Phase_PHASE_MOVING
+	if !v.moving {
+		v.early, v.earlyPeriod = source.connections, s.at.Sub(v.began)
+		for reason, n := range target.connections {
+			v.early[reason] += n
+		}
+	}
+}
+
+// groupOf returns the group of an edge, if a snapshot has had its report.
+func (v *evidence) groupOf(edge string) (group string, known bool) {
+	for id, p := range v.processes {
+		if id.edge == edge {
+			return p.last.GetGroup(), true
+		}
+	}
+	return "", false
+}
+
+// crashed returns the processes of the target that have ended without a drain, the earliest first.
+func (v *evidence) crashed() []*process {
+	all := slices.DeleteFunc(slices.Collect(maps.Values(v.processes)), func(p *process) bool {
+		return p.missed.IsZero() || p.last.GetGroup() != v.to || p.last.GetState() != fleetv1.EdgeState_EDGE_STATE_READY
+	})
+	slices.SortFunc(all, func(a, b *process) int { return a.missed.Compare(b.missed) })
+	return all
+}
+
+// crashes returns the id of the target's edge that has crashed last, or "". repeatedly reports that it had itself
+// started after a crash.
+func (v *evidence) crashes() (edge string, repeatedly bool) {
+	all := v.crashed()
+	if len(all) == 0 {
+		return "", false
+	}
+
+	last := all[len(all)-1]
+	return last.last.GetId(), !last.appeared.Before(all[0].missed)
+}
+
+// lastCrash returns when a snapshot first showed the latest crash, or zero.
+func (v *evidence) lastCrash() time.Time {
+	all := v.crashed()
+	if len(all) == 0 {
+		return time.Time{}
+	}
+	return all[len(all)-1].missed
+}
+
+// tally has the counts of one group.
+type tally struct {
+	// At the start.
+	held, heldChannels int64
+
+	// Since the start. Rejections are by reason.
+	moved, accepted    int64
+	connections, joins map[string]int64
+
+	channels int64 // now
+
+	// Since the edges started.
+	allConnections, allJoins map[string]int64
+	averageRate              map[string]float64 // of the rejected connections, per second
+}
+
+func (v *evidence) count(group string) tally {
+	t := tally{
+		connections: map[string]int64{}, joins: map[string]int64{},
+		allConnections: map[string]int64{}, allJoins: map[string]int64{}, averageRate: map[string]float64{},
+	}
+	for _, p := range v.processes {
+		if p.last.GetGroup() == group {
+			t.add(p)
+		}
+	}
+	return t
+}
+
+// usual returns the counts of the old group, with those of the new one from the time in which it has served before.
+func (v *evidence) usual() tally {
+	t := v.count(v.from)
+	for _, p := range v.processes {
+		if v.established && p.last.GetGroup() == v.to {
+			t.add(&process{first: p.first, last: p.first})
+		}
+	}
+	return t
+}
+
+//nolint:gosec // presence bounds the counters
+func (t *tally) add(p *process) {
+	accepted := func(e *fleetv1.Edge) int64 { return int64(e.GetOpened()) - int64(e.GetOpenedForRejection()) }
+	t.held += int64(p.first.GetConnections())
+	t.heldChannels += int64(p.first.GetChannels())
+	t.moved += int64(p.last.GetMoved()) - int64(p.first.GetMoved())
+	t.accepted += max(accepted(p.last)-accepted(p.first), 0)
+	if p.missed.IsZero() {
+		t.channels += int64(p.last.GetChannels())
+	}
+
+	before := rejectedConnections(p.first)
+	for reason, n := range rejectedConnections(p.last) {
+		t.connections[reason] += n - before[reason]
+		t.allConnections[reason] += n
+		t.averageRate[reason] += float64(n) / max(uptime(p.last), balance.StepInterval).Seconds()
+	}
+
+	before = rejectedJoins(p.first)
+	for reason, n := range rejectedJoins(p.last) {
+		t.joins[reason] += n - before[reason]
+		t.allJoins[reason] += n
+	}
+}
+
+func rejectedConnections(e *fleetv1.Edge) map[string]int64 {
+	return byReason(e.GetActivity().GetRejectedSockets())
+}
+
+// rejectedJoins separates the expired tokens, which no option causes, from the other unauthorized joins.
+func rejectedJoins(e *fleetv1.Edge) map[string]int64 {
+	joins := byReason(e.GetActivity().GetRejectedJoins())
+	expired := min(byReason(e.GetActivity().GetJoinRejections())[grant.ErrExpired.Error()], joins["join_unauthorized"])
+	joins["join_unauthorized"] -= expired
+	joins["token_expired"] = expired
+	return joins
+}
+
+func byReason(counts []*fleetv1.ReasonCount) map[string]int64 {
+	all := map[string]int64{}
+	for _, c := range counts {
+		all[c.GetReason()] += int64(min(c.GetCount(), math.MaxInt64/2)) //nolint:gosec // limited
+	}
+	return all
+}

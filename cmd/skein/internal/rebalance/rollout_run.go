@@ -1,0 +1,153 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
+	"github.com/skein-mesh/skein/internal/display"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// rolloutRun is a command that stores a rollout, and waits for its result.
+type rolloutRun struct {
+	follower
+
+	out *output.Printer
+	api *command.Client
+}
+
+// snapshot is the fleet at one time.
+type snapshot struct {
+	at      time.Time
+	edges   []*fleetv1.Edge
+	unheard []*fleetv1.UnheardEdge
+	status  *fleetv1.Status // read after the edges, so that they show no move that it does not announce
+}
+
+func takeSnapshot(ctx context.Context, c command.Fleet) (snapshot, error) {
+	s, err := listEdges(ctx, c)
+	if err == nil {
+		s.status, err = c.PlannerStatus(ctx)
+	}
+	return s, err
+}
+
+// listEdges returns a snapshot without the status, and so needs no planner.
+func listEdges(ctx context.Context, c command.Fleet) (snapshot, error) {
+	resp, err := c.List(ctx, &fleetv1.ListRequest{})
+	if err != nil {
+		return snapshot{}, fmt.Errorf("list the edges through %s: %w", c.Target, err)
+	}
+	return snapshot{at: time.Now(), edges: resp.GetFleet().GetEdges(), unheard: resp.GetFleet().GetUnheard()}, nil
+}
+
+// name gives the edges the groups that they have in a rollout. Their reports show these only a second after its start.
+func (s snapshot) name(o *fleetv1.Overrides) {
+	for _, e := range s.edges {
+		e.Group = choice.GroupIn(o, e.GetGroup())
+	}
+}
+
+func (s snapshot) of(group string) []*fleetv1.Edge {
+	return slices.DeleteFunc(slices.Clone(s.edges), func(e *fleetv1.Edge) bool { return e.GetGroup() != group })
+}
+
+// start stores a rollout, and returns its watch. before has the counters from which the watch begins.
+func start(ctx context.Context, c command.Fleet, req *fleetv1.OverrideRequest, before snapshot) (*watch, error) {
+	resp, err := c.Override(ctx, req)
+	if err == nil {
+		return newWatch(resp.GetOverrides(), before), nil
+	}
+
+	// Instances since 0.14.0 accept these edges, and no report reveals the version of an instance.
+	lacksBlue := strings.Contains(err.Error(), fmt.Sprintf("no edge in group %q", choice.Blue))
+	if lacksBlue && req.GetRollout().GetFrom() == choice.Blue && len(before.of("")) > 0 {
+		err = fmt.Errorf("%w. To roll out from edges without a group, upgrade presence to 0.14.0 first", err)
+	}
+	return nil, err
+}
+
+// begin stores a rollout. With --detach, it prints the result, and returns no watch.
+func (r rolloutRun) begin(ctx context.Context, req *fleetv1.OverrideRequest) (w *watch, err error) {
+	err = r.api.WithFleet(ctx, func(c command.Fleet) error {
+		before, err := listEdges(ctx, c)
+		if err == nil {
+			w, err = start(ctx, c, req, before)
+		}
+		return err
+	})
+	if err != nil || !r.detach {
+		return w, err
+	}
+
+	text := fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", w.from(), w.to())
+	return nil, r.out.Print(newOverrides(w.stored), text)
+}
+
+// wait shows the updates of a watch until it has a result.
+func (r rolloutRun) wait(ctx context.Context, goesOn string, next func(snapshot) output.Update) error {
+	return r.follow(ctx, r.out, r.api, goesOn, func(ctx context.Context, c command.Fleet) (output.Update, error) {
+		s, err := takeSnapshot(ctx, c)
+		if err != nil {
+			return output.Update{}, err
+		}
+		return next(s), nil
+	})
+}
+
+const rolloutContinues = "The rollout continues. Pause it with: skein rollout pause"
+
+// roll runs a plain rollout. It changes nothing after the start, whatever it finds.
+func (r rolloutRun) roll(ctx context.Context, req *fleetv1.OverrideRequest) error {
+	w, err := r.begin(ctx, req)
+	if w == nil {
+		return err
+	}
+
+	err = r.wait(ctx, rolloutContinues, w.rollout)
+	if rejections := w.evidence.verdict(false).rejections(); err == nil && len(rejections) > 0 {
+		r.out.Note(strings.Join(rejections, "\n"))
+	}
+	return err
+}
+
+// abort runs the reverse of a rollout.
+func (r rolloutRun) abort(ctx context.Context, req *fleetv1.OverrideRequest) error {
+	w, err := r.begin(ctx, req)
+	if w != nil {
+		return r.awaitReturn(ctx, w)
+	}
+	if err == nil {
+		r.say(examineAdvice(req.GetRollout().GetFrom()))
+	}
+	return err
+}
+
+// awaitReturn waits until an abort has moved all clients.
+func (r rolloutRun) awaitReturn(ctx context.Context, w *watch) error {
+	err := r.wait(ctx, rolloutContinues, w.abort)
+	if w.inEffect {
+		r.say(examineAdvice(w.from()))
+	}
+	return err
+}
+
+func examineAdvice(group string) string {
+	return fmt.Sprintf("To examine %s without being disconnected, first run: skein rollout pause", group)
+}
+
+// say adds lines to the text output. JSON has the same facts in its updates.
+func (r rolloutRun) say(lines ...string) {
+	if r.out.JSON {
+		return
+	}
+	for _, line := range lines {
+		fmt.Fprintln(r.out.Stdout, display.Text(line))
+	}
+}

@@ -1,0 +1,216 @@
+package rebalance
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/choice"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// afterMoves is the time between the last move or arrival and a verdict. A rejected client tries again several times in
+// it, and presence notices a crashed edge.
+const afterMoves = 4 * time.Second
+
+// watch decides from snapshots when the command of a rollout ends, and how. It does no I/O.
+type watch struct {
+	stored   *fleetv1.Overrides // as the command has stored them
+	progress tracker
+	evidence *evidence
+
+	inEffect bool // the latest snapshot had this rollout
+	emptied  time.Time
+	stalled  time.Time
+	unsure   time.Time // since when presence lacks the reports or the overrides that a result needs
+}
+
+func newWatch(stored *fleetv1.Overrides, before snapshot) *watch {
+	before.name(stored)
+	return &watch{stored: stored, evidence: newEvidence(stored, before)}
+}
+
+func (w *watch) from() string { return w.stored.GetRollout().GetFrom() }
+func (w *watch) to() string   { return w.stored.GetRollout().GetTo() }
+
+// rollout returns the update of a plain rollout. It succeeds if the old group is empty, and the new one has not
+// rejected its clients.
+func (w *watch) rollout(s snapshot) output.Update {
+	u := w.abort(s)
+	view, hasProgress := u.View.(rolledView)
+	if !hasProgress {
+		return u
+	}
+
+	// Clients that return to the old group, or whose new edge crashes, move again. So the wait begins anew.
+	if view.refilled() || w.emptied.Before(w.evidence.lastCrash()) {
+		w.emptied = time.Time{}
+	}
+	if u.Done && w.emptied.IsZero() {
+		w.emptied = s.at
+	}
+
+	v := w.evidence.verdict(false)
+	u.Done = u.Done && w.hasWaited(v, s.at) || v.isPlain() || u.Failure != nil
+	if !u.Done {
+		return u
+	}
+
+	rejected := u.Failure == nil && v.failed()
+	if rejected {
+		u.Failure = errors.New(v.failure())
+	}
+	view.Verdict = v.passed(u.Failure)
+	u.View = view
+	if rejected {
+		u.Failure = fmt.Errorf("%w\n%s", v.explain(u.Failure), w.advice())
+	}
+	return u
+}
+
+// hasWaited reports whether the clients of the emptied group have had time to show what the new one does with them.
+func (w *watch) hasWaited(v verdict, now time.Time) bool {
+	arriving := now.Sub(w.evidence.active) < afterMoves
+	allAway := v.Moved > 0 && w.evidence.returned == 0
+	fewRejected := v.rejectsConnections() // they need longer to show that they are more than a forgotten page
+
+	if !v.failed() && (arriving || allAway || fewRejected) {
+		return now.Sub(w.emptied) >= choice.LongestCanary
+	}
+	return now.Sub(w.emptied) >= afterMoves
+}
+
+// abort returns the update of a rollout that has nowhere else to go. It succeeds if the old group is empty.
+func (w *watch) abort(s snapshot) output.Update {
+	if u, ours := w.observe(s); !ours {
+		return u
+	}
+
+	o := s.status.GetOverrides()
+	view := w.progress.update(cmp.Or(o.GetRollout(), w.stored.GetRollout()), s.edges, s.status, s.at)
+	unheard := w.unheardSource(s)
+	view.Doubt = cmp.Or(unheard, view.Doubt)
+	u := output.Update{Line: view.line(), View: view, Done: view.emptied && view.ready && unheard == ""}
+
+	// The old group has gone. Edges with its name may have started since, and get a few of the new clients.
+	if ended := o.GetEndedRollout(); ended != nil {
+		u.Line, u.Done = endedLine(ended), view.ready && unheard == ""
+		if view.refilled() {
+			u.Failure = fmt.Errorf("%s has %d clients again; repeat the rollout", w.from(), view.Left)
+		}
+	}
+
+	u.Failure = cmp.Or(u.Failure, w.obstacle(s), w.lacks(unheard, s.at))
+	u.Done = u.Done && !choice.Held(o) || u.Failure != nil
+	return u
+}
+
+// observe records a snapshot. It returns an update, and false, unless the rollout is still that of this command.
+func (w *watch) observe(s snapshot) (u output.Update, ours bool) {
+	s.name(w.stored)
+	w.evidence.note(s)
+
+	o := s.status.GetOverrides()
+	view := newOverrides(o)
+	if o.GetSeq() < w.stored.GetSeq() {
+		err := w.lacks("the planner has not received the rollout", s.at)
+		line := "Waiting for the planner to receive the rollout."
+		return output.Update{Line: line, View: view, Done: err != nil, Failure: err}, false
+	}
+
+	ended := o.GetEndedRollout()
+	latest := cmp.Or(o.GetRollout(), ended.GetRollout())
+	sameGroups := latest.GetFrom() == w.from() && latest.GetTo() == w.to()
+	w.inEffect = false
+
+	u = output.Update{Line: "Another operator replaced the rollout: " + view.String(), View: view, Done: true}
+	keep := "; keep the edges of " + w.from()
+	switch {
+	case ended.GetGone() == w.to():
+		u.Line = endedLine(ended)
+		u.Failure = fmt.Errorf("group %s has gone; start its edges, and repeat the rollout", w.to())
+	case !sameGroups && latest.GetAbort():
+		u.Failure = fmt.Errorf("the rollout to %s was aborted%s", w.to(), keep)
+	case !sameGroups:
+		u.Failure = fmt.Errorf("the rollout to %s was replaced%s", w.to(), keep)
+	case ended != nil && choice.Of(o).GetChosen() != w.to():
+		u.Line = endedLine(ended)
+		u.Failure = fmt.Errorf("the rollout to %s ended while it was paused; repeat it", w.to())
+	case w.chosenAgain(o):
+		u.Failure = fmt.Errorf("the rollout to %s was reversed, and somebody has started it again%s", w.to(), keep)
+	default:
+		w.inEffect = ended == nil
+		return output.Update{}, true
+	}
+	return u, false
+}
+
+// chosenAgain reports whether another group was chosen since the start, if only between two snapshots.
+func (w *watch) chosenAgain(o *fleetv1.Overrides) bool {
+	before, now := choice.Stored(w.stored), choice.Stored(o)
+	return before != nil && now != nil && !proto.Equal(before.GetSince(), now.GetSince())
+}
+
+// unheardSource names an edge that runs without reporting, and could belong to the old group, or returns "".
+func (w *watch) unheardSource(s snapshot) string {
+	for _, e := range s.unheard {
+		group, known := e.GetGroup(), e.Group != nil
+		if !known {
+			group, known = w.evidence.groupOf(e.GetId())
+		}
+		if !known || choice.GroupIn(w.stored, group) == w.from() {
+			return e.GetId() + " runs, but does not report to presence"
+		}
+	}
+	return ""
+}
+
+// lacks returns an error if a problem, which is "" for none, has kept the result unknown for too long.
+func (w *watch) lacks(problem string, now time.Time) error {
+	if problem == "" {
+		w.unsure = time.Time{}
+		return nil
+	}
+
+	w.unsure = cmp.Or(w.unsure, now)
+	if now.Sub(w.unsure) < choice.LongestAbsence {
+		return nil
+	}
+	return fmt.Errorf("cannot tell whether %s still has clients, because %s; see: skein doctor", w.from(), problem)
+}
+
+// obstacle returns why the moves will not end by themselves, or nil.
+func (w *watch) obstacle(s snapshot) error {
+	// Clients also return to their edges if the new one crashes, and the reports show that later than the stall.
+	stall := unlessStalled(output.Update{}, s.status).Failure
+	if stall != nil {
+		w.stalled = cmp.Or(w.stalled, s.at)
+	}
+	stalled := !w.stalled.IsZero()
+	confirmed := stalled && s.at.Sub(w.stalled) >= afterMoves
+
+	crashed, repeatedly := w.evidence.crashes()
+	switch {
+	case repeatedly:
+		return fmt.Errorf("edge %s of %s keeps crashing; see its log.\n%s", crashed, w.to(), w.advice())
+	case stalled && crashed != "":
+		return fmt.Errorf("edge %s of %s has crashed, so the moved clients return to %s; see its log.\n%s",
+			crashed, w.to(), w.from(), w.advice())
+	case confirmed:
+		w.stalled = time.Time{}
+		return stall
+	}
+	return nil
+}
+
+// advice ends the error of a rollout whose target is bad.
+func (w *watch) advice() string {
+	if !w.inEffect || !choice.Of(w.stored).GetAbortable() {
+		return fmt.Sprintf("To go back, run: skein rollout --from %s --to %s", w.to(), w.from())
+	}
+	return "The rollout continues. Go back with: skein rollout abort"
+}

@@ -1,0 +1,125 @@
+package rebalance
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+func counts(reason string, n uint64) []*fleetv1.ReasonCount {
+	return []*fleetv1.ReasonCount{{Reason: reason, Count: n}}
+}
+
+// judged returns the verdict after 20 of 100 clients have left blue. The reports are those of green, one after the
+// other.
+func judged(canary bool, reports ...*fleetv1.Edge) verdict {
+	look := func(seconds int, moved uint64, report *fleetv1.Edge) snapshot {
+		green := &fleetv1.Edge{Id: "g1", Incarnation: 1, Group: "green", UptimeMs: 60_000}
+		proto.Merge(green, report)
+		blue := &fleetv1.Edge{Id: "b1", Group: "blue", Connections: 100 - moved, Moved: moved, UptimeMs: 60_000}
+		return snapshot{at: time.Unix(int64(seconds), 0), edges: []*fleetv1.Edge{blue, green}}
+	}
+
+	v := newEvidence(&fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}, look(0, 0, reports[0]))
+	for i, report := range reports[1:] {
+		v.note(look(10+i, 20, report))
+	}
+	return v.verdict(canary)
+}
+
+func TestVerdictOfACanary(t *testing.T) {
+	type edge = fleetv1.Edge
+	sockets := func(reason string, n uint64) *fleetv1.Activity {
+		return &fleetv1.Activity{RejectedSockets: counts(reason, n)}
+	}
+	joins := func(reason, logged string, n uint64) *fleetv1.Activity {
+		return &fleetv1.Activity{RejectedJoins: counts(reason, n), JoinRejections: counts(logged, n)}
+	}
+	unmatched := joins("join_unmatched", "unmatched topic", 20)
+
+	for name, c := range map[string]struct {
+		reports          []*edge
+		failed, arrivals bool
+	}{
+		"nobody returns": {[]*edge{{}, {}}, false, false},
+		"expired tokens": {[]*edge{{}, {Opened: 20, Activity: sockets("token_expired", 90)}}, false, true},
+		"expired tokens in joins": {
+			[]*edge{{}, {Opened: 20, Channels: 5, Activity: joins("join_unauthorized", "token expired", 90)}}, false, true,
+		},
+		"a wrong key for joins": {
+			[]*edge{{}, {Opened: 20, Activity: joins("join_unauthorized", "token invalid", 20)}}, true, false,
+		},
+		"a handler rejects all joins": {
+			[]*edge{{}, {Opened: 20, Activity: joins("join_refused", "refused by the handler", 90)}}, false, false,
+		},
+		"one of two joins fails once": {[]*edge{{}, {Opened: 20, Channels: 20, Activity: unmatched}}, true, true},
+		"a wrong path":                {[]*edge{{}, {Activity: sockets("path", 90)}}, true, false},
+		"rejected clients get a socket": {
+			[]*edge{{}, {Opened: 21, OpenedForRejection: 21, Activity: sockets("token_invalid", 20)}}, true, false,
+		},
+		"testers came earlier": {
+			[]*edge{{Opened: 50, Channels: 50}, {Opened: 70, Channels: 50, Activity: unmatched}}, true, false,
+		},
+		"rejections came earlier": {
+			[]*edge{{Activity: unmatched}, {Opened: 20, Channels: 20, Activity: unmatched}}, false, true,
+		},
+		"a restart resets the counters": {
+			[]*edge{{}, {Activity: sockets("origin_refused", 90)}, {Incarnation: 2, UptimeMs: 1, Opened: 1}}, true, true,
+		},
+	} {
+		if v := judged(true, c.reports...); v.failed() != c.failed || v.hasArrivals() != c.arrivals {
+			t.Errorf("%s: got %+v, want failed %v and arrivals %v", name, v, c.failed, c.arrivals)
+		}
+	}
+}
+
+func TestPlainRolloutToleratesOneForgottenPage(t *testing.T) {
+	for n, want := range map[uint64]bool{12: false, 21: true} {
+		rejected := &fleetv1.Activity{RejectedSockets: counts("token_invalid", n)}
+		v := judged(false, &fleetv1.Edge{}, &fleetv1.Edge{Activity: rejected})
+		if v.failed() != want || !strings.Contains(v.rejections()[0], "compare its token_keys") {
+			t.Errorf("got %+v, want failed %v", v, want)
+		}
+	}
+}
+
+func TestSizesOfCanaries(t *testing.T) {
+	for text, want := range map[string]uint64{
+		"20": 20, "1": 1, "5000": 1000, "5%": 50, "5 %": 50, "1.1%": 11, "0.01%": 1, "99.99%": 1000,
+	} {
+		c, err := parseCanary(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &fleetv1.Rollout{From: "blue", Canary: c}
+		size(r, snapshot{edges: []*fleetv1.Edge{{Group: "blue", Connections: 1000}, {Connections: 7}}})
+		if c.GetClients() != want {
+			t.Errorf("%q: got %d clients, want %d", text, c.GetClients(), want)
+		}
+	}
+
+	for _, text := range []string{
+		"", "%", "0", "0%", "0.0%", "100%", "150%", "-1", "-5%", "0.5", "1e3", "NaN%", "5%%", "99999999999999999999",
+	} {
+		if c, err := parseCanary(text); err == nil {
+			t.Errorf("%q: got %v, want an error", text, c)
+		}
+	}
+}
+
+func FuzzCanary(f *testing.F) {
+	for _, text := range []string{"20", "5%", "0.5 %", "100%", "-1"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := parseCanary(text)
+		isShare := c.GetPercent() > 0 && c.GetPercent() < 100
+		if err == nil && isShare == (c.GetClients() > 0) {
+			t.Errorf("%q is %v", text, c)
+		}
+	})
+}
