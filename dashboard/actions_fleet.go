@@ -136,11 +136,13 @@ func rolloutEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {
 		return e, errors.New("the rate must be positive")
 	}
 
-	clients := uint64(0)
+	byGroup := map[string]uint64{}
 	for _, s := range p.GetShares() {
-		if s.GetGroup() == a.From {
-			clients += s.GetConnections()
-		}
+		byGroup[s.GetGroup()] += s.GetConnections()
+	}
+	clients, named := byGroup[a.From]
+	if !named && a.From == choice.Blue {
+		clients = byGroup[""]
 	}
 
 	e.Text = fmt.Sprintf("%s %s from %s to %s within %s.", counted(clients, "client"), verb(clients, "moves", "move"), a.From, a.To, seconds(float64(clients)/a.Rate))
@@ -153,8 +155,13 @@ func rollout(ctx context.Context, f Fleet, a *arguments) (string, error) {
 		override(ctx, f, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: &fleetv1.Rollout{From: a.From, To: a.To, Rate: a.Rate}}})
 }
 
-func rolloutPauseEffect(context.Context, Fleet, *arguments) (effect, error) {
-	return effect{Title: "Pause the rollout?", Button: "Pause the rollout", Text: "The clients of both groups stay where they are until you resume it."}, nil
+func rolloutPauseEffect(ctx context.Context, f Fleet, _ *arguments) (effect, error) {
+	e := effect{Title: "Pause the rollout?", Button: "Pause the rollout", Text: "The clients of both groups stay where they are until you resume it."}
+	o, err := currentOverrides(ctx, f)
+	if choice.Of(o).GetAbortable() {
+		e.Rows = [][2]string{{"New clients", "They connect to " + o.GetRollout().GetFrom() + "."}}
+	}
+	return e, err
 }
 
 func rolloutResumeEffect(context.Context, Fleet, *arguments) (effect, error) {

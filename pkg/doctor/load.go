@@ -152,7 +152,12 @@ func overrides(f Fleet) []Finding {
 		if choice.Of(f.Status.GetOverrides()).GetAbortable() {
 			advice += ". Or undo it with: skein rollout abort"
 		}
-		found("rollout", fmt.Sprintf("the rollout from group %q to %q is paused", r.GetFrom(), r.GetTo()), advice)
+
+		text := fmt.Sprintf("the rollout from group %q to %q is paused", r.GetFrom(), r.GetTo())
+		if c := choice.Canary(r); c != nil {
+			text += " for a canary of " + choice.Share(c)
+		}
+		found("rollout", text, advice)
 	}
 	return all
 }

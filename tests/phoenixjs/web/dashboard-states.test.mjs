@@ -375,6 +375,19 @@ test("the page names the chosen group, colours by group, and offers no second ab
   await checkScreens(page, "example-aborted");
 });
 
+test("the page shows a canary with its share, and the group that serves meanwhile", async () => {
+  const scene = scenes.rollout();
+  scene.overview.rebalancing.overrides = {
+    choice: { chosen: "green", waiting: "blue", abortable: true },
+    rollout: { from: "blue", to: "green", rate: 500, paused: true, canary: { percent: 5, clients: "2000" } },
+  };
+  const page = await open(scene);
+
+  await page.locator(".rollout").getByText("canary of 5% (2,000 clients)").waitFor();
+  await page.getByText("While the rollout is paused, group blue gets the new clients.").waitFor();
+  await checkScreens(page, "example-canary");
+});
+
 test("a rollout is not complete while an edge of the old group does not report", async () => {
   const scene = scenes.rollout();
   const [b1, b2] = scene.overview.edges;

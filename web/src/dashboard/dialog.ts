@@ -167,7 +167,7 @@ const titles: Record<string, string> = { publish: "Publish a message", rollout: 
 // fieldsOf returns the arguments that the user has to enter.
 function fieldsOf({ action }: Request, overview: Overview | null): Field[] {
   const minutes: Field = { name: "minutes", label: "Minutes", value: "5", kind: "number" };
-  const groups = [...new Set((overview?.edges ?? []).map(({ group }) => group ?? "").filter(Boolean))].sort();
+  const groups = [...new Set((overview?.edges ?? []).map(({ group }) => group || "blue"))].sort();
   const from = groups.find((group) => group === overview?.rebalancing?.overrides?.choice?.chosen) ?? groups[0] ?? "";
   const to = groups.find((group) => group !== from) ?? "";
   switch (action) {

@@ -2,7 +2,7 @@
 // that helps.
 
 import { el, svg, type Child } from "../dom";
-import { clock, count, duration, minute, sentence } from "./format";
+import { clock, count, counted, duration, minute, sentence } from "./format";
 import type { Headline, Level, Overview, Rebalancing } from "./proto";
 import { act, id } from "./show";
 import type { State } from "./state";
@@ -139,8 +139,11 @@ export function rolloutPart({ rebalancing, edges = [] }: Overview): Child {
   const left = from === 0 ? emptied : rollout.rate ? `about ${duration(from / rollout.rate)} left` : "";
   const choice = rebalancing?.overrides?.choice;
   const abortable = !choice || choice.abortable === true; // a presence instance before 0.13.0 sends no choice
+  const percent = rollout.canary?.percent;
+  const share = counted(Number(rollout.canary?.clients ?? 0), "client");
+  const pause = rollout.canary ? ` canary of ${percent ? `${percent}% (${share})` : share}` : " paused";
   return el("section", { class: "rollout", "aria-label": "Rollout" },
-    el("p", {}, "Rollout from ", id(rollout.from), " to ", id(rollout.to), el("span", { class: "soft" }, rollout.paused ? " paused" : ` ${count(rollout.rate)} clients per second`)),
+    el("p", {}, "Rollout from ", id(rollout.from), " to ", id(rollout.to), el("span", { class: "soft" }, rollout.paused ? pause : ` ${count(rollout.rate)} clients per second`)),
     el("progress", { max: Math.max(1, from + to), value: to, "aria-label": `${count(to)} of ${count(from + to)} clients are on ${rollout.to}` }),
     el("p", { class: "ends" }, el("span", {}, `${count(from)} on ${rollout.from}`), el("span", {}, rollout.paused ? "" : left), el("span", {}, `${count(to)} on ${rollout.to}`)),
     el("p", { class: "buttons" }, rollout.paused ? act("Resume…", { action: "rollout_resume" }, "button") : from > 0 && act("Pause…", { action: "rollout_pause" }, "button"),

@@ -13,7 +13,7 @@ export const userLink = (user: string): string => `#/user/${encodeURIComponent(u
 
 /** fleetHead is the line above the tables: what the planner does, and why. */
 export function fleetHead({ rebalancing = {}, edges = [] }: Overview): Child[] {
-  const groups = new Set(edges.map(({ group }) => group).filter(Boolean));
+  const groups = new Set(edges.map(({ group }) => group || "blue")); // a rollout takes edges without a group for blue
   const paused = rebalancing.overrides?.paused;
   return [
     el("h2", { id: "fleet-title" }, "Fleet"),
@@ -27,8 +27,9 @@ export function fleetHead({ rebalancing = {}, edges = [] }: Overview): Child[] {
 
 // chosenGroup says which group gets the new clients, and since when; "" if none is chosen.
 function chosenGroup({ overrides }: Rebalancing): string {
-  const { chosen, since } = overrides?.choice ?? {};
+  const { chosen, waiting, since, abortable } = overrides?.choice ?? {};
   if (!chosen) return "";
+  if (abortable && overrides?.rollout?.paused) return ` While the rollout is paused, group ${waiting} gets the new clients.`;
 
   const time = new Date(since ?? 0);
   const today = time.toDateString() === new Date().toDateString();

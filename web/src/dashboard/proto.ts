@@ -103,7 +103,7 @@ export interface Rebalancing {
   rate?: number;
   overrides?: {
     paused?: boolean;
-    rollout?: { from: string; to: string; rate?: number; paused?: boolean };
+    rollout?: { from: string; to: string; rate?: number; paused?: boolean; canary?: { percent?: number; clients?: string } };
     choice?: { chosen?: string; waiting?: string; since?: string; abortable?: boolean };
     drains?: { edge: string }[];
     pausedBy?: string;
