@@ -26,6 +26,8 @@ type expectations struct {
 	disturbed   bool      // presence has had trouble since the last rollout command
 	lastChange  time.Time // of any edge
 	lastCommand time.Time
+	mayBeHalted bool      // by skein rebalance pause
+	halted      time.Time // the latest time at which that was so
 }
 
 type belief struct {
@@ -33,6 +35,15 @@ type belief struct {
 	rollout  bool // clients move to the chosen group
 	undoable bool // that rollout has taken them from the group that was chosen before
 	paused   bool
+	canary   bool // that pause began with a canary
+}
+
+// serving returns the group that gets the new clients. An operator pauses a rollout out of doubt about its target.
+func (b belief) serving() string {
+	if b.undoable && b.paused {
+		return otherColor(b.chosen)
+	}
+	return b.chosen
 }
 
 // groupFacts is what the operator knows about one group.
@@ -44,17 +55,21 @@ type groupFacts struct {
 	shrank      bool      // an edge has ended since then
 	replacedAt  time.Time // when it returned from a gap that presence must have noticed; zero for never
 	longGapEnd  time.Time // when it returned from an absence of about a minute
+	changed     time.Time // when an edge last started or ended
 }
 
 // sight is what the operator sees in one second.
 type sight struct {
 	weights map[string][]int // of the ready edges of each group
 	moves   []move           // by group; to is empty for a tester
+	staying map[string]int   // the clients of each group that have been connected for a while
 }
 
 const (
 	settling   = 5 * time.Second  // until reports, the planner and the load balancer have followed a change
 	recovering = 20 * time.Second // until presence is surely back after its trouble
+	trial      = 25 * time.Second // until a canary has ended its moves
+	emptying   = 30 * time.Second // until an abort has moved all clients
 	aMinute    = time.Minute
 )
 
@@ -95,7 +110,7 @@ func (x *expectations) edgeStarted(group string) {
 		return
 	}
 	g, now := x.groups[group], time.Now()
-	x.lastChange = now
+	x.lastChange, g.changed = now, now
 	g.grew = true
 	if g.absentSince.IsZero() {
 		return
@@ -117,6 +132,7 @@ func (x *expectations) edgeEnded(group string, left int) {
 	}
 	x.lastChange = time.Now()
 	g := x.groups[group]
+	g.changed = time.Now()
 	g.shrank = true
 	if left == 0 {
 		g.absentSince = time.Now()
@@ -132,14 +148,16 @@ func (x *expectations) commanded(line string, succeeded bool) string {
 	}
 	x.pass()
 	now := time.Now()
-	_, target, isRollout := strings.Cut(line, "--to ")
+	isRollout := strings.Contains(line, "--from ")
+	certain := succeeded && x.watchedSince(now.Add(-recovering))
+	x.mayBeHalted = line == "rebalance pause" || x.mayBeHalted && (line != "rebalance resume" || !certain)
 
 	next := map[belief]time.Time{}
-	mustWork := isRollout || line == "rollout abort"
+	mustWork := isRollout && !strings.Contains(line, "--canary") || line == "rollout abort"
 	for b, since := range x.beliefs {
 		mustWork = mustWork && (isRollout || b.undoable)
 		if succeeded || !x.watchedSince(now.Add(-recovering)) { // a failed command may have been stored all the same
-			result := b.after(line, target)
+			result := b.after(line)
 			if result == b && !isRollout {
 				remember(next, b, since)
 			} else {
@@ -176,10 +194,43 @@ func (x *expectations) accepted(line string) {
 		return
 	}
 
-	_, target, _ := strings.Cut(line, "--to ")
 	for b := range x.beliefs {
-		x.unconfirmed = append(x.unconfirmed, b.after(line, target))
+		x.unconfirmed = append(x.unconfirmed, b.after(line))
 	}
+}
+
+// chosenFromNow follows the first green edge beside edges without a group, which is when presence chooses these.
+func (x *expectations) chosenFromNow() {
+	for b := range x.beliefs {
+		x.beliefs[b] = time.Now()
+	}
+}
+
+// mayGoBack follows a canary that runs, and may abort its rollout at any time.
+func (x *expectations) mayGoBack(target string) {
+	if x == nil {
+		return
+	}
+
+	for b := range maps.Clone(x.beliefs) {
+		if b.chosen == target && b.undoable {
+			remember(x.beliefs, b.after("rollout abort"), time.Now())
+		}
+	}
+}
+
+// atRest reports whether both groups serve, and nothing has happened to a process for a while.
+func (x *expectations) atRest() bool {
+	return x != nil && x.serves("blue") && x.serves("green") && x.unchangedSince(time.Now().Add(-2*settling))
+}
+
+func (x *expectations) unchangedSince(t time.Time) bool {
+	return x.watchedSince(t) && x.lastChange.Before(t) && !x.mayBeHalted
+}
+
+// onlyKnownCommands reports whether the rollout is still that of the latest command, as far as the operator knows.
+func (x *expectations) onlyKnownCommands() bool {
+	return x == nil || len(x.unconfirmed) == 0
 }
 
 // confirm lets the unconfirmed commands take effect while presence finds its edges again.
@@ -197,14 +248,22 @@ func (x *expectations) confirm(now time.Time) {
 }
 
 // after returns the result of a command that has succeeded.
-func (b belief) after(line, target string) belief {
+func (b belief) after(line string) belief {
+	_, rest, _ := strings.Cut(line, "-to ")
+	target, _, _ := strings.Cut(rest, " ")
+	isAbort := strings.HasPrefix(line, "rollout abort")
+
 	switch {
-	case target != "":
-		return belief{chosen: target, rollout: true, undoable: b.undoable || b.chosen != target}
-	case line == "rollout abort" && b.undoable:
+	case isAbort && target == b.chosen:
+		return belief{chosen: target, rollout: true, undoable: b.undoable}
+	case isAbort && b.undoable:
 		return belief{chosen: otherColor(b.chosen), rollout: true}
+	case target != "" && !isAbort:
+		canary := strings.Contains(line, "--canary")
+		undoable := b.undoable || b.chosen != target
+		return belief{chosen: target, rollout: true, undoable: undoable, paused: canary, canary: canary}
 	case line == "rollout pause" || line == "rollout resume":
-		b.paused = b.rollout && line == "rollout pause"
+		b.paused, b.canary = b.rollout && line == "rollout pause", false
 	}
 	return b
 }
@@ -219,10 +278,13 @@ func remember(beliefs map[belief]time.Time, b belief, since time.Time) {
 func (x *expectations) pass() {
 	now := time.Now()
 	x.confirm(now)
+	if x.mayBeHalted {
+		x.halted = now
+	}
 	for b, since := range maps.Clone(x.beliefs) {
 		waiting := otherColor(b.chosen)
 		if b.rollout && (x.mayHaveGone(b.chosen) || x.mayHaveGone(waiting)) {
-			remember(x.beliefs, belief{chosen: b.chosen}, since)
+			remember(x.beliefs, belief{chosen: b.serving()}, since)
 		}
 		lostAfterRollout := b.undoable && x.mayHaveGone(b.chosen)
 		if lostAfterRollout || x.longAbsent(b.chosen) {
@@ -287,10 +349,11 @@ func (x *expectations) judge(seen sight) (reasons []string, holds bool) {
 	x.pass()
 
 	for b, since := range x.beliefs {
-		if time.Since(since) <= settling || !x.serves(b.chosen) {
+		inTrial := b.canary && time.Since(since) <= trial+settling
+		if time.Since(since) <= settling || inTrial || !x.serves(b.serving()) {
 			continue
 		}
-		if reason := x.refutes(seen, b); reason != "" {
+		if reason := x.refutes(seen, b, since); reason != "" {
 			reasons = append(reasons, fmt.Sprintf("%s, although %+v", reason, b))
 			delete(x.beliefs, b)
 		}
@@ -300,9 +363,10 @@ func (x *expectations) judge(seen sight) (reasons []string, holds bool) {
 	return reasons, len(x.beliefs) > 0
 }
 
-// refutes returns why a sight contradicts a belief whose chosen group serves, or "".
-func (x *expectations) refutes(seen sight, b belief) string {
-	waiting := otherColor(b.chosen)
+// refutes returns why a sight contradicts a belief whose serving group is ready, or "".
+func (x *expectations) refutes(seen sight, b belief, since time.Time) string {
+	serving := b.serving()
+	waiting := otherColor(serving)
 	strayed, evicted := 0, 0
 	for _, m := range seen.moves {
 		if m.to == waiting {
@@ -313,19 +377,23 @@ func (x *expectations) refutes(seen sight, b belief) string {
 		}
 	}
 
-	bothServe := b.undoable && b.paused
+	// Nothing that happens to the edges of the rejected group may delay an abort.
+	due := time.Now().Add(-emptying)
+	unhindered := x.watchedSince(due) && x.halted.Before(due) && x.groups[serving].changed.Before(due)
+	mustBeEmpty := b.rollout && !b.undoable && !b.paused && since.Before(due) && unhindered
+
 	heavy := func(weight int) bool { return weight > 1 }
 	switch {
 	case evicted > 0 && (!b.rollout || b.paused):
 		return fmt.Sprintf("%d clients of %s were disconnected", evicted, waiting)
-	case bothServe:
-		return ""
+	case mustBeEmpty && seen.staying[waiting] > 0:
+		return fmt.Sprintf("%s keeps %d clients", waiting, seen.staying[waiting])
 	case slices.ContainsFunc(seen.weights[waiting], heavy):
 		return waiting + " has a weight above 1"
 	case time.Since(x.lastChange) <= settling: // the chosen group may just have lost its edge with the high weight
 		return ""
-	case !slices.ContainsFunc(seen.weights[b.chosen], heavy):
-		return b.chosen + " has only the weight 1"
+	case !slices.ContainsFunc(seen.weights[serving], heavy):
+		return serving + " has only the weight 1"
 	case strayed > 3+len(seen.moves)/10:
 		return fmt.Sprintf("%d clients were moved to %s", strayed, waiting)
 	}

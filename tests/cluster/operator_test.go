@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/cli"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge"
 )
 
@@ -28,6 +32,35 @@ type operator struct {
 	isolated []*presenceNode   // from gossip
 	began    time.Time
 	diary    []string
+
+	flaws       map[string]flaw // of the edges of each group
+	unnamed     bool            // blue edges start without a group
+	jobs        []*job          // that have not been judged yet
+	orders      []order
+	canary      *job // the latest one, until another command follows it
+	canaryMoves int
+	mostClients int // that have run at once, with the testers
+}
+
+// flaw is a mistake in the configuration of edges.
+type flaw string
+
+const (
+	flawless         flaw = ""
+	wrongOrigin      flaw = "wrong origin"
+	missingNamespace flaw = "missing namespace"
+)
+
+func (f flaw) configure(cfg *edge.Config) {
+	cfg.CheckOrigin = []string{appOrigin}
+	switch f {
+	case flawless:
+	case wrongOrigin:
+		cfg.CheckOrigin = []string{"https://staging.example"}
+	case missingNamespace:
+		cfg.Namespaces = []namespace.Namespace{{Topics: "feed:*"}}
+		cfg.Namespaces[0].SetDefaults()
+	}
 }
 
 const operatorHost = "10.8.0.2"
@@ -39,12 +72,14 @@ func operate(t *testing.T, seed uint64, instances int, f func(*operator)) {
 	run(t, s, func(c *fleet) {
 		b := &balancer{fleet: c, servers: map[string]*server{}}
 		o := &operator{
-			fleet: c, balancer: b, visitors: &visitors{balancer: b},
-			groups: map[string]string{}, stopping: map[string]bool{}, began: time.Now(),
+			fleet: c, balancer: b, visitors: &visitors{balancer: b, arrivals: map[string]time.Time{}},
+			groups: map[string]string{}, stopping: map[string]bool{}, flaws: map[string]flaw{}, began: time.Now(),
 		}
 		defer o.visitors.end()
+		defer o.endJobs()
 		defer o.heal()
 		f(o)
+		t.Log("\n" + strings.Join(o.diary, "\n"))
 	})
 }
 
@@ -71,8 +106,17 @@ func (o *operator) add(group, id string) *edgeNode {
 	if id == "" {
 		id = fmt.Sprint("e", o.hosts)
 	}
-	o.note("start %s in %q", id, group)
-	o.size.tuneEdge = func(cfg *edge.Config) { cfg.Group = group }
+	o.note("start %s in %q %s", id, group, o.flaws[group])
+	o.size.tuneEdge = func(cfg *edge.Config) {
+		if group != "blue" || !o.unnamed {
+			cfg.Group = group
+		}
+		o.flaws[group].configure(cfg)
+	}
+	if o.unnamed && group == "green" && !slices.Contains(slices.Collect(maps.Values(o.groups)), "green") {
+		o.expects.chosenFromNow()
+	}
+
 	e := o.startEdge(id, host)
 	o.groups[e.clients] = group
 	o.expects.edgeStarted(group)
@@ -109,6 +153,11 @@ func (o *operator) crash(e *edgeNode) {
 func (o *operator) test(e *edgeNode, clients int) {
 	o.note("%d testers use %s", clients, e.id)
 	o.visitors.test(e.clients, clients)
+	o.countClients()
+}
+
+func (o *operator) countClients() {
+	o.mostClients = max(o.mostClients, len(o.visitors.now())+len(o.visitors.testers)+1) // one may be about to leave
 }
 
 func (o *operator) addInstance() {
@@ -177,22 +226,28 @@ func (o *operator) heal() {
 	o.expects.presenceChanged(len(o.presence) > 0)
 }
 
-// skein runs the command line against the first presence instance, and returns its output and whether it succeeded.
-func (o *operator) skein(args ...string) (string, bool) {
-	address := "10.7.0.1:6000" // nothing listens there
-	if len(o.presence) > 0 {
-		address = o.presence[0].grpc
+// presenceAddress returns the address of the first presence instance.
+func (o *operator) presenceAddress() string {
+	if len(o.presence) == 0 {
+		return "10.7.0.1:6000" // nothing listens there
 	}
+	return o.presence[0].grpc
+}
 
+// main runs the command line on a host, and returns its exit status.
+func (o *operator) main(ctx context.Context, host string, args []string, out io.Writer) int {
+	return cli.Main(ctx, cli.Env{
+		Args: args, Getenv: func(string) string { return "" }, Stdout: out, Stderr: out,
+		Dial: []grpc.DialOption{grpc.WithContextDialer(o.network.from(host))},
+	})
+}
+
+// skein runs the command line, and returns its output and whether it succeeded.
+func (o *operator) skein(args ...string) (string, bool) {
 	var out strings.Builder
 	exited := make(chan int)
-	go func() {
-		exited <- cli.Main(o.t.Context(), cli.Env{
-			Args: append(args, "--presence", address), Getenv: func(string) string { return "" },
-			Stdout: &out, Stderr: &out,
-			Dial: []grpc.DialOption{grpc.WithContextDialer(o.network.from(operatorHost))},
-		})
-	}()
+	args = append(args, "--presence", o.presenceAddress())
+	go func() { exited <- o.main(o.t.Context(), operatorHost, args, &out) }()
 
 	// A command can take seconds, and the load balancer does not wait for it.
 	for {
@@ -212,17 +267,29 @@ func (o *operator) command(line string) (succeeded bool) {
 		args = append(args, "--detach")
 	}
 
+	o.countCanary(o.plannedMoves())
+	began := time.Now()
 	out, succeeded := o.skein(args...)
+	o.follow(order{line, began, time.Now(), succeeded}, out)
+	return succeeded
+}
+
+// follow tells the expectations of a command and its output.
+func (o *operator) follow(given order, out string) {
 	summary, _, _ := strings.Cut(out, "\n")
-	o.note("skein %s: %s", line, summary)
-	if strings.Contains(out, "accepted, but not yet confirmed") {
-		o.expects.accepted(line)
+	o.note("skein %s: %s", given.line, summary)
+	o.orders = append(o.orders, given)
+	if strings.HasPrefix(given.line, "rollout") {
+		o.canary = nil
 	}
-	if problem := o.expects.commanded(line, succeeded); problem != "" {
+
+	if strings.Contains(out, "accepted, but not yet confirmed") {
+		o.expects.accepted(given.line)
+	}
+	if problem := o.expects.commanded(given.line, given.succeeded); problem != "" {
 		o.fail("%s", problem)
 	}
 	o.visitors.takeMoves() // they may precede the command
-	return succeeded
 }
 
 // plannerStatus has the fields of "skein rebalance status" that say what the operator has requested.
@@ -256,7 +323,8 @@ func (o *operator) repeat(line string) {
 
 	ended := after.Overrides.Rollout.To == "" && before.Overrides.Rollout.To != ""
 	restarted := before.Overrides.Rollout.To == "" && strings.Contains(line, "--to")
-	if succeeded && knownBefore && knownAfter && !ended && !restarted && before.Overrides != after.Overrides {
+	alone := len(o.jobs) == 0
+	if succeeded && alone && knownBefore && knownAfter && !ended && !restarted && before.Overrides != after.Overrides {
 		o.fail("the repeated command changed %+v into %+v", before.Overrides, after.Overrides)
 	}
 }
@@ -265,15 +333,33 @@ func (o *operator) wait(seconds int) {
 	for range seconds {
 		time.Sleep(time.Second) // virtual time
 		o.look()
+		o.reap()
 	}
+}
+
+// plannedMoves returns the moves since the last call, without those of edges that stop.
+func (o *operator) plannedMoves() []move {
+	return slices.DeleteFunc(o.visitors.takeMoves(), func(m move) bool { return o.stopping[m.from] })
 }
 
 // look lets the load balancer check all edges, and then judges what it has read.
 func (o *operator) look() {
-	seen := sight{weights: o.checkEdges()}
-	for _, m := range o.visitors.takeMoves() {
-		if !o.stopping[m.from] {
-			seen.moves = append(seen.moves, move{o.groups[m.from], o.groups[m.to]})
+	seen := sight{weights: o.checkEdges(), staying: map[string]int{}}
+	moves := o.plannedMoves()
+	for _, m := range moves {
+		seen.moves = append(seen.moves, move{from: o.groups[m.from], to: o.groups[m.to]})
+	}
+	for _, c := range o.visitors.now() {
+		if !c.opened.IsZero() && time.Since(c.opened) > 3*settling && !o.stopping[c.edge] {
+			seen.staying[o.groups[c.edge]]++
+		}
+	}
+
+	o.countClients()
+	o.countCanary(moves)
+	for _, j := range o.jobs {
+		if j.isCanary() {
+			o.expects.mayGoBack(j.to)
 		}
 	}
 

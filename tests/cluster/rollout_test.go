@@ -316,7 +316,7 @@ func (w whims) changeClients(group string) {
 		w.note("the testers leave")
 		w.visitors.endTests()
 	default:
-		n := len(w.visitors.leave) / 2
+		n := len(w.visitors.now()) / 2
 		w.note("%d clients leave, and as many arrive", n)
 		w.visitors.depart(n)
 		w.visitors.arrive(n)

@@ -1,47 +1,117 @@
 package cluster
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
+	"io"
 	"net"
+	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
-// visitors are clients that only hold a socket, so that a test can afford a thousand of them.
+// visitors are browsers that only hold a socket and a channel, so that a test can afford a thousand of them.
 type visitors struct {
 	balancer *balancer
 	running  sync.WaitGroup
-	leave    []context.CancelFunc // of each ordinary client, the oldest first
+	others   []context.CancelFunc // of the strays, and of the goroutines that replace clients
 	testers  []context.CancelFunc
 
-	mu        sync.Mutex // guards the fields below
-	connected int        // ordinary clients
-	moves     []move
+	mu       sync.Mutex // guards the fields below, and those of the clients
+	clients  []*visitor // the ordinary ones, the oldest first
+	strays   int
+	slowness time.Duration // after a move, clients wait for up to this time
+	delays   int
+	moves    []move
+	arrivals map[string]time.Time // of the latest join, by the address of the edge
+}
+
+// visitor is an ordinary client.
+type visitor struct {
+	leave  context.CancelFunc
+	hidden bool // it does not return after its socket has closed
+
+	edge     string    // of its socket or its latest attempt
+	opened   time.Time // zero without a socket
+	joined   bool
+	rejected time.Time // since when edges reject it; zero if they do not
 }
 
 // move is a socket that an edge has closed on purpose. It has the addresses of the old edge and the next one.
-type move struct{ from, to string }
+type move struct {
+	from, to string
+	at       time.Time
+}
 
-const visitorHost = "10.9.0.1"
+const (
+	visitorHost = "10.9.0.1"
+	appOrigin   = "https://app.example"
+)
 
-// arrive starts ordinary clients, which connect through the load balancer and always return.
+// arrive starts ordinary clients, which connect through the load balancer.
 func (v *visitors) arrive(n int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	for range n {
 		ctx, cancel := context.WithCancel(context.Background())
-		v.leave = append(v.leave, cancel)
-		v.running.Go(func() { v.roam(ctx) })
+		c := &visitor{leave: cancel}
+		v.clients = append(v.clients, c)
+		v.running.Go(func() { v.roam(ctx, c, appOrigin) })
 	}
 }
 
 // depart ends the oldest ordinary clients.
 func (v *visitors) depart(n int) {
-	for _, cancel := range v.leave[:n] {
-		cancel()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n = min(n, len(v.clients))
+	for _, c := range v.clients[:n] {
+		c.leave()
 	}
-	v.leave = v.leave[n:]
+	v.clients = v.clients[n:]
+}
+
+// hide lets a share of the ordinary clients, in percent, stay away after their next disconnect.
+func (v *visitors) hide(percent int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for i, c := range v.clients {
+		c.hidden = i%5*20 >= 100-percent
+	}
+}
+
+// stray starts foreign pages, which every edge rejects.
+func (v *visitors) stray(n int) {
+	ctx, cancel := context.WithCancel(context.Background())
+	v.others = append(v.others, cancel)
+	v.change(func() { v.strays += n })
+	for range n {
+		v.running.Go(func() { v.roam(ctx, &visitor{}, "https://foreign.example") })
+	}
+}
+
+// comeAndGo replaces the oldest client by a new one at an interval.
+func (v *visitors) comeAndGo(interval time.Duration) {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	v.others = append(v.others, func() {
+		cancel()
+		<-ended
+	})
+
+	go func() {
+		defer close(ended)
+		for pause(ctx, interval) {
+			v.depart(1)
+			v.arrive(1)
+		}
+	}()
 }
 
 // test connects clients directly to an edge. They do not return.
@@ -54,8 +124,8 @@ func (v *visitors) test(edge string, n int) {
 			if err != nil {
 				return
 			}
-			if _, moved := holdSocket(ctx, conn, func() {}); moved {
-				v.record(move{from: edge})
+			if _, moved := v.hold(ctx, conn, &visitor{edge: edge}, appOrigin); moved {
+				v.change(func() { v.moves = append(v.moves, move{from: edge, at: time.Now()}) })
 			}
 		})
 	}
@@ -68,51 +138,75 @@ func (v *visitors) endTests() {
 	v.testers = nil
 }
 
+// calm ends the strays, and the coming and going.
+func (v *visitors) calm() {
+	for _, cancel := range v.others {
+		cancel()
+	}
+	v.others = nil
+}
+
 func (v *visitors) end() {
-	v.depart(len(v.leave))
+	v.calm()
+	v.depart(len(v.now()))
 	v.endTests()
 	v.running.Wait()
 }
 
-func (v *visitors) roam(ctx context.Context) {
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// roam keeps a client connected, with the delays of phoenix.js.
+func (v *visitors) roam(ctx context.Context, c *visitor, origin string) {
+	delays := []int{10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000}
 	movedFrom := ""
-	for ctx.Err() == nil {
-		pause := 2 * time.Second
+	for tries := 0; ; tries++ {
 		if conn, edge, err := v.balancer.dial(ctx, visitorHost); err == nil {
-			opened, moved := holdSocket(ctx, conn, func() {
-				v.count(1)
+			v.change(func() {
+				c.edge = edge
 				if movedFrom != "" {
-					v.record(move{movedFrom, edge})
+					v.moves = append(v.moves, move{movedFrom, edge, time.Now()})
 				}
 			})
 
+			opened, moved := v.hold(ctx, conn, c, origin)
 			movedFrom = ""
 			if moved {
 				movedFrom = edge
 			}
 			if opened {
-				v.count(-1)
-				pause = 10 * time.Millisecond
+				tries = 0
+			}
+			if moved {
+				pause(ctx, v.delay())
 			}
 		}
 
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
+		returns := pause(ctx, time.Duration(delays[min(tries, len(delays)-1)])*time.Millisecond)
+		v.change(func() { returns = returns && !c.hidden })
+		if !returns {
+			return
 		}
 	}
 }
 
-func (v *visitors) count(n int) {
+func (v *visitors) delay() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.connected += n
+	v.delays++
+	return v.slowness * time.Duration(v.delays%8+1) / 8
 }
 
-func (v *visitors) record(m move) {
+func (v *visitors) change(f func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.moves = append(v.moves, m)
+	f()
 }
 
 // takeMoves returns the moves since the last call.
@@ -124,38 +218,76 @@ func (v *visitors) takeMoves() []move {
 	return moves
 }
 
-// absent returns the number of ordinary clients without a socket.
-func (v *visitors) absent() int {
+// now returns a copy of the ordinary clients.
+func (v *visitors) now() (all []visitor) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return len(v.leave) - v.connected
+	for _, c := range v.clients {
+		all = append(all, *c)
+	}
+	return all
 }
 
-// holdSocket opens a WebSocket, and keeps it alive until either side closes it.
-func holdSocket(ctx context.Context, conn net.Conn, onOpen func()) (opened, moved bool) {
+// absent returns the number of ordinary clients that want a channel, and have none.
+func (v *visitors) absent() int {
+	return len(slices.DeleteFunc(v.now(), func(c visitor) bool { return c.joined || c.hidden }))
+}
+
+// answer notes whether an edge has let a client join.
+func (v *visitors) answer(c *visitor, accepted bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	c.joined = accepted
+	if accepted {
+		c.rejected = time.Time{}
+		v.arrivals[c.edge] = time.Now()
+	} else if c.rejected.IsZero() {
+		c.rejected = time.Now()
+	}
+}
+
+// hold opens a WebSocket, joins a topic, and keeps both alive until either side closes the socket.
+func (v *visitors) hold(ctx context.Context, conn net.Conn, c *visitor, origin string) (opened, moved bool) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	read, err := upgrade(conn)
-	if err != nil {
+
+	io.WriteString(conn, strings.Replace(handshake, "Host:", "Origin: "+origin+"\r\nHost:", 1))
+	read := bufio.NewReader(conn)
+	response, err := http.ReadResponse(read, nil)
+	if err == nil && response.StatusCode == http.StatusForbidden {
+		v.answer(c, false)
+	}
+	if err != nil || response.StatusCode != http.StatusSwitchingProtocols {
 		return false, false
 	}
-	onOpen()
+	v.change(func() { c.opened = time.Now() })
+	defer v.change(func() { c.opened, c.joined = time.Time{}, false })
 
 	write := func(op wsframe.Opcode, payload []byte) {
 		conn.Write(wsframe.AppendClient(nil, op, true, [4]byte{1, 2, 3, 4}, payload))
 	}
-	for {
-		heartbeat := time.AfterFunc(30*time.Second, func() {
-			write(wsframe.Text, []byte(`[null,"1","phoenix","heartbeat",{}]`))
-		})
+	send := func(text string) func() { return func() { write(wsframe.Text, []byte(text)) } }
+	join := time.AfterFunc(0, send(`["1","1","room:1","phx_join",{}]`))
+	defer join.Stop()
+
+	for delays := []int{1, 2, 5, 10}; ; {
+		heartbeat := time.AfterFunc(30*time.Second, send(`[null,"2","phoenix","heartbeat",{}]`))
 		op, payload, err := readFrame(read)
 		heartbeat.Stop()
-		if err != nil {
+
+		switch {
+		case err != nil:
 			return true, false
-		}
-		if op == wsframe.Close {
+		case op == wsframe.Close:
 			write(wsframe.Close, payload)
 			return true, len(payload) >= 2 && wsframe.Code(binary.BigEndian.Uint16(payload)) == wsframe.CodeRestart
+		case !bytes.HasPrefix(payload, []byte(`["1","1","room:1"`)):
+		case bytes.Contains(payload, []byte(`"status":"ok"`)):
+			v.answer(c, true)
+		default:
+			v.answer(c, false)
+			join.Reset(time.Duration(delays[0]) * time.Second)
+			delays = delays[min(1, len(delays)-1):]
 		}
 	}
 }
