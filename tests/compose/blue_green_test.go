@@ -48,10 +48,9 @@ func TestBlueGreenPage(t *testing.T) {
 	m := startGroups(t, "COMPOSE="+currentCompose())
 	follow := func(beginning string) { t.Log(tail(m.paste(t, block(t, blueGreenPage, beginning)), 4)) }
 
-	follow("export SKEIN_GROUP=blue")
 	m.openClients(t)
 	follow("SKEIN_EDGE_TAG=v2")
-	m.wantEdges(t, "3 blue local 3 green v2")
+	m.wantEdges(t, "3 local 3 green v2")
 	follow("skein verify")
 
 	out, err := m.attempt(t.Context(), "deploy/compose/scale --remove blue")
@@ -115,7 +114,8 @@ func TestScriptsRespectGroups(t *testing.T) {
 		{"SKEIN_GROUP= replace --all-groups edge", false, "now up to date: edge", "1 local"},
 		{"SKEIN_GROUP= SKEIN_EDGE_TAG=v2 SKEIN_EDGE_COUNT=2 scale", false, "started .*edge:v2", "1 local 1 v2"},
 		{"SKEIN_GROUP= scale", false, "removing .*edge:v2", "1 local"},
-		{"scale --add green", true, "needs edges with a group", "1 local"},
+		{"scale --add blue", true, "add green instead", "1 local"},
+		{"scale --remove blue", true, "the only group", "1 local"},
 		{"unset SKEIN_GROUP\n" + block(t, updatePage, "export SKEIN_EDGE_COUNT"), true, "mine.yaml", "1 local"},
 	} {
 		out, err := m.attempt(t.Context(), step.script)

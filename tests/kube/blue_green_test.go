@@ -127,7 +127,9 @@ func (f *fleet) moveClients(t *testing.T, to, command string) int {
 	other := map[string]string{"blue": "green", "green": "blue"}[to]
 	source, before := f.groups(t, other)
 
-	f.run(t, "skein", slices.Concat(f.access(), strings.Fields(command)[1:])...)
+	for line := range strings.Lines(command) {
+		f.run(t, "skein", slices.Concat(f.access(), strings.Fields(line)[1:])...)
+	}
 	process.Eventually(t, 2*time.Minute, "all clients are on "+to, func() bool {
 		target, _ := f.groups(t, to)
 		return target.Connections >= source.Connections
