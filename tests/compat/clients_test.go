@@ -36,12 +36,8 @@ func TestStoresOfJavaScriptClientsOpenWhole(t *testing.T) {
 // TestMovesCostNoMoreThanWithAPause compares today's client with the last one that paused after every move.
 func TestMovesCostNoMoreThanWithAPause(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		if minorOf(t, released) != 13 {
-			t.Skip("0.13.0 is the reference")
-		}
-		clientSuite(t, current(t), "move-costs.mjs", filepath.Dir(released)+"/clients/js/index.js")
-	})
+	released := programsOf(t, 13)
+	clientSuite(t, current(t), "move-costs.mjs", filepath.Dir(released)+"/clients/js/index.js")
 }
 
 // driver is the command with which the conformance suite runs today's JavaScript client.
