@@ -17,7 +17,7 @@ import { addresses, binaries, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 import { checkSessions } from "./session-checks.mjs";
 
-const languages = ["sh", "yaml", "python", "ruby", "jsx", "django", "erb"];
+const languages = ["sh", "yaml", "python", "ruby", "jsx", "jinja", "erb"];
 const [[configure, generate, serve], [rules], python, ruby, [tracker, ...newLines], [djangoTag], [railsTag]] = languages
   .map((language) => blocks("docs/django-and-rails.md", language));
 const root = path.join(import.meta.dirname, "../../..");
