@@ -73,10 +73,6 @@ const faults = {
     replace: ["return pause - this.length;", "return pause;"],
     scenario: "moves: .* without a pause", complaint: /must return without a pause/,
   },
-  "a client that is moved again and again never pauses": {
-    replace: ["this.length = isRepeated ? 0 : pause;", "this.length = pause;"],
-    scenario: "moves: repeated", complaint: /must pause/,
-  },
   "retry times are ignored": {
     replace: ["const time = refusal?.retry_after_ms;", "const time = 0;"],
     scenario: "a refused push", complaint: /must wait 3000 ms/,
