@@ -33,6 +33,7 @@ func TestWhichCallsWaitAfterAPause(t *testing.T) {
 		"states 60 s and keeps 6 s": {overstating, false, 2 * second, "WW.WW......", ".W......"},
 		"states nothing, pushes":    {silent, false, 3 * second, "WWWWW", "WWWW"},
 		"states nothing, joins":     {silent, true, 3 * second, "WWWWW", dots(15)},
+		"states nothing, keeps 5 s": {app{keeps: 5 * second}, true, 3 * second, "WWWWW", "W" + dots(11)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEachClient(t, func(t *testing.T, start func(...app) *site) {
