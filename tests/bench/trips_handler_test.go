@@ -39,7 +39,8 @@ func handlerTrips() tripTable {
 		variants: []string{"HTTP", "HTTPS", "HTTP/2", "gRPC"},
 		start:    startHandlerWorld,
 		operations: []operation[world]{
-			{"the first call of a new server", limits(2, 3, 3, 3), 0, func(w world) float64 {
+			// A router has already connected to a gRPC handler, to check its health.
+			{"the first call of a new server", limits(2, 3, 3, 1), 0, func(w world) float64 {
 				return tripsOf(func() { w.open() })
 			}},
 			{"a push among others", limits(1), 0, func(w world) float64 {
@@ -54,6 +55,7 @@ func handlerTrips() tripTable {
 			}},
 			{"the same, if the app states no keep-alive time", limits(1), 1, func(w world) float64 {
 				w.silent.Store(true)
+				defer w.silent.Store(false)
 				w.enter()
 				samples(w.t, 10, 3*time.Second, w.push) // a router can learn from these
 				return after(w.t, 3*time.Second, w.push)
@@ -68,7 +70,7 @@ func handlerTrips() tripTable {
 			{"a connect after 3 s", limits(1), 0, func(w world) float64 {
 				return after(w.t, 3*time.Second, func() float64 { return tripsOf(func() { w.open() }) })
 			}},
-			{"a `send` after 3 s", limits(1), 1, func(w world) float64 {
+			{"a `send` after 3 s", limits(1), 0, func(w world) float64 {
 				return after(w.t, 3*time.Second, func() float64 { return tripsOf(func() { w.client.send(w.topic, 1) }) })
 			}},
 			{"five joins at once after 3 s", limits(1), 0, func(w world) float64 {
