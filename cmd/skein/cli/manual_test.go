@@ -138,7 +138,7 @@ func TestDocumentedDefaults(t *testing.T) {
 		for _, match := range stated.FindAllStringSubmatch(text, -1) {
 			value, flag := strings.ReplaceAll(match[1], ",", "")+match[2], "--"+strings.ReplaceAll(match[3], "_", "-")
 			for _, c := range configurations() {
-				ownPage := (c.name == "serve") == strings.HasPrefix(page, "docs/one-server") // skein serve drains faster than an edge
+				ownPage := (c.name == "serve") == strings.Contains(page, "/one-server") // skein serve drains faster than an edge
 				if !ownPage || !strings.Contains(reference[c.name], "| `"+flag+"`") {
 					continue
 				}
