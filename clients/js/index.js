@@ -4799,7 +4799,7 @@ var Connection = class {
     for (const { outbox } of this.channels) outbox.announce();
   }
   pushToken() {
-    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.refresh()));
+    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
   }
   identified() {
     for (const channel of this.channels) channel.identified();
@@ -4836,8 +4836,7 @@ var TokenRenewal = class {
     this.pushes = /* @__PURE__ */ new Map();
     this.waiting = false;
     this.freshToken = "not needed";
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */
-    void 0;
+    this.timer = void 0;
   }
   get tokens() {
     const { connection, wire } = this.owner;
@@ -4852,10 +4851,10 @@ var TokenRenewal = class {
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
   }
-  requireFreshToken() {
+  holdJoin() {
     if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
   }
-  async requestFreshToken() {
+  async releaseJoin() {
     const { owner } = this;
     if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
     this.freshToken = "requested";
@@ -4866,53 +4865,59 @@ var TokenRenewal = class {
     else owner.pause();
     owner.onChange();
   }
-  joinLacksToken() {
-    return this.buffered && "token" in this.params();
+  opened() {
+    if (!this.buffered) return;
+    const params = this.params();
+    if ("token" in params) this.owner.abandon("token missing");
   }
   joined() {
     if (!this.inherits) this.pace = new TokenPace();
   }
   expired() {
-    void this.renew(true);
+    void this.renewNow(tokenExpired);
   }
   joinRejected(reason) {
-    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
+    const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
+    if (!tokenMayHelp) return;
     this.inherits = reason === "token invalid";
-    this.renewIfDue(reason);
+    this.renewUnlessPaused(reason);
   }
   channelFailed(reason) {
     this.cancel();
-    if (reason === tokenExpired) this.renewIfDue(reason);
+    if (reason === tokenExpired) this.renewUnlessPaused(reason);
   }
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
-    const own = this.pushes.get(ref);
-    own?.();
-    if (own && status === "ok") clearTimeout(this.timer);
-    if (reason === tokenExpired || reason === unauthorized || own && isTemporary(reason)) this.renewWhenDue(reason);
+    const endTokenPush = this.pushes.get(ref);
+    endTokenPush?.();
+    if (endTokenPush && status === "ok") clearTimeout(this.timer);
+    const mustRepeatPush = endTokenPush && isTemporary(reason);
+    if (reason === tokenExpired || reason === unauthorized || mustRepeatPush) this.renewAfterPause(reason);
   }
-  renewIfDue(reason) {
-    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
+  renewUnlessPaused(reason) {
+    if (this.waiting) return;
+    const isDue = this.pace.take();
+    if (isDue) void this.renewNow(reason);
   }
-  renewWhenDue(reason) {
+  renewAfterPause(reason) {
     if (!this.tokens || this.waiting || !this.owner.isJoined) return;
     const wait = this.pace.notBefore - now();
     clearTimeout(this.timer);
-    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
-    else this.renewIfDue(reason);
+    if (wait > 0) this.timer = setTimeout(() => this.renewAfterPause(reason), wait);
+    else this.renewUnlessPaused(reason);
   }
   cancel() {
     clearTimeout(this.timer);
     for (const end of this.pushes.values()) end();
   }
-  async renew(expired) {
+  async renewNow(reason) {
     const { tokens } = this;
     if (!tokens || this.waiting) return;
     this.waiting = true;
-    const obtained = await tokens.obtain(expired).finally(() => this.waiting = false);
+    const obtained = await tokens.obtain(reason === tokenExpired).finally(() => this.waiting = false);
     if (obtained) await this.push();
   }
-  async refresh() {
+  async useNewToken() {
     if (this.tokens) this.owner.joinNow();
     await this.push();
   }
@@ -4997,7 +5002,7 @@ var ChannelState = class {
     if (!this.isReturning || edgeIsBusy) return;
     this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
     if (this.owesAttempt) return;
-    this.renewal.requireFreshToken();
+    this.renewal.holdJoin();
     this.joinNow();
   }
   beginJoin() {
@@ -5006,7 +5011,7 @@ var ChannelState = class {
     this.outbox.interrupt();
     this.deferred = !this.connection.identity.mayJoin() || this.store !== null && !this.store.restoreCursor();
     if (this.deferred) return false;
-    void this.renewal.requestFreshToken();
+    void this.renewal.releaseJoin();
     return this.renewal.freshToken === "not needed";
   }
   joinParams() {
@@ -5086,7 +5091,7 @@ var ChannelState = class {
   }
   opened() {
     this.failures = 0;
-    if (this.renewal.joinLacksToken()) this.abandon("token missing");
+    this.renewal.opened();
     this.joinNow();
   }
   restored() {

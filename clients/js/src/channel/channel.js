@@ -166,7 +166,7 @@ export class ChannelState {
     this.owesAttempt = this.wire.status === "joining" || this.renewal.freshToken === "requested";
     if (this.owesAttempt) return;
 
-    this.renewal.requireFreshToken();
+    this.renewal.holdJoin();
     this.joinNow();
   }
 
@@ -181,7 +181,7 @@ export class ChannelState {
     this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
     if (this.deferred) return false;
 
-    void this.renewal.requestFreshToken();
+    void this.renewal.releaseJoin();
     return this.renewal.freshToken === "not needed";
   }
 
@@ -302,7 +302,7 @@ export class ChannelState {
    */
   opened() {
     this.failures = 0;
-    if (this.renewal.joinLacksToken()) this.abandon("token missing");
+    this.renewal.opened();
     this.joinNow();
   }
 

@@ -36,7 +36,11 @@ export class TokenRenewal {
      * @type {"not needed" | "needed" | "requested"}
      */
     this.freshToken = "not needed";
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+    /**
+     * The timer of a paused renewal.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
   }
 
   /**
@@ -59,16 +63,20 @@ export class TokenRenewal {
     return text === "" ? {} : { token: text };
   }
 
-  /** @returns {void} */
-  requireFreshToken() {
+  /**
+   * holdJoin makes the next join wait for a new token.
+   * @returns {void}
+   */
+  holdJoin() {
     if (this.freshToken === "not needed" && this.tokens) this.freshToken = "needed";
   }
 
   /**
-   * requestFreshToken continues a join that needs one. A failed request counts as a failed join, with its pause.
+   * releaseJoin requests the token for a held join, and then joins. A failed request counts as a failed join, so the
+   * next attempt follows after the usual pause.
    * @returns {Promise<void>}
    */
-  async requestFreshToken() {
+  async releaseJoin() {
     const { owner } = this;
     if (this.freshToken !== "needed" || !owner.connection.isOpen) return;
 
@@ -82,9 +90,15 @@ export class TokenRenewal {
     owner.onChange();
   }
 
-  /** @returns {boolean} */
-  joinLacksToken() {
-    return this.buffered && "token" in this.params();
+  /**
+   * opened gives up a buffered join that needs a token on the new connection. The next join carries that token.
+   * @returns {void}
+   */
+  opened() {
+    if (!this.buffered) return;
+
+    const params = this.params();
+    if ("token" in params) this.owner.abandon("token missing");
   }
 
   /** @returns {void} */
@@ -94,20 +108,21 @@ export class TokenRenewal {
 
   /** @returns {void} */
   expired() {
-    void this.renew(true);
+    void this.renewNow(tokenExpired);
   }
 
   /** @type {(reason: unknown) => void} */
   joinRejected(reason) {
-    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
+    const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
+    if (!tokenMayHelp) return;
     this.inherits = reason === "token invalid";
-    this.renewIfDue(reason);
+    this.renewUnlessPaused(reason);
   }
 
   /** @type {(reason: unknown) => void} */
   channelFailed(reason) {
     this.cancel();
-    if (reason === tokenExpired) this.renewIfDue(reason);
+    if (reason === tokenExpired) this.renewUnlessPaused(reason);
   }
 
   /**
@@ -116,27 +131,39 @@ export class TokenRenewal {
    */
   replied({ status, response }, ref) {
     const reason = status === "error" && response?.reason;
-    const own = this.pushes.get(ref);
-    own?.();
-    if (own && status === "ok") clearTimeout(this.timer);
-    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
-  }
+    const endTokenPush = this.pushes.get(ref);
+    endTokenPush?.();
 
-  /** @type {(reason: unknown) => void} */
-  renewIfDue(reason) {
-    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
+    // The edge has accepted a token, so a paused renewal is no longer needed.
+    if (endTokenPush && status === "ok") clearTimeout(this.timer);
+
+    const mustRepeatPush = endTokenPush && isTemporary(reason);
+    if (reason === tokenExpired || reason === unauthorized || mustRepeatPush) this.renewAfterPause(reason);
   }
 
   /**
-   * renewWhenDue waits for the end of the pause, because the edge may not report the need of a joined channel again.
+   * renewUnlessPaused does nothing while the pace forbids a request. That suits a channel that is not joined, because
+   * its next join fails for the same reason, and asks again.
    * @type {(reason: unknown) => void}
    */
-  renewWhenDue(reason) {
+  renewUnlessPaused(reason) {
+    if (this.waiting) return;
+
+    const isDue = this.pace.take();
+    if (isDue) void this.renewNow(reason);
+  }
+
+  /**
+   * renewAfterPause waits until the pace allows a request. A joined channel needs that, because the edge may not
+   * report the problem again.
+   * @type {(reason: unknown) => void}
+   */
+  renewAfterPause(reason) {
     if (!this.tokens || this.waiting || !this.owner.isJoined) return;
     const wait = this.pace.notBefore - now();
     clearTimeout(this.timer);
-    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
-    else this.renewIfDue(reason);
+    if (wait > 0) this.timer = setTimeout(() => this.renewAfterPause(reason), wait);
+    else this.renewUnlessPaused(reason);
   }
 
   /**
@@ -148,17 +175,24 @@ export class TokenRenewal {
     for (const end of this.pushes.values()) end();
   }
 
-  /** @type {(expired: boolean) => Promise<void>} */
-  async renew(expired) {
+  /**
+   * renewNow gets a new token regardless of the pace, and pushes it.
+   * @type {(reason: unknown) => Promise<void>}
+   */
+  async renewNow(reason) {
     const { tokens } = this;
     if (!tokens || this.waiting) return;
     this.waiting = true;
-    const obtained = await tokens.obtain(expired).finally(() => (this.waiting = false));
+    const obtained = await tokens.obtain(reason === tokenExpired).finally(() => (this.waiting = false));
     if (obtained) await this.push();
   }
 
-  /** @returns {Promise<void>} */
-  async refresh() {
+  /**
+   * useNewToken passes on a token that the socket has got at the application's request. A channel that waits for its
+   * next join begins it now, and a joined one pushes the token.
+   * @returns {Promise<void>}
+   */
+  async useNewToken() {
     if (this.tokens) this.owner.joinNow();
     await this.push();
   }

@@ -306,7 +306,7 @@ export class Connection {
    * @returns {Promise<unknown>}
    */
   pushToken() {
-    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.refresh()));
+    return Promise.all(Array.from(this.channels, ({ renewal }) => renewal.useNewToken()));
   }
 
   /**
