@@ -14,25 +14,46 @@ const tokenReasons = [
   "login required", anotherUser,
 ];
 
-/** TokenRenewal gives the latest token of a socket to one channel, and asks for a new one when the channel needs it. */
+/**
+ * TokenRenewal gives the latest token of a socket to one channel, and asks for a new one when the channel needs it.
+ * It has two independent jobs.
+ *
+ * First, it renews a token that the edge has refused, or has called expired. A renewal passes through these states:
+ *
+ *   idle       Nothing is under way.
+ *   paused     A joined channel needs a token, but has asked for one recently. The timer waits for the pace.
+ *   waiting    The socket is requesting the token. Further reasons to renew it are ignored.
+ *   pushed     The token is on its way to the edge, and pushes has its ref. Only a joined channel needs this step,
+ *              because the next join carries the latest token anyway.
+ *
+ * Second, it holds the join of a channel that returns after the server has closed it, because the old token may have
+ * outdated rights. The field freshToken has the states of that hold.
+ */
 export class TokenRenewal {
   /** @param {import("./channel.js").ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
-    /** Whether joins carry no token, because perhaps only the connect handler can verify it. */
+
+    /**
+     * Whether joins carry no token, and so inherit the user of the connection. That is worth a try after the edge has
+     * called a token invalid, because perhaps only the connect handler can verify it.
+     */
     this.inherits = false;
-    /** Whether the latest join has waited in a buffer of phoenix.js. */
+    /** Whether the latest join began without a connection, and so has waited in a buffer of phoenix.js. */
     this.buffered = false;
+
+    /** The pace keeps a channel that fails again and again from flooding the backend with requests for tokens. */
     this.pace = new TokenPace();
     /**
      * For the ref of each pushed token, a function that ends the wait for its reply.
      * @type {Map<string | null, () => void>}
      */
     this.pushes = new Map();
-    /** Whether the channel is waiting for a new token. */
+    /** Whether a renewal is waiting for its token. */
     this.waiting = false;
     /**
-     * The new token without which the next join must not begin.
+     * The next join may begin only while this is "not needed". holdJoin makes it "needed", and releaseJoin makes it
+     * "requested" until the request has ended.
      * @type {"not needed" | "needed" | "requested"}
      */
     this.freshToken = "not needed";
@@ -44,7 +65,8 @@ export class TokenRenewal {
   }
 
   /**
-   * It is null without getToken, and if the application renews the token of this channel itself.
+   * The tokens of the socket. They are null without getToken, and if the application puts a token of its own into the
+   * parameters of this channel.
    * @returns {Tokens | null}
    */
   get tokens() {
@@ -54,11 +76,16 @@ export class TokenRenewal {
     return params?.token || params?.access_token ? null : tokens;
   }
 
-  /** @returns {object} */
+  /**
+   * params returns the token for a join that begins now, and notes whether that join is buffered. A buffered join
+   * gets no token, because it could reach the connection of another user.
+   * @returns {object}
+   */
   params() {
     const { tokens } = this;
-    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
+    this.buffered = !this.owner.connection.isOpen;
     if (!tokens || this.inherits || this.buffered) return {};
+
     const text = tokens.joinToken();
     return text === "" ? {} : { token: text };
   }
@@ -101,12 +128,18 @@ export class TokenRenewal {
     if ("token" in params) this.owner.abandon("token missing");
   }
 
-  /** @returns {void} */
+  /**
+   * joined resets the pace, unless the join has succeeded only by leaving the token out.
+   * @returns {void}
+   */
   joined() {
     if (!this.inherits) this.pace = new TokenPace();
   }
 
-  /** @returns {void} */
+  /**
+   * expired handles the edge's notice that the token of the joined channel has expired.
+   * @returns {void}
+   */
   expired() {
     void this.renewNow(tokenExpired);
   }
@@ -115,6 +148,7 @@ export class TokenRenewal {
   joinRejected(reason) {
     const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
     if (!tokenMayHelp) return;
+
     this.inherits = reason === "token invalid";
     this.renewUnlessPaused(reason);
   }
@@ -126,7 +160,7 @@ export class TokenRenewal {
   }
 
   /**
-   * replied checks the reply to any push for a reason to renew the token.
+   * replied checks the reply to any push, be it a message or a token, for a reason to renew the token.
    * @type {(reply: import("../../phoenix.js").Reply, ref: string | null) => void}
    */
   replied({ status, response }, ref) {
@@ -160,6 +194,7 @@ export class TokenRenewal {
    */
   renewAfterPause(reason) {
     if (!this.tokens || this.waiting || !this.owner.isJoined) return;
+
     const wait = this.pace.notBefore - now();
     clearTimeout(this.timer);
     if (wait > 0) this.timer = setTimeout(() => this.renewAfterPause(reason), wait);
@@ -182,6 +217,7 @@ export class TokenRenewal {
   async renewNow(reason) {
     const { tokens } = this;
     if (!tokens || this.waiting) return;
+
     this.waiting = true;
     const obtained = await tokens.obtain(reason === tokenExpired).finally(() => (this.waiting = false));
     if (obtained) await this.push();
@@ -198,7 +234,7 @@ export class TokenRenewal {
   }
 
   /**
-   * push sends the token, and waits for the reply or for the end of the channel.
+   * push sends the latest token to the edge. It waits for the reply, the time limit, or the end of the join.
    * @returns {Promise<void>}
    */
   async push() {
@@ -206,6 +242,7 @@ export class TokenRenewal {
     const { wire } = owner.connection;
     const token = this.tokens?.currentToken;
     if (!token || !owner.isJoined) return;
+
     const ref = wire.makeRef();
     await new Promise((resolve) => {
       const timer = setTimeout(resolve, wire.timing.timeout);
