@@ -147,3 +147,26 @@ func TestShortTimeoutForTheFirstRequestIsNotRaced(t *testing.T) {
 		}
 	})
 }
+
+// The unused witness has reached one server, and the successors reach another, which hardly waits for a first request.
+func TestLossOnAConnectionThatWasOpenedAheadIsNotRepeated(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		for pause := 950 * time.Millisecond; pause < 1200*time.Millisecond; pause += 50 * time.Millisecond {
+			s := start(app{keeps: time.Minute}, app{keeps: time.Minute, first: second})
+			s.choose = func(int) int { return 0 }
+			s.pushes(10, pause)
+			s.locked(func() { s.choose = func(int) int { return 1 } })
+
+			lost := 0
+			for range 60 {
+				time.Sleep(pause) // virtual time
+				if s.call(false, 0).err != nil {
+					lost++
+				}
+			}
+			if lost > 1 {
+				t.Errorf("with pauses of %s, %d pushes were lost", pause, lost)
+			}
+		}
+	})
+}

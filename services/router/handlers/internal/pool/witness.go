@@ -190,7 +190,9 @@ func (p *Pool) learn(call *Call, r result, now time.Time) {
 	c, f := call.conn, &p.proof
 	if r.header == nil {
 		c.epoch = doubted // TCP sends no probes while a request is unacknowledged
-		tests := call.alone || c == f.young
+
+		// A young witness that was opened ahead of time has relied on the proof, like any reused connection.
+		tests := !call.reused && (call.alone || c == f.young)
 		switch {
 		case r.stale && !tests:
 			p.forget(now)
