@@ -74,10 +74,13 @@ func (p *Pool) review(c *conn, now time.Time) {
 		if idle >= p.deadline(c, now) {
 			p.conclude(c, now)
 		}
-	case !p.usable(c, true, now), idle >= idleTime && p.isSurplus(c):
+	case !p.usable(c, true, now):
 		p.retire(c, now)
 	case idle >= margin && p.needsSpare(c, now):
 		p.renew(c)
+	}
+	if idle >= idleTime {
+		p.retireSurplus(now)
 	}
 	if c.closed {
 		return
@@ -91,8 +94,14 @@ func (p *Pool) review(c *conn, now time.Time) {
 	p.schedule(c, now)
 }
 
-func (p *Pool) isSurplus(c *conn) bool {
-	return slices.Contains(p.ready[:max(len(p.ready)-maxWarm, 0)], c)
+// retireSurplus retires each warm connection to which a call would prefer maxWarm others.
+func (p *Pool) retireSurplus(now time.Time) {
+	all := slices.Concat(p.ready, p.fresh)
+	for _, c := range all[:max(len(all)-maxWarm, 0)] {
+		if c.calls == 0 && c.idle(now) >= idleTime {
+			p.retire(c, now)
+		}
+	}
 }
 
 // sawEnd is called when a watched connection has ended.

@@ -106,6 +106,42 @@ func TestFewConnectionsStayAndNoneForAMinute(t *testing.T) {
 	})
 }
 
+func TestFirstBurstOfHTTP2GetsOneSpare(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		s := start(app{keeps: never, http2: true})
+		var burst sync.WaitGroup
+		for range 30 {
+			burst.Go(func() { s.call(false, 0) })
+		}
+		burst.Wait()
+		opened := s.count(all)
+
+		time.Sleep(3 * second) // virtual time
+		expect(t, "connections that were opened afterwards", s.count(all)-opened, 1)
+		expect(t, "open connections", s.count(open), 2)
+		expect(t, "the next push", s.pushes(1, 0), ".")
+	})
+}
+
+func TestFewConnectionsStayIfCallsEndOneByOne(t *testing.T) {
+	withEachClient(t, func(t *testing.T, start func(...app) *site) {
+		s := start(stating(time.Minute))
+		s.pushes(10, 300*time.Millisecond)
+		var burst sync.WaitGroup
+		for range 8 {
+			burst.Go(func() { s.call(false, second) })
+		}
+		burst.Wait()
+
+		for n := range 8 {
+			burst.Go(func() { s.call(false, time.Duration(n+1)*second/2) })
+		}
+		burst.Wait()
+		time.Sleep(2 * second) // virtual time
+		expect(t, "open connections", s.count(open), maxWarm+1)
+	})
+}
+
 func TestOnlyWarmConnectionsHaveQuickProbes(t *testing.T) {
 	withEachClient(t, func(t *testing.T, start func(...app) *site) {
 		for _, a := range []app{stating(time.Minute), {keeps: never, http2: true}} {

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -107,7 +108,12 @@ func (p *Pool) renewFor(c *conn, now time.Time) {
 func (p *Pool) needsSpare(c *conn, now time.Time) bool {
 	f := &p.proof
 	unproved := f.elder == nil && f.kept == 0 && !f.barred(now)
-	return c.multiplexed && unproved && c.served > 0 && !c.renewing && c.epoch == p.epoch && len(p.fresh) == 0
+	return c.multiplexed && unproved && c.served > 0 && !c.renewing && c.epoch == p.epoch && !p.hasSuccessor()
+}
+
+// hasSuccessor reports whether a connection that was opened ahead of time awaits a call, or is being opened.
+func (p *Pool) hasSuccessor() bool {
+	return len(p.fresh) > 0 || slices.ContainsFunc(p.dialing, func(w *waiter) bool { return w.call == nil })
 }
 
 // renew opens the successor of a connection.
