@@ -250,8 +250,7 @@ var Cursor = class {
   constructor(owner, since) {
     this.owner = owner;
     this.position = since;
-    this.connections = /** @type {string[]} */
-    [];
+    this.connections = [];
     this.everyOffset = false;
     this.mayJump = false;
   }
@@ -260,7 +259,8 @@ var Cursor = class {
   }
   joined({ cursor, recovered, connection }) {
     const continued = recovered ? this.position : null;
-    [this.position, this.everyOffset] = [cursor ?? null, connection !== void 0];
+    this.position = cursor ?? null;
+    this.everyOffset = connection !== void 0;
     if (connection) this.remember(connection);
     return continued;
   }
@@ -275,18 +275,19 @@ var Cursor = class {
   expectJump() {
     this.mayJump = true;
   }
-  accepts(frame) {
+  receive(frame) {
     const { event, payload } = frame;
     const position = positionOf(frame);
-    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
-    if (binary) this.expectJump();
-    if ((position || binary) && !this.owner.isJoined) return false;
-    return !position || this.advance(event, position);
+    const isBinary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
+    if (isBinary) this.expectJump();
+    if ((position || isBinary) && !this.owner.isJoined) return false;
+    return position ? this.advance(event, position) : true;
   }
   advance(event, position) {
     const steps = distance(this.position, position);
     if (steps <= 0) return false;
-    if (steps === 1 || steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent)) {
+    const isHarmlessJump = steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent);
+    if (steps === 1 || isHarmlessJump) {
       this.position = position;
       return true;
     }
@@ -301,8 +302,9 @@ var Cursor = class {
   }
 };
 function distance(from, to) {
-  const [a, b] = [String(from).split(":"), String(to).split(":")];
-  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+  const [, fromEpoch, fromOffset] = String(from).split(":");
+  const [, toEpoch, toOffset] = String(to).split(":");
+  return fromEpoch === toEpoch ? parseInt(toOffset, 36) - parseInt(fromOffset, 36) : NaN;
 }
 
 // src/base/utf8.js
@@ -355,7 +357,9 @@ function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
   reply.promise.then(
     () => stored.resolve(void 0),
-    (error) => error?.reason === "client closed" || stored.reject(error)
+    (error) => {
+      if (error?.reason !== "client closed") stored.reject(error);
+    }
   );
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
@@ -476,14 +480,16 @@ var Loader = class {
   cancel() {
     const { call } = this;
     clearTimeout(this.timer);
-    [this.call, this.again] = [null, false];
+    this.call = null;
+    this.again = false;
     call?.abort();
   }
   pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
     if (this.reader.finished) return;
-    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
+    const pause = backoff.rejoinAfterMs(++this.failures);
+    this.timer = setTimeout(() => this.attempt(), Math.max(pause, shortest));
   }
   async attempt() {
     const { reader } = this;
@@ -511,7 +517,9 @@ var Loader = class {
   }
   succeeded() {
     clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
+    this.call = this.error = null;
+    this.unfinished = false;
+    this.failures = 0;
     this.timeLimit.succeeded();
     if (this.again) this.repeat();
   }
@@ -557,8 +565,7 @@ var Reader = class {
     this.received = app.since ?? null;
     this.handled = this.received;
     this.complete = this.received;
-    this.waiting = /** @type {Incoming[]} */
-    [];
+    this.waiting = [];
     this.current = null;
     this.started = this.received !== null;
     this.placed = false;
@@ -585,26 +592,32 @@ var Reader = class {
   place(continued, position) {
     if (this.finished) return;
     const { needsLoadAtJoin } = this;
-    [this.placed, this.needsLoadAtJoin] = [true, false];
+    this.placed = true;
+    this.needsLoadAtJoin = false;
     const hasHistory = position !== null || this.received !== null;
-    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
+    const isSeamless = continued !== null && continued === this.received;
+    if (!isSeamless) return this.skipTo(position, { routine: !hasHistory });
     if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
-  skipTo(position, { routine } = { routine: false }) {
-    const gap = this.started;
-    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
+  skipTo(position, { routine } = {}) {
+    const isGap = this.started;
+    const loaders = this.loaders.filter(({ exists, name }) => exists && (isGap || name === "onLoad"));
     this.started = true;
     if (loaders.length === 0) {
-      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
+      if (isGap && !routine && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
-    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+    this.holdCursor();
     this.received = this.handled = position;
     this.waiting = [];
     if (this.current) this.current.position = void 0;
     for (const loader of loaders) loader.start();
     this.onProgress();
+  }
+  holdCursor() {
+    this.complete = this.cursor;
+    this.hasFailedMessage = false;
   }
   receive(message) {
     if (!this.placed) return;
@@ -616,9 +629,13 @@ var Reader = class {
     this.waiting.push(message);
     this.proceed();
   }
+  get mayProceed() {
+    if (!this.placed || this.current || this.isUserUndecided()) return false;
+    const waitsForLoad = this.ordered && this.loaders.some(({ call }) => call);
+    return !waitsForLoad;
+  }
   proceed() {
-    const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
-    while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
+    while (this.mayProceed) {
       const message = this.waiting.shift();
       if (!message) break;
       this.handle(message);
@@ -671,7 +688,7 @@ var Reader = class {
   refresh() {
     if (this.finished || !this.onLoad.exists) return;
     if (!this.placed) return this.loadAtNextJoin();
-    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+    this.holdCursor();
     this.onLoad.start();
     this.onProgress();
   }
@@ -685,12 +702,15 @@ var Reader = class {
     if (this.current) this.current.position = void 0;
   }
   interrupt() {
-    [this.placed, this.waiting] = [false, []];
+    this.placed = false;
+    this.waiting = [];
     for (const loader of this.loaders) loader.cancel();
   }
   finish() {
     this.finished = true;
-    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
+    for (const loader of this.loaders) {
+      if (!loader.call || !this.ordered) clearTimeout(loader.timer);
+    }
   }
   reopen() {
     this.forget();
@@ -706,6 +726,11 @@ function gapError(topic) {
   return Object.assign(new Error(text), { name: "GapError", topic });
 }
 
+// src/base/microtask.js
+function soon(action) {
+  void Promise.resolve().then(action);
+}
+
 // src/channel/screen.js
 var Screen = class {
   constructor(topic, options, report, hook) {
@@ -717,16 +742,14 @@ var Screen = class {
     this.options = options;
     this.params = () => currentParams(options.params);
     this.left = false;
-    this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */
-    /* @__PURE__ */ new Set();
+    this.listeners = /* @__PURE__ */ new Set();
     this.onUnheard = null;
     this.onProgress = null;
     this.onChannelEvent = null;
     this.reopen = () => {
     };
     this.closedTopic = null;
-    this.observers = /** @type {Set<() => unknown>} */
-    /* @__PURE__ */ new Set();
+    this.observers = /* @__PURE__ */ new Set();
     this.shown = {};
     this.reader = new Reader(channel.wire.topic, options, {
       report,
@@ -746,8 +769,10 @@ var Screen = class {
       onProgress: () => this.progressed()
     });
     const earlier = hook?.component.login;
-    if (earlier) this.reader.started = true;
-    if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
+    if (earlier) {
+      this.reader.started = true;
+      if (channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
+    }
     this.unwatch = this.watchOutbox();
   }
   watchOutbox() {
@@ -794,11 +819,14 @@ var Screen = class {
   progressed() {
     this.channel.store?.saveCursor();
     this.onProgress?.();
-    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+    if (this.loadHasChanged) soon(() => this.notify());
   }
   notify() {
     this.onChannelEvent?.();
-    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+    const { status, shown } = this;
+    const { error } = this.channel;
+    const { loaded, loadError } = this.reader;
+    const { entries } = this.topic.presence;
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
     if (this.left || channelIsSame && !this.loadHasChanged) return;
     this.shown = { status, error, entries, loaded, loadError };
@@ -895,8 +923,7 @@ function handleOf(screen) {
 var maxEarlyDiffs = 256;
 var PresenceList = class {
   constructor() {
-    this.users = /** @type {Map<string, PresenceEntry>} */
-    /* @__PURE__ */ new Map();
+    this.users = /* @__PURE__ */ new Map();
     this.entries = [];
     this.early = [];
   }
@@ -934,7 +961,8 @@ var PresenceList = class {
   }
   replace(key, removed, added) {
     const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
-    const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
+    const known = this.users.get(key)?.metas ?? [];
+    const metas = [...known.filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
     if (metas.length > 0) this.users.set(key, { key, metas });
     else this.users.delete(key);
   }
@@ -950,8 +978,7 @@ var showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
 var SharedTopic = class {
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
-    this.screens = /** @type {Set<Screen>} */
-    /* @__PURE__ */ new Set();
+    this.screens = /* @__PURE__ */ new Set();
     this.sources = [];
     this.fresh = true;
     this.rejection = void 0;
@@ -976,7 +1003,8 @@ var SharedTopic = class {
     if (screen.hook) {
       this.sources.push(screen);
     } else if (this.screens.size === 0) {
-      [this.sources, this.fresh] = [[screen], true];
+      this.sources = [screen];
+      this.fresh = true;
       if (this.channel.isJoined) this.channel.abandon("another screen");
     } else {
       screen.expectParams(() => this.params());
@@ -999,7 +1027,9 @@ var SharedTopic = class {
   }
   settleReturns() {
     const { channel, screens } = this;
-    if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
+    if (channel.isJoined || channel.ended) {
+      for (const screen of screens) screen.closedTopic = null;
+    }
     if (!channel.wasRefused || channel.wire.status !== "waiting") return;
     channel.wasRefused = false;
     if (channel.owesAttempt) return channel.askToReturn();
@@ -1009,7 +1039,8 @@ var SharedTopic = class {
       screen.notify();
       this.sendBack(screen, closedTopic);
       const others = [...screens];
-      if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
+      if (!others.every(showsOnlyPresence)) continue;
+      for (const other of others) this.sendBack(other, closedTopic);
     }
   }
   sendBack(screen, closed) {
@@ -1033,8 +1064,10 @@ var SharedTopic = class {
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
-    if (this.screens.size === 0) this.reconcileSoon();
-    if (this.screens.size === 0) this.reportRejection();
+    if (this.screens.size === 0) {
+      this.reconcileSoon();
+      this.reportRejection();
+    }
     for (const screen of [...this.screens]) screen.notify();
   }
   reportRejection() {
@@ -1045,19 +1078,19 @@ var SharedTopic = class {
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
   reconcileSoon() {
-    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
+    if (!this.planned) soon(() => this.reconcile());
     this.planned = true;
   }
   reconcile() {
     const { channel, cursor, screens } = this;
     this.planned = false;
     if (channel.ended) return;
-    if (channel.outbox.queue.size === 0 && screens.size === 0) {
-      return channel.store?.mayAdd ? void 0 : channel.wire.leave();
-    }
-    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
+    const isQueueEmpty = channel.outbox.queue.size === 0;
+    if (isQueueEmpty && !channel.store?.mayAdd) {
+      if (screens.size === 0) return channel.wire.leave();
       this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
     }
+    if (isQueueEmpty && screens.size === 0) return;
     if (this.fresh) this.join();
     for (const screen of [...screens]) {
       screen.notify();
@@ -2403,8 +2436,7 @@ var abortError = (event) => Object.assign(new Error(`send "${event}": aborted`),
 var Outbox = class {
   constructor(owner) {
     this.owner = owner;
-    this.queue = /** @type {Set<Outgoing>} */
-    /* @__PURE__ */ new Set();
+    this.queue = /* @__PURE__ */ new Set();
     this.size = 0;
     this.attempts = /* @__PURE__ */ new Map();
     this.round = /* @__PURE__ */ new Set();
@@ -2412,8 +2444,7 @@ var Outbox = class {
     this.failures = 0;
     this.pause = void 0;
     this.postponed = null;
-    this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */
-    /* @__PURE__ */ new Set();
+    this.watchers = /* @__PURE__ */ new Set();
   }
   get next() {
     const ready = this.owner.isJoined && this.pause === void 0 && !this.owner.store?.blocksSending;
@@ -2426,9 +2457,8 @@ var Outbox = class {
     const { event, reply } = message;
     if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
     if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || this.queue.size > 0 && this.size + message.size > maxQueuedSize) {
-      return reply.reject(new SendError(event, "queue full"));
-    }
+    const isTooLarge = this.queue.size > 0 && this.size + message.size > maxQueuedSize;
+    if (this.queue.size >= maxQueued || isTooLarge) return reply.reject(new SendError(event, "queue full"));
     const abort = () => this.cancel(message, signal?.reason);
     signal?.addEventListener("abort", abort);
     message.unlisten = () => signal?.removeEventListener("abort", abort);
@@ -2438,11 +2468,10 @@ var Outbox = class {
     this.flush();
   }
   merge(messages, timeOf) {
-    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    const mergedWith = (present) => new Set([...present, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    this.queue = mergedWith(this.queue);
     for (const { size } of messages) this.size += size;
-    for (const watcher of this.watchers) {
-      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    }
+    for (const watcher of this.watchers) watcher.due = mergedWith(watcher.due);
   }
   watch(onRestore, report, { queued }) {
     const show = (message) => callListener(report, () => onRestore(message));
@@ -2505,7 +2534,7 @@ var Outbox = class {
       if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
       else message.login = identity.bestLoginFor(message.login);
     }
-    void Promise.resolve().then(() => this.announce());
+    soon(() => this.announce());
     this.flushSoon();
   }
   clear(reason) {
@@ -2523,10 +2552,11 @@ var Outbox = class {
   }
   endPause() {
     clearTimeout(this.pause);
-    [this.pause, this.postponed] = [void 0, null];
+    this.pause = void 0;
+    this.postponed = null;
   }
   flushSoon() {
-    void Promise.resolve().then(() => this.flush());
+    soon(() => this.flush());
   }
   flush() {
     if (!this.next) return;
@@ -2536,7 +2566,8 @@ var Outbox = class {
     for (const message of this.queue) {
       size += message.size;
       if (round.has(message)) continue;
-      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+      const isRoundFull = this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize;
+      if (round.size > 0 && isRoundFull) return;
       if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
       this.transmit(message);
     }
@@ -2559,35 +2590,37 @@ var Outbox = class {
   replied(reply, ref) {
     const message = this.find(ref);
     if (!message) return;
-    const reason = reply.response?.reason;
-    if (reply.status === "error" && isTemporary(reason)) {
+    const { status, response } = reply;
+    const reason = response?.reason;
+    if (status === "error" && isTemporary(reason)) {
       const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
       if (isOfThisRound) this.postpone(message, reply);
       return;
     }
     this.failures = 0;
-    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
+    if (status === "ok") this.owner.store?.tellSent(message, response);
     this.remove(message, { replied: true });
-    if (reply.status === "ok") message.reply.resolve(reply.response);
-    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    if (status === "ok") message.reply.resolve(response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : status, reply));
     this.flush();
   }
-  postpone(message, reply) {
+  postpone(message, { response }) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
+    const delay = Math.max(repeatAfterMs(this.failures++), retryTime(response));
     this.postponed = message;
     this.pause = setTimeout(() => {
       this.endPause();
       this.flush();
-    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
-    const reason = String(reply.response?.reason);
+    }, delay);
+    const reason = String(response?.reason);
     if (reason !== "earlier push failed") this.countFailure(message, reason);
   }
   countFailure(message, reason) {
     if (++message.failures !== worthReporting) return;
     const { owner } = this;
     const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
-    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
+    soon(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
 };
 
@@ -4947,13 +4980,10 @@ var ChannelState = class {
     this.user = null;
     this.outbox = new Outbox(this);
     this.renewal = new TokenRenewal(this);
-    this.readers = /** @type {Set<Reader>} */
-    /* @__PURE__ */ new Set();
+    this.readers = /* @__PURE__ */ new Set();
     this.cursor = null;
-    this.store = /** @type {import("./persistence.js").Persistence | null} */
-    null;
-    this.presence = /** @type {import("./presence.js").PresenceList | null} */
-    null;
+    this.store = null;
+    this.presence = null;
     this.onChange = () => {
     };
     this.reporterOf = () => connection.report;
@@ -5009,7 +5039,8 @@ var ChannelState = class {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = !this.connection.identity.mayJoin() || this.store !== null && !this.store.restoreCursor();
+    const isUserAllowed = this.connection.identity.mayJoin();
+    this.deferred = !isUserAllowed || this.store !== null && !this.store.restoreCursor();
     if (this.deferred) return false;
     void this.renewal.releaseJoin();
     return this.renewal.freshToken === "not needed";
@@ -5021,7 +5052,9 @@ var ChannelState = class {
     const { cursor } = this;
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
-    [this.failures, this.response, this.error] = [0, reply, null];
+    this.failures = 0;
+    this.response = reply;
+    this.error = null;
     this.isReturning = this.owesAttempt = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
@@ -5034,7 +5067,9 @@ var ChannelState = class {
   }
   joinTimedOut() {
     const { connection, timeLimit, wire } = this;
-    if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
+    if (!connection.isOpen) return;
+    const isWorthReporting = timeLimit.timedOut();
+    if (isWorthReporting) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
   pause() {
     const pause = this.connection.wire.timing.rejoinAfterMs(++this.failures);
@@ -5047,8 +5082,12 @@ var ChannelState = class {
   }
   receive(frame) {
     const { event, payload, ref } = frame;
-    if (namesUser(frame)) this.userNamed(String(Object(payload).user));
-    if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
+    if (namesUser(frame)) {
+      this.userNamed(String(Object(payload).user));
+      return false;
+    }
+    const isInOrder = this.cursor?.receive(frame) ?? true;
+    if (!isInOrder) return false;
     if (event === "phx_reply") this.replied(Object(payload), ref);
     if (event === "phx_error") this.failed(Object(payload).reason);
     if (event === "skein:token_expired") this.renewal.expired();
@@ -5102,14 +5141,17 @@ var ChannelState = class {
     if (this.connection.identity.mustForget(this.login)) this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
-    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
+    for (const reader of this.readers) {
+      if (reader.waiting.length > 0) reader.proceed();
+    }
     if (this.deferred) this.joinNow();
   }
   forgetUser() {
     const { identity } = this.connection;
     const certain = identity.isCertainlyOther(this.login);
     this.cursor?.forget({ position: certain });
-    [this.login, this.user, this.response] = [identity.current, null, null];
+    this.login = identity.current;
+    this.user = this.response = null;
     this.presence?.clear();
     for (const reader of this.readers) {
       if (certain) reader.forget();
@@ -5119,7 +5161,8 @@ var ChannelState = class {
     this.onChange();
   }
   closed(payload) {
-    if (!this.connection.channels.delete(this)) return;
+    const wasOpen = this.connection.channels.delete(this);
+    if (!wasOpen) return;
     clearTimeout(this.timer);
     this.error = { ...typeof payload === "object" ? payload : null };
     this.renewal.cancel();

@@ -45,15 +45,27 @@ export class ChannelState {
     this.user = null;
     this.outbox = new Outbox(this);
     this.renewal = new TokenRenewal(this);
-    this.readers = /** @type {Set<Reader>} */ (new Set());
     /**
-     * It is null unless the channel resumes.
+     * The parts of the application that receive the messages.
+     * @type {Set<Reader>}
+     */
+    this.readers = new Set();
+    /**
+     * The position in the topic's history. It is null unless the channel resumes.
      * @type {import("./cursor.js").Cursor | null}
      */
     this.cursor = null;
-    this.store = /** @type {import("./persistence.js").Persistence | null} */ (null);
-    this.presence = /** @type {import("./presence.js").PresenceList | null} */ (null);
-    /** It is called when the status, the presence list or the queue may have changed. */
+    /**
+     * The store of the unsent messages and the cursor, if the application has passed one.
+     * @type {import("./persistence.js").Persistence | null}
+     */
+    this.store = null;
+    /**
+     * The presence list. Only the channels of a SkeinClient have one.
+     * @type {import("./presence.js").PresenceList | null}
+     */
+    this.presence = null;
+    /** This function is called when the status, the presence list or the outbox may have changed. */
     this.onChange = () => {};
     /** @type {(message: import("./message.js").Outgoing) => (error: unknown) => void} */
     this.reporterOf = () => connection.report;
@@ -178,7 +190,10 @@ export class ChannelState {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
+
+    // The stored cursor belongs to a user, so it is restored only after the check of the user.
+    const isUserAllowed = this.connection.identity.mayJoin();
+    this.deferred = !isUserAllowed || (this.store !== null && !this.store.restoreCursor());
     if (this.deferred) return false;
 
     void this.renewal.releaseJoin();
@@ -195,7 +210,9 @@ export class ChannelState {
     const { cursor } = this;
     clearTimeout(this.timer);
     this.login = this.connection.identity.current;
-    [this.failures, this.response, this.error] = [0, reply, null];
+    this.failures = 0;
+    this.response = reply;
+    this.error = null;
     this.isReturning = this.owesAttempt = false;
     this.retryAfter.release();
     this.timeLimit.succeeded();
@@ -213,7 +230,10 @@ export class ChannelState {
    */
   joinTimedOut() {
     const { connection, timeLimit, wire } = this;
-    if (connection.isOpen && timeLimit.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
+    if (!connection.isOpen) return;
+
+    const isWorthReporting = timeLimit.timedOut();
+    if (isWorthReporting) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
 
   /**
@@ -241,8 +261,14 @@ export class ChannelState {
    */
   receive(frame) {
     const { event, payload, ref } = frame;
-    if (namesUser(frame)) this.userNamed(String(Object(payload).user));
-    if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
+    if (namesUser(frame)) {
+      this.userNamed(String(Object(payload).user));
+      return false;
+    }
+
+    const isInOrder = this.cursor?.receive(frame) ?? true;
+    if (!isInOrder) return false;
+
     if (event === "phx_reply") this.replied(Object(payload), ref);
     if (event === "phx_error") this.failed(Object(payload).reason);
     if (event === "skein:token_expired") this.renewal.expired();
@@ -323,7 +349,9 @@ export class ChannelState {
     if (this.connection.identity.mustForget(this.login)) this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
-    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
+    for (const reader of this.readers) {
+      if (reader.waiting.length > 0) reader.proceed();
+    }
     if (this.deferred) this.joinNow();
   }
 
@@ -333,7 +361,8 @@ export class ChannelState {
     // If it may be the same user after all, the position stays, so that the missed messages still arrive.
     const certain = identity.isCertainlyOther(this.login);
     this.cursor?.forget({ position: certain });
-    [this.login, this.user, this.response] = [identity.current, null, null];
+    this.login = identity.current;
+    this.user = this.response = null;
     this.presence?.clear();
     for (const reader of this.readers) {
       if (certain) reader.forget();
@@ -345,7 +374,9 @@ export class ChannelState {
 
   /** @type {(payload: unknown) => void} */
   closed(payload) {
-    if (!this.connection.channels.delete(this)) return;
+    const wasOpen = this.connection.channels.delete(this);
+    if (!wasOpen) return;
+
     clearTimeout(this.timer);
     this.error = { ...(typeof payload === "object" ? payload : null) };
     this.renewal.cancel();

@@ -25,8 +25,12 @@ export class Cursor {
     this.owner = owner;
     /** The position of the latest message. */
     this.position = since;
-    this.connections = /** @type {string[]} */ ([]);
-    /** Whether the edge sends every offset. Older edges skip those of binary and own messages. */
+    /**
+     * The ids of the channel's latest connections, newest first. A replay leaves out the messages that excluded them.
+     * @type {string[]}
+     */
+    this.connections = [];
+    /** Whether the edge sends every offset. Older edges skip those of binary messages and of the client's own ones. */
     this.everyOffset = false;
     /** Whether there may be such messages. */
     this.mayJump = false;
@@ -43,7 +47,8 @@ export class Cursor {
    */
   joined({ cursor, recovered, connection }) {
     const continued = recovered ? this.position : null;
-    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
+    this.position = cursor ?? null;
+    this.everyOffset = connection !== undefined; // older edges do not name the connection either
     if (connection) this.remember(connection);
     return continued;
   }
@@ -66,18 +71,21 @@ export class Cursor {
   }
 
   /**
-   * accepts reports whether the application gets a frame.
+   * receive moves the cursor for a broadcast. It returns false for a frame that the application must not get.
    * @type {(frame: Frame) => boolean}
    */
-  accepts(frame) {
+  receive(frame) {
     const { event, payload } = frame;
     const position = positionOf(frame);
-    // Over long-poll, binary data is in the field _skein_b64.
-    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
-    if (binary) this.expectJump();
-    // The next join repeats the messages of one that was given up.
-    if ((position || binary) && !this.owner.isJoined) return false;
-    return !position || this.advance(event, position);
+
+    // A binary broadcast has no position. Over long-poll, its data is in the field _skein_b64.
+    const isBinary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload));
+    if (isBinary) this.expectJump();
+
+    // These broadcasts belong to a join that was given up. The next join replays them.
+    if ((position || isBinary) && !this.owner.isJoined) return false;
+
+    return position ? this.advance(event, position) : true;
   }
 
   /**
@@ -86,8 +94,10 @@ export class Cursor {
    */
   advance(event, position) {
     const steps = distance(this.position, position);
-    if (steps <= 0) return false;
-    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
+    if (steps <= 0) return false; // a duplicate
+
+    const isHarmlessJump = steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent);
+    if (steps === 1 || isHarmlessJump) {
       this.position = position;
       return true;
     }
@@ -112,6 +122,7 @@ export class Cursor {
  * @type {(from: string | null, to: string | null) => number}
  */
 function distance(from, to) {
-  const [a, b] = [String(from).split(":"), String(to).split(":")];
-  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+  const [, fromEpoch, fromOffset] = String(from).split(":");
+  const [, toEpoch, toOffset] = String(to).split(":");
+  return fromEpoch === toEpoch ? parseInt(toOffset, 36) - parseInt(fromOffset, 36) : NaN;
 }

@@ -79,7 +79,8 @@ export class Loader {
   cancel() {
     const { call } = this;
     clearTimeout(this.timer);
-    [this.call, this.again] = [null, false];
+    this.call = null;
+    this.again = false;
     call?.abort();
   }
 
@@ -88,7 +89,9 @@ export class Loader {
     this.cancel();
     this.unfinished = true;
     if (this.reader.finished) return;
-    this.timer = setTimeout(() => this.attempt(), Math.max(backoff.rejoinAfterMs(++this.failures), shortest));
+
+    const pause = backoff.rejoinAfterMs(++this.failures);
+    this.timer = setTimeout(() => this.attempt(), Math.max(pause, shortest));
   }
 
   /** @returns {Promise<void>} */
@@ -120,7 +123,9 @@ export class Loader {
   /** @returns {void} */
   succeeded() {
     clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
+    this.call = this.error = null;
+    this.unfinished = false;
+    this.failures = 0;
     this.timeLimit.succeeded();
     if (this.again) this.repeat();
   }

@@ -87,7 +87,9 @@ export function outgoing(content, login) {
   // A message with a final reply needs no store, and that of a closed client is still written.
   reply.promise.then(
     () => stored.resolve(undefined),
-    (error) => error?.reason === "client closed" || stored.reject(error),
+    (error) => {
+      if (error?.reason !== "client closed") stored.reject(error);
+    },
   );
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }

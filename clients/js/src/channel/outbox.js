@@ -1,5 +1,6 @@
 import { repeatAfterMs, retryTime } from "../base/backoff.js";
 import { callListener } from "../base/callback.js";
+import { soon } from "../base/microtask.js";
 import { worthReporting } from "../base/time-limit.js";
 import { SendError, retryError } from "./message.js";
 
@@ -39,7 +40,12 @@ export class Outbox {
   /** @param {ChannelState} owner */
   constructor(owner) {
     this.owner = owner;
-    this.queue = /** @type {Set<Outgoing>} */ (new Set());
+    /**
+     * The messages without a final reply, oldest first.
+     * @type {Set<Outgoing>}
+     */
+    this.queue = new Set();
+    /** The total size of those messages. */
     this.size = 0;
     /**
      * The messages of all rounds, by the number in the ref of each attempt.
@@ -68,7 +74,11 @@ export class Outbox {
      * @type {Outgoing | null}
      */
     this.postponed = null;
-    this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
+    /**
+     * The onRestore functions of the application, each with the messages that it has yet to see.
+     * @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>}
+     */
+    this.watchers = new Set();
   }
 
   /**
@@ -93,9 +103,11 @@ export class Outbox {
     const { event, reply } = message;
     if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
     if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) {
-      return reply.reject(new SendError(event, "queue full"));
-    }
+
+    // An empty queue takes a message of any size.
+    const isTooLarge = this.queue.size > 0 && this.size + message.size > maxQueuedSize;
+    if (this.queue.size >= maxQueued || isTooLarge) return reply.reject(new SendError(event, "queue full"));
+
     const abort = () => this.cancel(message, signal?.reason);
     signal?.addEventListener("abort", abort);
     message.unlisten = () => signal?.removeEventListener("abort", abort);
@@ -110,11 +122,12 @@ export class Outbox {
    * @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void}
    */
   merge(messages, timeOf) {
-    this.queue = new Set([...this.queue, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+    /** @type {(present: Set<Outgoing>) => Set<Outgoing>} */
+    const mergedWith = (present) => new Set([...present, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
+
+    this.queue = mergedWith(this.queue);
     for (const { size } of messages) this.size += size;
-    for (const watcher of this.watchers) {
-      watcher.due = new Set([...watcher.due, ...messages].sort((a, b) => timeOf(a) - timeOf(b)));
-    }
+    for (const watcher of this.watchers) watcher.due = mergedWith(watcher.due);
   }
 
   /**
@@ -209,7 +222,9 @@ export class Outbox {
       if (identity.compare(message.login) === "other") this.giveUp(message, "user changed");
       else message.login = identity.bestLoginFor(message.login);
     }
-    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+
+    // The application may call connect directly after join, and does not expect onRestore during that call.
+    soon(() => this.announce());
     this.flushSoon();
   }
 
@@ -239,12 +254,13 @@ export class Outbox {
   /** @returns {void} */
   endPause() {
     clearTimeout(this.pause);
-    [this.pause, this.postponed] = [undefined, null];
+    this.pause = undefined;
+    this.postponed = null;
   }
 
   /** @returns {void} */
   flushSoon() {
-    void Promise.resolve().then(() => this.flush());
+    soon(() => this.flush());
   }
 
   /** @returns {void} */
@@ -256,8 +272,10 @@ export class Outbox {
     for (const message of this.queue) {
       size += message.size;
       if (round.has(message)) continue;
-      // After a failure, one message finds out whether the next attempt succeeds.
-      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+
+      // After a failure, a single message finds out whether the backend works again.
+      const isRoundFull = this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize;
+      if (round.size > 0 && isRoundFull) return;
       if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
       this.transmit(message);
     }
@@ -284,33 +302,39 @@ export class Outbox {
   replied(reply, ref) {
     const message = this.find(ref);
     if (!message) return;
-    const reason = reply.response?.reason;
-    if (reply.status === "error" && isTemporary(reason)) {
+
+    const { status, response } = reply;
+    const reason = response?.reason;
+    if (status === "error" && isTemporary(reason)) {
       const isOfThisRound = this.round.has(message) && message.refs[message.refs.length - 1] === numberOf(ref);
       if (isOfThisRound) this.postpone(message, reply);
       return;
     }
     this.failures = 0;
-    if (reply.status === "ok") this.owner.store?.tellSent(message, reply.response);
+    if (status === "ok") this.owner.store?.tellSent(message, response);
     this.remove(message, { replied: true });
-    if (reply.status === "ok") message.reply.resolve(reply.response);
-    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    if (status === "ok") message.reply.resolve(response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : status, reply));
     this.flush();
   }
 
   /**
-   * postpone ends the round, whose later pushes the edge refuses too.
+   * postpone begins a pause after a temporary error. It ends the whole round, because the edge refuses the later pushes
+   * of the round too.
    * @type {(message: Outgoing, reply: Reply) => void}
    */
-  postpone(message, reply) {
+  postpone(message, { response }) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
+
+    const delay = Math.max(repeatAfterMs(this.failures++), retryTime(response));
     this.postponed = message;
     this.pause = setTimeout(() => {
       this.endPause();
       this.flush();
-    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
-    const reason = String(reply.response?.reason);
+    }, delay);
+
+    const reason = String(response?.reason);
     if (reason !== "earlier push failed") this.countFailure(message, reason);
   }
 
@@ -322,6 +346,6 @@ export class Outbox {
     if (++message.failures !== worthReporting) return;
     const { owner } = this;
     const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
-    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
+    soon(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
 }

@@ -5,9 +5,13 @@ const maxEarlyDiffs = 256; // a topic without a list never gets a state
 /** PresenceList follows the presence list of a channel. It keeps the old list until a join has brought the new one. */
 export class PresenceList {
   constructor() {
-    this.users = /** @type {Map<string, PresenceEntry>} */ (new Map());
     /**
-     * Each change makes a new array.
+     * The entries by their keys. Each entry has at least one meta.
+     * @type {Map<string, PresenceEntry>}
+     */
+    this.users = new Map();
+    /**
+     * The list that the application sees. Each change makes a new array, so that observers can compare identities.
      * @type {PresenceEntries}
      */
     this.entries = [];
@@ -67,7 +71,9 @@ export class PresenceList {
   /** @type {(key: string, removed: PresenceEntry["metas"], added: PresenceEntry["metas"]) => void} */
   replace(key, removed, added) {
     const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
-    const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
+    const known = this.users.get(key)?.metas ?? [];
+    const metas = [...known.filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
+
     if (metas.length > 0) this.users.set(key, { key, metas });
     else this.users.delete(key);
   }

@@ -63,9 +63,13 @@ export class Reader {
     this.handled = this.received;
     /** The cursor for as long as the state is incomplete. */
     this.complete = this.received;
-    this.waiting = /** @type {Incoming[]} */ ([]);
     /**
-     * The message for whose listeners the others wait.
+     * The messages that the listeners have yet to get, oldest first.
+     * @type {Incoming[]}
+     */
+    this.waiting = [];
+    /**
+     * The message whose listeners are running. The other messages wait for it.
      * @type {Incoming | null}
      */
     this.current = null;
@@ -122,26 +126,32 @@ export class Reader {
   place(continued, position) {
     if (this.finished) return;
     const { needsLoadAtJoin } = this;
-    [this.placed, this.needsLoadAtJoin] = [true, false];
+    this.placed = true;
+    this.needsLoadAtJoin = false;
+
     const hasHistory = position !== null || this.received !== null;
-    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
+    const isSeamless = continued !== null && continued === this.received;
+    if (!isSeamless) return this.skipTo(position, { routine: !hasHistory });
+
     if (needsLoadAtJoin && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
 
   /**
-   * skipTo lets the application load all before a position.
-   * @type {(position: string | null, options?: { routine: boolean }) => void}
+   * skipTo jumps to a position, and lets the application load everything before it. If the application has no function
+   * for that, it gets a GapError, unless the gap is routine: in a topic without a history, every join is a gap.
+   * @type {(position: string | null, options?: { routine?: boolean }) => void}
    */
-  skipTo(position, { routine } = { routine: false }) {
-    const gap = this.started;
-    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
+  skipTo(position, { routine } = {}) {
+    const isGap = this.started;
+    const loaders = this.loaders.filter(({ exists, name }) => exists && (isGap || name === "onLoad"));
     this.started = true;
     if (loaders.length === 0) {
-      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
+      if (isGap && !routine && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
-    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+
+    this.holdCursor();
     this.received = this.handled = position;
     this.waiting = []; // the load is newer
     if (this.current) this.current.position = undefined;
@@ -149,7 +159,19 @@ export class Reader {
     this.onProgress();
   }
 
-  /** @type {(message: Incoming) => void} */
+  /**
+   * holdCursor keeps the cursor where it is during the load that follows. That load makes up for a failed listener too.
+   * @returns {void}
+   */
+  holdCursor() {
+    this.complete = this.cursor;
+    this.hasFailedMessage = false;
+  }
+
+  /**
+   * receive queues a message for the listeners. If too many wait, it drops them, and treats that as a gap.
+   * @type {(message: Incoming) => void}
+   */
   receive(message) {
     if (!this.placed) return;
     if (this.waiting.length >= maxWaiting) {
@@ -162,12 +184,22 @@ export class Reader {
   }
 
   /**
+   * Whether the listeners may get the next message now.
+   * @returns {boolean}
+   */
+  get mayProceed() {
+    if (!this.placed || this.current || this.isUserUndecided()) return false;
+
+    const waitsForLoad = this.ordered && this.loaders.some(({ call }) => call);
+    return !waitsForLoad;
+  }
+
+  /**
    * proceed passes on the messages that need not wait.
    * @returns {void}
    */
   proceed() {
-    const waitsForLoad = () => this.ordered && this.loaders.some(({ call }) => call);
-    while (this.placed && !this.current && !this.isUserUndecided() && !waitsForLoad()) {
+    while (this.mayProceed) {
       const message = this.waiting.shift();
       if (!message) break;
       this.handle(message);
@@ -242,7 +274,8 @@ export class Reader {
   refresh() {
     if (this.finished || !this.onLoad.exists) return;
     if (!this.placed) return this.loadAtNextJoin();
-    [this.complete, this.hasFailedMessage] = [this.cursor, false];
+
+    this.holdCursor();
     this.onLoad.start();
     this.onProgress();
   }
@@ -266,7 +299,8 @@ export class Reader {
 
   /** @returns {void} */
   interrupt() {
-    [this.placed, this.waiting] = [false, []];
+    this.placed = false;
+    this.waiting = [];
     for (const loader of this.loaders) loader.cancel();
   }
 
@@ -276,7 +310,10 @@ export class Reader {
    */
   finish() {
     this.finished = true;
-    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
+    for (const loader of this.loaders) {
+      // A load for which messages wait keeps its time limit.
+      if (!loader.call || !this.ordered) clearTimeout(loader.timer);
+    }
   }
 
   /**

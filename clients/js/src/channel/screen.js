@@ -1,4 +1,5 @@
 import { callListener, checkFunctions, guarded } from "../base/callback.js";
+import { soon } from "../base/microtask.js";
 import { currentParams, warnOfUnknown } from "../base/options.js";
 import { randomKey } from "../base/random.js";
 import { SendError, checkedMessage, outgoing } from "./message.js";
@@ -47,9 +48,14 @@ export class Screen {
     this.options = options;
     this.params = () => currentParams(options.params);
     this.left = false;
-    this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
+
     /**
-     * It is called for an event that no screen listens to.
+     * The listeners that the application has added with on.
+     * @type {Set<{ event: string, listener: MessageListener }>}
+     */
+    this.listeners = new Set();
+    /**
+     * This function is called for an event that no screen of the topic listens to.
      * @type {((event: string) => void) | null}
      */
     this.onUnheard = null;
@@ -70,7 +76,11 @@ export class Screen {
      * @type {import("./topic.js").SharedTopic | null}
      */
     this.closedTopic = null;
-    this.observers = /** @type {Set<() => unknown>} */ (new Set());
+    /**
+     * The listeners that the application has added with onChange.
+     * @type {Set<() => unknown>}
+     */
+    this.observers = new Set();
     /**
      * What the observers have seen last.
      * @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }}
@@ -94,8 +104,11 @@ export class Screen {
       onProgress: () => this.progressed(),
     });
     const earlier = hook?.component.login;
-    if (earlier) this.reader.started = true;
-    if (earlier && channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
+    if (earlier) {
+      this.reader.started = true;
+      if (channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
+    }
+
     this.unwatch = this.watchOutbox();
   }
 
@@ -176,13 +189,17 @@ export class Screen {
   progressed() {
     this.channel.store?.saveCursor();
     this.onProgress?.();
-    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+    if (this.loadHasChanged) soon(() => this.notify());
   }
 
   /** @returns {void} */
   notify() {
     this.onChannelEvent?.();
-    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+
+    const { status, shown } = this;
+    const { error } = this.channel;
+    const { loaded, loadError } = this.reader;
+    const { entries } = this.topic.presence;
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
     if (this.left || (channelIsSame && !this.loadHasChanged)) return;
     this.shown = { status, error, entries, loaded, loadError };

@@ -1,3 +1,4 @@
+import { soon } from "../base/microtask.js";
 import { worthReporting } from "../base/time-limit.js";
 import { Cursor } from "./cursor.js";
 import { PresenceList } from "./presence.js";
@@ -19,9 +20,14 @@ export class SharedTopic {
    */
   constructor(wire, name, onClosed) {
     this.onClosed = onClosed;
-    this.screens = /** @type {Set<Screen>} */ (new Set());
     /**
-     * The screens that give the parameters: the first one, and all hooks.
+     * The screens that have not left.
+     * @type {Set<Screen>}
+     */
+    this.screens = new Set();
+    /**
+     * The screens whose parameters the joins carry: the first screen, and all hooks. A screen can stay here after it
+     * has left, because its unsent messages may need another join.
      * @type {Screen[]}
      */
     this.sources = [];
@@ -65,7 +71,8 @@ export class SharedTopic {
     if (screen.hook) {
       this.sources.push(screen);
     } else if (this.screens.size === 0) {
-      [this.sources, this.fresh] = [[screen], true];
+      this.sources = [screen];
+      this.fresh = true;
       if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
     } else {
       screen.expectParams(() => this.params());
@@ -101,7 +108,9 @@ export class SharedTopic {
    */
   settleReturns() {
     const { channel, screens } = this;
-    if (channel.isJoined || channel.ended) for (const screen of screens) screen.closedTopic = null;
+    if (channel.isJoined || channel.ended) {
+      for (const screen of screens) screen.closedTopic = null;
+    }
     if (!channel.wasRefused || channel.wire.status !== "waiting") return;
 
     channel.wasRefused = false;
@@ -114,7 +123,8 @@ export class SharedTopic {
       screen.notify(); // reports the edge's reason
       this.sendBack(screen, closedTopic);
       const others = [...screens];
-      if (others.every(showsOnlyPresence)) for (const other of others) this.sendBack(other, closedTopic);
+      if (!others.every(showsOnlyPresence)) continue;
+      for (const other of others) this.sendBack(other, closedTopic);
     }
   }
 
@@ -149,8 +159,11 @@ export class SharedTopic {
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
-    if (this.screens.size === 0) this.reconcileSoon();
-    if (this.screens.size === 0) this.reportRejection();
+
+    if (this.screens.size === 0) {
+      this.reconcileSoon();
+      this.reportRejection();
+    }
     for (const screen of [...this.screens]) screen.notify();
   }
 
@@ -172,7 +185,7 @@ export class SharedTopic {
    * @returns {void}
    */
   reconcileSoon() {
-    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
+    if (!this.planned) soon(() => this.reconcile());
     this.planned = true;
   }
 
@@ -181,12 +194,16 @@ export class SharedTopic {
     const { channel, cursor, screens } = this;
     this.planned = false;
     if (channel.ended) return;
-    if (channel.outbox.queue.size === 0 && screens.size === 0) {
-      return channel.store?.mayAdd ? undefined : channel.wire.leave();
-    }
-    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
+
+    const isQueueEmpty = channel.outbox.queue.size === 0;
+    if (isQueueEmpty && !channel.store?.mayAdd) {
+      if (screens.size === 0) return channel.wire.leave();
+
+      // No message needs the parameters of the hooks that have left.
       this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
     }
+    if (isQueueEmpty && screens.size === 0) return; // the store may still find messages
+
     if (this.fresh) this.join();
     for (const screen of [...screens]) {
       screen.notify();
