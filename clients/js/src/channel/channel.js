@@ -12,20 +12,33 @@ import { TokenRenewal } from "./token-renewal.js";
 /** @import { Reader } from "./reader.js" */
 
 /**
- * isMessage is false for the events of the protocol, and for those that phoenix.js makes of replies.
+ * isMessage reports whether a frame is meant for the application's listeners. The events of the protocol are not, and
+ * neither are the events that phoenix.js makes of replies.
  * @type {(frame: Frame) => boolean}
  */
 export const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
 
 /**
- * namesUser recognizes the edge's own event. A broadcast with the same name has no join_ref.
+ * namesUser recognizes the event with which the edge names the user of a join. A backend can broadcast an event with
+ * the same name, but a broadcast has no join_ref.
  * @type {(frame: Frame) => boolean}
  */
 export const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
 
 /**
- * ChannelState owns all that the package knows about a channel. The order in which its parts learn of an event is
- * decided here.
+ * ChannelState keeps one topic joined. Its wire reports the frames and the results of joins, and ChannelState passes
+ * them on in a fixed order to its parts, such as the cursor, the readers and the outbox.
+ *
+ * The state is wire.status:
+ * - "waiting": no join is under way. The next one waits for the application's call, the connection, the end of a pause,
+ *   a new token, the store, or the check of the user.
+ * - "joining": the join has no reply yet. A rejection or a timeout leads back to "waiting".
+ * - "joined": messages flow, until an error of the channel or the connection leads back to "waiting".
+ * - "closed": the application has left, or the edge has closed the channel. This state is final.
+ *
+ * Invariants:
+ * - The channel is in connection.channels until it is closed.
+ * - The cursor, the readers and the presence list hold only the data of the user in the field login.
  */
 export class ChannelState {
   /**
@@ -35,14 +48,17 @@ export class ChannelState {
   constructor(connection, wire) {
     this.connection = connection;
     this.wire = wire;
-    /** @type {import("../login/logins.js").Login} */
-    /** The login whose messages the readers have. */
+    /**
+     * The login whose messages the readers have.
+     * @type {import("../login/logins.js").Login}
+     */
     this.login = connection.identity.loginOfNewChannel;
     /**
      * The user of the channel, if the edge has named another one than the socket's.
      * @type {string | null}
      */
     this.user = null;
+
     this.outbox = new Outbox(this);
     this.renewal = new TokenRenewal(this);
     /**
@@ -67,18 +83,24 @@ export class ChannelState {
     this.presence = null;
     /** This function is called when the status, the presence list or the outbox may have changed. */
     this.onChange = () => {};
-    /** @type {(message: import("./message.js").Outgoing) => (error: unknown) => void} */
+    /**
+     * This function chooses who receives the errors of a message that keeps failing.
+     * @type {(message: import("./message.js").Outgoing) => (error: unknown) => void}
+     */
     this.reporterOf = () => connection.report;
 
     /** Whether the application has asked for the join. */
     this.wanted = false;
-    /** Whether the join waits for the store, or for the first frame. */
+    /** Whether the join waits for the store, or for the first frame of the connection, which names the user. */
     this.deferred = false;
-    /** Whether the channel replaces one that the server has closed, and has yet to join. */
+    /** Whether the channel replaces one that the server has closed, and has yet to join. That is called a return. */
     this.isReturning = false;
-    /** Whether the application has asked for the return during an attempt, which may have begun too early. */
+    /**
+     * Whether askToReturn was called during an attempt to join. That attempt may have begun before the user had access
+     * again, so its rejection is not final.
+     */
     this.owesAttempt = false;
-    /** Whether the edge has just rejected a join, for a reason that waiting does not cure. Its topic resets this. */
+    /** Whether the edge has just rejected a join, for a reason that waiting does not cure. SharedTopic resets it. */
     this.wasRefused = false;
     /** The number of failed joins in a row. */
     this.failures = 0;
@@ -86,7 +108,7 @@ export class ChannelState {
     this.timeLimit = new TimeLimit();
     this.retryAfter = new RetryAfter();
     /**
-     * It ends the current join, or the pause before the next one.
+     * The timer ends the current join, or the pause before the next one.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
@@ -95,7 +117,10 @@ export class ChannelState {
      * @type {JoinReply | null}
      */
     this.response = null;
-    /** The ref of the last heartbeat before that join. The reply to a later one follows all missed messages. */
+    /**
+     * The ref of the last heartbeat before that join, or -1 if the join has not resumed. The reply to a later heartbeat
+     * arrives after all the messages that the edge replays.
+     */
     this.replayMark = -1;
     /**
      * The response to a rejected join, or the payload of phx_close.
@@ -107,7 +132,7 @@ export class ChannelState {
   }
 
   /**
-   * Whether the channel never joins again.
+   * Whether the channel is closed, and so never joins again.
    * @returns {boolean}
    */
   get ended() {
@@ -120,7 +145,7 @@ export class ChannelState {
   }
 
   /**
-   * Whether the join has no reply yet, or a message that has waited for the join has none.
+   * Whether the channel still waits for the reply to its join, or to a message that was queued before the join.
    * @returns {boolean}
    */
   get isBehind() {
@@ -135,13 +160,16 @@ export class ChannelState {
     return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
   }
 
-  /** @type {(event: string, payload: unknown, ref?: string) => void} */
+  /**
+   * write sends a frame that belongs to the current join.
+   * @type {(event: string, payload: unknown, ref?: string) => void}
+   */
   write(event, payload, ref = this.connection.wire.makeRef()) {
     this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
 
   /**
-   * after replaces the timer.
+   * after replaces the timer. Without a connection it sets none, because the next connection joins at once.
    * @type {(milliseconds: number, action: () => void) => void}
    */
   after(milliseconds, action) {
@@ -150,7 +178,8 @@ export class ChannelState {
   }
 
   /**
-   * If the function for the parameters throws, the join times out and is repeated.
+   * join asks the wire to join. If the application's function for the parameters throws, the error is reported, and the
+   * join times out and is retried.
    * @returns {void}
    */
   join() {
@@ -183,7 +212,8 @@ export class ChannelState {
   }
 
   /**
-   * beginJoin reports whether the wire may write the join now.
+   * beginJoin is called by the wire before each join. It ends what belongs to the previous join, and returns whether
+   * the wire may write the new one now. If not, the event that ends the wait calls joinNow.
    * @returns {boolean}
    */
   beginJoin() {
@@ -200,12 +230,18 @@ export class ChannelState {
     return this.renewal.freshToken === "not needed";
   }
 
-  /** @returns {object} */
+  /**
+   * joinParams returns the token and the cursor, which the wire adds to the application's parameters.
+   * @returns {object}
+   */
   joinParams() {
     return { ...this.renewal.params(), ...this.cursor?.params() };
   }
 
-  /** @type {(reply: JoinReply | null) => void} */
+  /**
+   * joined handles the reply to a successful join.
+   * @type {(reply: JoinReply | null) => void}
+   */
   joined(reply) {
     const { cursor } = this;
     clearTimeout(this.timer);
@@ -218,9 +254,12 @@ export class ChannelState {
     this.timeLimit.succeeded();
     this.renewal.joined();
     this.presence?.expectState();
-    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+
+    // The reply has no field _skein if the topic has no history.
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null;
     this.replayMark = continued === null ? -1 : this.connection.heartbeats.sentRef;
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
+
     this.outbox.joined();
   }
 
@@ -237,7 +276,7 @@ export class ChannelState {
   }
 
   /**
-   * pause plans the next join.
+   * pause counts a failed join, and plans the next one.
    * @returns {void}
    */
   pause() {
@@ -251,12 +290,13 @@ export class ChannelState {
    */
   abandon(reason) {
     const { status } = this.wire;
-    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
+    if (this.connection.isOpen) this.outbox.interrupt(); // without a reason, no message counts as failed
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
 
   /**
-   * receive reports whether the application may get the frame.
+   * receive passes a frame to the parts of the channel. It returns whether the wire may also give the frame to the
+   * listeners of phoenix.js.
    * @type {(frame: Frame) => boolean}
    */
   receive(frame) {
@@ -273,13 +313,14 @@ export class ChannelState {
     if (event === "phx_error") this.failed(Object(payload).reason);
     if (event === "skein:token_expired") this.renewal.expired();
     if (!isMessage(frame)) return true;
+
     this.presence?.receive(event, payload);
     for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
     return true;
   }
 
   /**
-   * userNamed notes the user of a join, which is not that of the socket.
+   * userNamed notes the user of a join. The edge names that user only if it differs from the socket's.
    * @type {(user: string) => void}
    */
   userNamed(user) {
@@ -288,7 +329,10 @@ export class ChannelState {
     this.connection.identity.channelUserNamed(user, earlier);
   }
 
-  /** @type {(reply: Reply, ref: string | null) => void} */
+  /**
+   * replied handles the reply to a push or to the join. The wire reports a successful join through joined.
+   * @type {(reply: Reply, ref: string | null) => void}
+   */
   replied(reply, ref) {
     if (ref !== this.wire.joinRef) {
       this.renewal.replied(reply, ref);
@@ -296,29 +340,41 @@ export class ChannelState {
     } else if (reply.status !== "ok") {
       this.joinRejected(reply.response ?? {});
     }
+
+    // A connection keeps its user, so the token of another user needs a new connection.
     const reason = reply.status === "error" && reply.response?.reason;
     if (reason === anotherUser || reason === "token of another user") {
       this.connection.identity.reconnectIfTokenDiffers();
     }
   }
 
-  /** @type {(response: Params) => void} */
+  /**
+   * joinRejected keeps the edge's reason, and decides whether the rejection is a refusal of the user.
+   * @type {(response: Params) => void}
+   */
   joinRejected(response) {
     const { inherits } = this.renewal;
     this.error = response;
     this.retryAfter.refused(response);
     this.renewal.joinRejected(response.reason);
 
+    // A rejection is no refusal if the next join can succeed because it omits the token, or comes later.
     const triesWithoutToken = this.renewal.inherits && !inherits;
     this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === undefined;
   }
 
-  /** @type {(reason: unknown) => void} */
+  /**
+   * failed handles phx_error. The wires also use that event for a lost connection, and for a join that was given up.
+   * @type {(reason: unknown) => void}
+   */
   failed(reason) {
     const { connector, isOpen } = this.connection;
     this.error = null;
+
+    // The application's own disconnect gives no reason, because it does not count as a failure of a message.
     if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
     else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
+
     this.renewal.channelFailed(reason);
   }
 
@@ -355,11 +411,15 @@ export class ChannelState {
     if (this.deferred) this.joinNow();
   }
 
-  /** @returns {void} */
+  /**
+   * forgetUser drops the previous user's data. If the user may be the same after all, the position stays, so that the
+   * missed messages still arrive, and the readers load their state again as well.
+   * @returns {void}
+   */
   forgetUser() {
     const { identity } = this.connection;
-    // If it may be the same user after all, the position stays, so that the missed messages still arrive.
     const certain = identity.isCertainlyOther(this.login);
+
     this.cursor?.forget({ position: certain });
     this.login = identity.current;
     this.user = this.response = null;
@@ -368,11 +428,16 @@ export class ChannelState {
       if (certain) reader.forget();
       else reader.loadAtNextJoin();
     }
-    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
+
+    // A join that waits in a buffer of phoenix.js still has the old cursor.
+    if (this.cursor) this.abandon("user changed");
     this.onChange();
   }
 
-  /** @type {(payload: unknown) => void} */
+  /**
+   * closed ends the channel for good. The payload is that of phx_close. Further calls have no effect.
+   * @type {(payload: unknown) => void}
+   */
   closed(payload) {
     const wasOpen = this.connection.channels.delete(this);
     if (!wasOpen) return;

@@ -13,8 +13,11 @@ const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer lis
 export const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
 
 /**
- * Cursor follows the position of a channel in the history of its topic. The server replies to each
- * join with a position, and each broadcast moves it.
+ * Cursor follows the position of a channel in the history of its topic, so that the next join can resume there. A
+ * position has the form "s:EPOCH:OFFSET". The reply to each join sets it, and each broadcast moves it.
+ *
+ * Invariant: the application gets the broadcasts of a join in order, and each one once. The cursor drops a duplicate.
+ * If a message is missing, it gives up the join, so that the next join replays the message or reports a gap.
  */
 export class Cursor {
   /**
@@ -32,17 +35,21 @@ export class Cursor {
     this.connections = [];
     /** Whether the edge sends every offset. Older edges skip those of binary messages and of the client's own ones. */
     this.everyOffset = false;
-    /** Whether there may be such messages. */
+    /** Whether the channel has pushed or has received binary data, so that an older edge may skip an offset. */
     this.mayJump = false;
   }
 
-  /** @returns {object} */
+  /**
+   * params returns the parameters with which a join resumes.
+   * @returns {object}
+   */
   params() {
     return { _skein: { since: this.position, connections: this.connections } };
   }
 
   /**
-   * joined returns the position that the join continues without a gap.
+   * joined takes the position in the reply to a join. It returns the position from which the join continues without a
+   * gap, or null if there is a gap.
    * @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null}
    */
   joined({ cursor, recovered, connection }) {
@@ -53,19 +60,28 @@ export class Cursor {
     return continued;
   }
 
-  /** @type {(connection: string) => void} */
+  /**
+   * remember adds a connection to the list, and drops the oldest ones that exceed its limits.
+   * @type {(connection: string) => void}
+   */
   remember(connection) {
     this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
     while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
   }
 
-  /** @type {(also: { position: boolean }) => void} */
+  /**
+   * forget drops the connections of the previous user, and also the position if the caller asks for that.
+   * @type {(also: { position: boolean }) => void}
+   */
   forget({ position }) {
     this.connections = [];
     if (position) this.position = null;
   }
 
-  /** @returns {void} */
+  /**
+   * expectJump notes that an older edge may skip offsets from now on.
+   * @returns {void}
+   */
   expectJump() {
     this.mayJump = true;
   }
@@ -89,7 +105,7 @@ export class Cursor {
   }
 
   /**
-   * advance reports whether the message is the next one.
+   * advance moves to the position of a broadcast, and returns true, if that broadcast is the next one.
    * @type {(event: string, position: string) => boolean}
    */
   advance(event, position) {
@@ -101,18 +117,22 @@ export class Cursor {
       this.position = position;
       return true;
     }
+
+    // The next join can replay the missing messages, unless the history has a new epoch.
     if (Number.isNaN(steps)) this.position = nowhere;
     this.owner.abandon("messages missing");
     return false;
   }
 
   /**
-   * earliest returns the position that is farthest behind.
+   * earliest returns the position that is farthest behind. A position of another epoch counts as the earliest, because
+   * a join from there reports a gap.
    * @type {(positions: (string | null)[]) => string | null}
    */
   earliest(positions) {
     const ofOtherEpoch = positions.find((position) => Number.isNaN(distance(position, this.position)));
     if (ofOtherEpoch !== undefined) return ofOtherEpoch;
+
     return positions.reduce((a, b) => (distance(a, b) < 0 ? b : a));
   }
 }

@@ -3,11 +3,22 @@ import { isPromise, tooSlow } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { TimeLimit } from "../base/time-limit.js";
 
-const longestLoad = 320_000;
-const quickRepeats = 3; // requested calls in a row that follow the shortest pause
-const calmTime = 20_000; // without a request, which ends the row
+const longestLoad = 320_000; // milliseconds
+// This many requested calls in a row follow the shortest pause, and later ones back off.
+const quickRepeats = 3;
+// The row ends after this many milliseconds without a request.
+const calmTime = 20_000;
 
-/** Loader calls onLoad or onGap of a reader until it succeeds, the channel is closed, or a later call takes over. */
+/**
+ * Loader calls one function of the application, onLoad or onGap, until a call succeeds or its reader has finished.
+ *
+ * Its states are:
+ * - idle: call is null, and unfinished is false. The application's state is complete.
+ * - running: call is set, and the timer is its time limit.
+ * - pausing: call is null, unfinished is true, and the timer leads to the next call.
+ *
+ * Invariant: only the result of the latest call counts. A new call aborts the running one.
+ */
 export class Loader {
   /**
    * @param {import("./reader.js").Reader} reader
@@ -23,13 +34,13 @@ export class Loader {
      * @type {{ abort(): void } | null}
      */
     this.call = null;
-    /** Whether that call began too early to complete the state. */
+    /** Whether another call must follow the running one, which began before the latest request. */
     this.again = false;
     /** The number of failed calls in a row. */
     this.failures = 0;
     /** The number of requested calls in a row. */
     this.repeats = 0;
-    /** When the latest of them was planned. */
+    /** When the latest requested call was planned. */
     this.repeated = -Infinity;
     /**
      * The error of the latest call, until one succeeds.
@@ -38,25 +49,32 @@ export class Loader {
     this.error = null;
     this.timeLimit = new TimeLimit(longestLoad);
     /**
-     * It ends the running call, or the pause before the next one.
+     * The timer ends the running call, or the pause before the next one.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
   }
 
-  /** @returns {boolean} */
+  /**
+   * Whether the application has passed this function.
+   * @returns {boolean}
+   */
   get exists() {
     return Boolean(this.reader.app[this.name]);
   }
 
-  /** @returns {void} */
+  /**
+   * start calls the function at once, in place of a running or a planned call.
+   * @returns {void}
+   */
   start() {
     this.failures = 0;
     void this.attempt();
   }
 
   /**
-   * request asks for a call that begins later than now, and disturbs none that runs.
+   * request asks for a call that begins later than now. It lets a running call finish, and adds nothing to a call that
+   * is planned already.
    * @returns {void}
    */
   request() {
@@ -75,7 +93,10 @@ export class Loader {
     this.pause();
   }
 
-  /** @returns {void} */
+  /**
+   * cancel aborts the running call, or drops the planned one.
+   * @returns {void}
+   */
   cancel() {
     const { call } = this;
     clearTimeout(this.timer);
@@ -84,7 +105,10 @@ export class Loader {
     call?.abort();
   }
 
-  /** @type {(shortest?: number) => void} */
+  /**
+   * pause gives up the running call, and plans the next one. It backs off, and waits at least the shortest time.
+   * @type {(shortest?: number) => void}
+   */
   pause(shortest = 0) {
     this.cancel();
     this.unfinished = true;
@@ -94,25 +118,33 @@ export class Loader {
     this.timer = setTimeout(() => this.attempt(), Math.max(pause, shortest));
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * attempt makes one call, and then lets the reader pass on the messages that have waited for it.
+   * @returns {Promise<void>}
+   */
   async attempt() {
     const { reader } = this;
     this.cancel();
     if (reader.finished) return;
-    if (reader.hasLostLogin()) return this.pause();
-    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    if (reader.hasLostLogin()) return this.pause(); // the call would carry another user's cookie
+
+    const controller = globalThis.AbortController && new AbortController(); // some platforms lack the class
     const call = { abort: () => controller?.abort() };
     this.call = call;
-    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    // An unordered reader becomes incomplete only after the call, so a synchronous function can read the new cursor.
+    this.unfinished ||= reader.ordered;
     this.timer = setTimeout(() => this.overdue(), this.timeLimit.limit());
+
     try {
       const result = reader.app[this.name]?.(controller?.signal);
       this.unfinished = true;
       if (isPromise(result)) await result;
+
       if (call === this.call) this.succeeded();
       else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
-      if (call !== this.call) return;
+      if (call !== this.call) return; // an aborted call is expected to fail
+
       this.pause(retryTime(Object(error)));
       this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
       reader.report(error);
@@ -131,7 +163,8 @@ export class Loader {
   }
 
   /**
-   * overdue reports a slow call, and gives it up only if messages wait for it.
+   * overdue reports a call that has passed its time limit. It gives the call up only in an ordered reader, where
+   * messages wait for it.
    * @returns {void}
    */
   overdue() {
@@ -141,6 +174,7 @@ export class Loader {
       this.timeLimit.timedOut();
       this.pause();
     }
+
     this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);
     reader.report(this.error);
     reader.proceed();

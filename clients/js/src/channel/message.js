@@ -1,4 +1,4 @@
-// What send accepts, and what it keeps of a message.
+// The checks of a message that the application sends, and the record that the outbox keeps of it.
 
 import { utf8 } from "../base/utf8.js";
 
@@ -15,8 +15,8 @@ import { utf8 } from "../base/utf8.js";
  *
  * @typedef {object} Delivery
  * @property {Login} login of its author
- * @property {Outcome} reply
- * @property {Outcome} stored
+ * @property {Outcome} reply settles with the final reply, or with the reason why the client gave up
+ * @property {Outcome} stored resolves when the store has the message, or the message needs no store any more
  * @property {string[]} refs the numbers in the refs of its attempts
  * @property {number} suspicion see SizeGuard
  * @property {number} failures of its attempts
@@ -48,7 +48,10 @@ export class SendError extends Error {
   }
 }
 
-/** @type {(topic: string, message: Content, reason: string, cancel: () => void) => RetryError} */
+/**
+ * retryError returns the report of a message that keeps failing, with which the application can cancel it.
+ * @type {(topic: string, message: Content, reason: string, cancel: () => void) => RetryError}
+ */
 export function retryError(topic, { event, key, payload }, reason, cancel) {
   const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
   const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
@@ -68,6 +71,7 @@ export function checkedMessage(event, key, payload) {
   if (typeof event !== "string" || event === "" || event.startsWith("phx_")) {
     throw new TypeError('send: the event must be a name that does not begin with "phx_"');
   }
+
   const copy = snapshot(payload);
   for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) {
     checkJSON(value, `send "${event}": the ${name}`);
@@ -81,20 +85,28 @@ export function checkedMessage(event, key, payload) {
   return { event, key, ...copy };
 }
 
-/** @type {(content: Content, login: Login) => Outgoing} */
+/**
+ * outgoing returns the record of a new message, which a login has written.
+ * @type {(content: Content, login: Login) => Outgoing}
+ */
 export function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
-  // A message with a final reply needs no store, and that of a closed client is still written.
+
+  // A message with a final reply needs no store. After "client closed", the store still writes it, and settles stored.
   reply.promise.then(
     () => stored.resolve(undefined),
     (error) => {
       if (error?.reason !== "client closed") stored.reject(error);
     },
   );
+
   return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
 
-/** @returns {Outcome} */
+/**
+ * outcome returns a promise with the functions that settle it.
+ * @returns {Outcome}
+ */
 function outcome() {
   const settlers = { resolve() {}, reject() {} };
   const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
@@ -102,7 +114,10 @@ function outcome() {
   return { promise, ...settlers };
 }
 
-/** @type {(payload: unknown) => { payload: unknown, size: number }} */
+/**
+ * snapshot returns a copy of a payload, and its size.
+ * @type {(payload: unknown) => { payload: unknown, size: number }}
+ */
 function snapshot(payload) {
   if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
   if (ArrayBuffer.isView(payload)) {
@@ -127,6 +142,7 @@ export function checkJSON(value, name, level = 1) {
     throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
   }
   if (typeof value !== "object" || value === null) return;
+
   if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
   for (const [field, item] of Object.entries(value)) {
     checkJSON(field, name);

@@ -13,6 +13,8 @@ const maxQueued = 5000; // messages of one channel
 const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
 const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
 const maxInFlightSize = 64 * 2 ** 10;
+
+// After an error with one of these reasons, the same push or join can succeed later.
 const temporaryReasons = [
   "unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired",
 ];
@@ -20,21 +22,33 @@ const temporaryReasons = [
 /** @type {(reason: unknown) => boolean} */
 export const isTemporary = (reason) => temporaryReasons.includes(String(reason));
 
-/** @type {(ref: string | null) => string} */
+/**
+ * numberOf returns the number at the start of a push's ref, such as "7" of "7;next;key=abc".
+ * @type {(ref: string | null) => string}
+ */
 const numberOf = (ref) => String(ref).split(";")[0];
 
 /**
- * The signals of React Native have no reason.
+ * abortError returns the error of a cancelled message that has no reason. The signals of React Native never have one.
  * @type {(event: string) => Error}
  */
 const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
 
 /**
- * Outbox has the messages of a channel that have no final reply. It sends them in rounds. A round
- * begins with the oldest message, and ends with a temporary error or with its join. It has no
- * timeout: the edge replies to each push of a join, so a copy would only wait behind the original.
- * The outbox writes only to a joined channel, because a copy in a buffer of phoenix.js could
- * overtake a later round.
+ * Outbox holds the messages of a channel until each has a final reply, and sends them in order.
+ *
+ * It sends in rounds. A round begins with the oldest message, and ends with a temporary error or with its join. The
+ * next round sends the remaining messages again, with the same keys. The outbox is in one of these states:
+ * - blocked: the channel is not joined, or the store may still find earlier messages.
+ * - sending: round has the messages in transit, and each final reply makes room for further ones.
+ * - pausing: a temporary error has ended the round, and the timer in pause begins the next one.
+ *
+ * Invariants:
+ * - round and backlog are subsets of queue, and every message leaves the queue through remove.
+ * - A message is written only while its author is the current user.
+ * - Messages are written only to a joined channel, because a copy in a buffer of phoenix.js could overtake a later
+ *   round.
+ * - A push has no timeout. The edge replies to each push of a join, so a copy would only wait behind the original.
  */
 export class Outbox {
   /** @param {ChannelState} owner */
@@ -65,7 +79,7 @@ export class Outbox {
     /** The number of temporary errors since the last final reply. */
     this.failures = 0;
     /**
-     * It ends the pause before the next round.
+     * The timer that ends the pause before the next round.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.pause = undefined;
@@ -82,7 +96,7 @@ export class Outbox {
   }
 
   /**
-   * The oldest message, unless the channel has to wait anyway.
+   * The oldest message. It is undefined while the outbox is empty, blocked or pausing.
    * @returns {Outgoing | undefined}
    */
   get next() {
@@ -90,7 +104,10 @@ export class Outbox {
     return ready ? this.queue.values().next().value : undefined;
   }
 
-  /** @type {(ref: string | null) => Outgoing | undefined} */
+  /**
+   * find returns the message to which the ref of an attempt belongs.
+   * @type {(ref: string | null) => Outgoing | undefined}
+   */
   find(ref) {
     return this.attempts.get(numberOf(ref));
   }
@@ -111,6 +128,7 @@ export class Outbox {
     const abort = () => this.cancel(message, signal?.reason);
     signal?.addEventListener("abort", abort);
     message.unlisten = () => signal?.removeEventListener("abort", abort);
+
     this.queue.add(message);
     this.size += message.size;
     this.owner.store?.add(message);
@@ -118,7 +136,7 @@ export class Outbox {
   }
 
   /**
-   * merge adds stored messages.
+   * merge adds the messages that the store has read, and sorts them among the others by their times.
    * @type {(messages: Outgoing[], timeOf: (message: Outgoing) => number) => void}
    */
   merge(messages, timeOf) {
@@ -131,7 +149,8 @@ export class Outbox {
   }
 
   /**
-   * watch passes the messages of an earlier page to onRestore, and with queued also those that wait now.
+   * watch passes the messages of an earlier page to onRestore. With the option queued, it also passes the messages that
+   * are in the queue now.
    * @param {(message: RestoredMessage) => unknown} onRestore
    * @param {(error: unknown) => void} report
    * @param {{ queued: boolean }} options
@@ -158,6 +177,7 @@ export class Outbox {
       for (const message of due) {
         const { login, event, payload, key, reply } = message;
         if (!identity.mayShow(login)) continue;
+
         due.delete(message);
         message.announced = true;
         show({ event, payload, key, reply: reply.promise, cancel: () => this.cancel(message) });
@@ -165,7 +185,10 @@ export class Outbox {
     }
   }
 
-  /** @type {(message: Outgoing, options: { replied: boolean }) => void} */
+  /**
+   * remove takes a message out of the outbox and the store. The caller settles its promise.
+   * @type {(message: Outgoing, options: { replied: boolean }) => void}
+   */
   remove(message, { replied }) {
     message.unlisten?.();
     for (const { due } of this.watchers) due.delete(message);
@@ -174,12 +197,16 @@ export class Outbox {
     this.backlog.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
+
     if (this.queue.size === 0 || message === this.postponed) this.endPause();
     this.owner.connection.sizes.passed(message);
     this.owner.store?.remove(message, replied);
   }
 
-  /** @type {(message: Outgoing, error: unknown) => void} */
+  /**
+   * fail removes a message that has no final reply, and rejects it with an error.
+   * @type {(message: Outgoing, error: unknown) => void}
+   */
   fail(message, error) {
     this.remove(message, { replied: false });
     message.reply.reject(error);
@@ -187,14 +214,20 @@ export class Outbox {
     if (this.queue.size === 0) this.owner.onChange();
   }
 
-  /** @type {(message: Outgoing, reason?: unknown) => void} */
+  /**
+   * cancel fails a message at the application's request, and lets the other tabs know.
+   * @type {(message: Outgoing, reason?: unknown) => void}
+   */
   cancel(message, reason) {
     if (!this.queue.has(message)) return;
     this.owner.store?.tellCancelled(message);
     this.fail(message, reason ?? abortError(message.event));
   }
 
-  /** @type {(message: Outgoing, reason: string) => void} */
+  /**
+   * giveUp fails a message with a SendError, because the client has decided not to send it.
+   * @type {(message: Outgoing, reason: string) => void}
+   */
   giveUp(message, reason) {
     this.fail(message, new SendError(message.event, reason));
   }
@@ -228,12 +261,18 @@ export class Outbox {
     this.flushSoon();
   }
 
-  /** @type {(reason: string) => void} */
+  /**
+   * clear gives up all messages.
+   * @type {(reason: string) => void}
+   */
   clear(reason) {
     for (const message of [...this.queue]) this.giveUp(message, reason);
   }
 
-  /** @returns {void} */
+  /**
+   * joined begins the first round of a join.
+   * @returns {void}
+   */
   joined() {
     this.backlog = new Set(this.queue);
     this.flush();
@@ -263,9 +302,13 @@ export class Outbox {
     soon(() => this.flush());
   }
 
-  /** @returns {void} */
+  /**
+   * flush adds messages to the round, in order, and stops at the first one that has to wait.
+   * @returns {void}
+   */
   flush() {
     if (!this.next) return;
+
     const { round } = this;
     const { identity, sizes } = this.owner.connection;
     let size = 0;
@@ -277,20 +320,27 @@ export class Outbox {
       const isRoundFull = this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize;
       if (round.size > 0 && isRoundFull) return;
       if (identity.compare(message.login) !== "same" || !sizes.admits(message)) return;
+
       this.transmit(message);
     }
   }
 
-  /** @type {(message: Outgoing) => void} */
+  /**
+   * transmit writes one attempt of a message. With ";next" in the ref, the edge refuses the push if the previous one
+   * has failed, which keeps the order. The key lets the backend recognize a duplicate.
+   * @type {(message: Outgoing) => void}
+   */
   transmit(message) {
     const { connection, cursor } = this.owner;
     const { event, key, payload } = message;
     const number = connection.wire.makeRef();
     const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+
     this.round.add(message);
     message.refs.push(number);
     this.attempts.set(number, message);
     cursor?.expectJump();
+
     try {
       this.owner.write(event, payload, ref);
     } catch (error) {
@@ -298,7 +348,10 @@ export class Outbox {
     }
   }
 
-  /** @type {(reply: Reply, ref: string | null) => void} */
+  /**
+   * replied handles the reply to any push. A final reply counts even if it belongs to an earlier attempt.
+   * @type {(reply: Reply, ref: string | null) => void}
+   */
   replied(reply, ref) {
     const message = this.find(ref);
     if (!message) return;
@@ -310,6 +363,7 @@ export class Outbox {
       if (isOfThisRound) this.postpone(message, reply);
       return;
     }
+
     this.failures = 0;
     if (status === "ok") this.owner.store?.tellSent(message, response);
     this.remove(message, { replied: true });
@@ -339,11 +393,13 @@ export class Outbox {
   }
 
   /**
-   * countFailure reports a message that keeps failing. The application may cancel or disconnect, so it is called later.
+   * countFailure counts a failed attempt, and reports a message that keeps failing once. The report comes in a
+   * microtask, because the application may react with cancel or disconnect.
    * @type {(message: Outgoing, reason: string) => void}
    */
   countFailure(message, reason) {
     if (++message.failures !== worthReporting) return;
+
     const { owner } = this;
     const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
     soon(() => this.queue.has(message) && owner.reporterOf(message)(error));

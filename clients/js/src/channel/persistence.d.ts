@@ -19,17 +19,24 @@ export interface Persistence {
 
   add(message: Outgoing): void;
   remove(message: Outgoing, replied: boolean): void;
+  /** Lets the other tabs know that the application has cancelled a message. */
   tellCancelled(message: Outgoing): void;
+  /** Gives the other tabs the response to a message. */
   tellSent(message: Outgoing, response: unknown): void;
+  /** Deletes the stored messages, because the application has left with the option discard. */
   discard(): void;
+  /** Reads the store again, because another tab may have added messages. */
   reload(): void;
 
-  /** Reports whether the channel can join. */
+  /** Gives the stored cursor to the first reader. Returns false if the join must wait for the store. */
   restoreCursor(): boolean;
   saveCursor(): void;
+  /** Lets the next join use the stored cursor again. */
   rewind(): void;
 
+  /** Follows news about the user. */
   identified(): void;
+  /** Follows the end of the client, after which the unsent messages stay in the store. */
   close(): void;
   channelClosed(): void;
 }

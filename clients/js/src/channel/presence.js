@@ -1,8 +1,14 @@
 /** @import { PresenceEntries, PresenceEntry } from "../../index.js" */
 
-const maxEarlyDiffs = 256; // a topic without a list never gets a state
+// The early diffs need a bound, because a topic without a presence list never gets a state.
+const maxEarlyDiffs = 256;
 
-/** PresenceList follows the presence list of a channel. It keeps the old list until a join has brought the new one. */
+/**
+ * PresenceList follows the presence list of a channel, from the events presence_state and presence_diff.
+ *
+ * After each join it waits for the state. Meanwhile it keeps showing the old list, and collects the diffs in early.
+ * Once the state has arrived, early is null, and each diff applies at once.
+ */
 export class PresenceList {
   constructor() {
     /**
@@ -22,12 +28,18 @@ export class PresenceList {
     this.early = [];
   }
 
-  /** @returns {void} */
+  /**
+   * expectState begins the wait for the state of a new join.
+   * @returns {void}
+   */
   expectState() {
     this.early = [];
   }
 
-  /** @returns {void} */
+  /**
+   * clear empties the list. A list that is empty already keeps its identity.
+   * @returns {void}
+   */
   clear() {
     if (this.users.size > 0 || this.entries.count !== undefined) this.entries = [];
     this.users.clear();
@@ -50,16 +62,20 @@ export class PresenceList {
   }
 
   /**
-   * counted replaces the list by its count, because it is too large and gets no more diffs.
+   * counted replaces the list by its count. The edge sends a count for a list that is too large, and no more diffs.
    * @type {(count: unknown) => void}
    */
   counted(count) {
     this.clear();
-    // It is not enumerable, so the array still equals an empty one.
+
+    // The property is not enumerable, so the array still equals an empty one.
     if (Number.isSafeInteger(count)) this.entries = Object.defineProperty([], "count", { value: count });
   }
 
-  /** @type {(diffs: unknown[]) => void} */
+  /**
+   * apply adds the joins of each diff, and removes its leaves. A join replaces a known meta with the same phx_ref.
+   * @type {(diffs: unknown[]) => void}
+   */
   apply(diffs) {
     for (const { joins, leaves } of diffs.map(Object)) {
       for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
@@ -68,7 +84,10 @@ export class PresenceList {
     this.entries = [...this.users.values()];
   }
 
-  /** @type {(key: string, removed: PresenceEntry["metas"], added: PresenceEntry["metas"]) => void} */
+  /**
+   * replace removes some metas from the entry of a key, and adds others.
+   * @type {(key: string, removed: PresenceEntry["metas"], added: PresenceEntry["metas"]) => void}
+   */
   replace(key, removed, added) {
     const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
     const known = this.users.get(key)?.metas ?? [];
@@ -80,7 +99,8 @@ export class PresenceList {
 }
 
 /**
- * A backend can publish any payload under the names of these events.
+ * presenceEntries reads the users of a state or a diff. It accepts any value, because a backend can publish any payload
+ * under the names of these events.
  * @type {(users: unknown) => PresenceEntry[]}
  */
 function presenceEntries(users) {

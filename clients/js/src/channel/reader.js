@@ -24,9 +24,18 @@ import { Loader } from "./loader.js";
 const maxWaiting = 10_000; // messages of one reader; more are a gap
 
 /**
- * Reader is one part of the application that receives a topic: a screen, a hook, a channel with
- * resume, or a topic of follow. It knows up to which position that part has everything, and lets
- * it load the rest.
+ * Reader is one part of the application that receives a topic: a screen, a hook, a channel with resume, or a topic of
+ * follow. It calls the listeners in order, knows up to which position that part has everything, and lets it load its
+ * state after a gap.
+ *
+ * Its states are:
+ * - not placed: no join has told the reader where its messages begin, so it ignores messages.
+ * - placed and complete: the cursor follows the messages that the listeners have handled.
+ * - placed and incomplete: a load is due or running, or a listener has failed. The cursor stays where it was.
+ * - finished: the channel or the screen has ended, and no further load begins.
+ *
+ * Invariant: the cursor never passes a message that the application has neither handled nor loaded. The application can
+ * therefore store the cursor at any time, and resume from it.
  */
 export class Reader {
   /**
@@ -55,13 +64,14 @@ export class Reader {
     this.stored = stored;
     this.onProgress = () => guarded(report, onProgress);
     this.onLoad = new Loader(this, "onLoad");
+    /** After a gap, both loaders start in this order. After the first join, only onLoad does. */
     this.loaders = [new Loader(this, "onGap"), this.onLoad];
 
-    /** The position of the latest message. */
+    /** The position of the latest message that has arrived. */
     this.received = app.since ?? null;
-    /** The position of the latest message that no longer waits. */
+    /** The position of the latest message that the listeners have handled, or that a load replaces. */
     this.handled = this.received;
-    /** The cursor for as long as the state is incomplete. */
+    /** The position at which the state was last complete. It is the cursor while the state is incomplete. */
     this.complete = this.received;
     /**
      * The messages that the listeners have yet to get, oldest first.
@@ -73,7 +83,7 @@ export class Reader {
      * @type {Incoming | null}
      */
     this.current = null;
-    /** It is false until there are messages that can be missed. */
+    /** Whether the reader has had a join or a position. Only then can a later join be a gap. */
     this.started = this.received !== null;
     /** Whether the reader knows where the messages of the channel begin. */
     this.placed = false;
@@ -85,7 +95,10 @@ export class Reader {
     this.finished = false;
   }
 
-  /** @returns {boolean} */
+  /**
+   * Whether the application's state lacks something that only a load can bring.
+   * @returns {boolean}
+   */
   get incomplete() {
     return this.hasFailedMessage || this.loaders.some(({ unfinished }) => unfinished);
   }
@@ -98,7 +111,10 @@ export class Reader {
     return this.placed && !this.needsLoadAtJoin && !this.loaders.some(({ call, unfinished }) => call || unfinished);
   }
 
-  /** @returns {unknown} */
+  /**
+   * The error of a load that has failed and has yet to succeed, or null.
+   * @returns {unknown}
+   */
   get loadError() {
     return this.loaders.find(({ error }) => error !== null)?.error ?? null;
   }
@@ -111,7 +127,10 @@ export class Reader {
     return this.incomplete ? this.complete : this.handled;
   }
 
-  /** @type {(position: string | null) => void} */
+  /**
+   * continueAt sets the position up to which the application has everything, such as a stored cursor.
+   * @type {(position: string | null) => void}
+   */
   continueAt(position) {
     this.received = this.handled = this.complete = position;
     this.started ||= position !== null;
@@ -125,6 +144,7 @@ export class Reader {
    */
   place(continued, position) {
     if (this.finished) return;
+
     const { needsLoadAtJoin } = this;
     this.placed = true;
     this.needsLoadAtJoin = false;
@@ -146,6 +166,7 @@ export class Reader {
     const isGap = this.started;
     const loaders = this.loaders.filter(({ exists, name }) => exists && (isGap || name === "onLoad"));
     this.started = true;
+
     if (loaders.length === 0) {
       if (isGap && !routine && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
@@ -153,8 +174,9 @@ export class Reader {
 
     this.holdCursor();
     this.received = this.handled = position;
-    this.waiting = []; // the load is newer
-    if (this.current) this.current.position = undefined;
+    this.waiting = []; // the load is newer than these messages
+    if (this.current) this.current.position = undefined; // its end must not move the position back
+
     for (const loader of loaders) loader.start();
     this.onProgress();
   }
@@ -174,10 +196,12 @@ export class Reader {
    */
   receive(message) {
     if (!this.placed) return;
+
     if (this.waiting.length >= maxWaiting) {
       this.waiting = [];
       this.skipTo(this.received);
     }
+
     if (message.position !== undefined) this.received = message.position;
     this.waiting.push(message);
     this.proceed();
@@ -207,15 +231,20 @@ export class Reader {
     if (this.placed) this.onProgress();
   }
 
-  /** @type {(message: Incoming) => void} */
+  /**
+   * handle gives a message to its listeners. In an ordered reader, it stays current until their promises settle.
+   * @type {(message: Incoming) => void}
+   */
   handle(message) {
     const done = () => {
       this.current = null;
       if (message.position !== undefined) this.handled = message.position;
     };
+
     this.current = message;
     const promises = this.callListeners(message);
     if (!this.ordered || promises.length === 0) return done();
+
     const name = `the listener of "${message.event}" in "${this.topic}"`;
     void reportIfSlow(this.report, name, Promise.all(promises)).then(() => {
       done();
@@ -239,8 +268,10 @@ export class Reader {
 
     if (event === undefined) return [];
     const listeners = guarded(fail, () => this.listenersOf(event)) ?? [];
+
     return listeners.flatMap((listener) => {
       try {
+        // An earlier listener of this message may have left the channel, or changed the user.
         const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
         return isPromise(result) ? [Promise.resolve(result).then(null, fail)] : [];
       } catch (error) {
@@ -261,14 +292,18 @@ export class Reader {
     this.onProgress();
   }
 
-  /** @type {(loader: Loader) => void} */
+  /**
+   * reload starts a loader because the application's state may be wrong, and not merely old. No cursor describes such a
+   * state.
+   * @type {(loader: Loader) => void}
+   */
   reload(loader) {
-    this.complete = null; // no cursor describes the state
+    this.complete = null;
     loader.start();
   }
 
   /**
-   * refresh loads again, because the application asks for that.
+   * refresh calls onLoad because the application asks for that. Before a join, the load waits for the join.
    * @returns {void}
    */
   refresh() {
@@ -293,11 +328,15 @@ export class Reader {
     this.interrupt();
     this.continueAt(null);
     this.hasFailedMessage = false;
-    // Its listener still runs, and no later message may overtake it.
+
+    // The current message loses its position, but stays: its listener still runs, and no later one may overtake it.
     if (this.current) this.current.position = undefined;
   }
 
-  /** @returns {void} */
+  /**
+   * interrupt drops the waiting messages and the loads, and ignores further messages until the next join.
+   * @returns {void}
+   */
   interrupt() {
     this.placed = false;
     this.waiting = [];
@@ -326,7 +365,7 @@ export class Reader {
   }
 
   /**
-   * close ends all calls of the application.
+   * close ends all calls of the application at once, because it has left. Unlike finish, it drops the waiting messages.
    * @returns {void}
    */
   close() {

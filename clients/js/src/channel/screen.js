@@ -17,13 +17,15 @@ import { Reader } from "./reader.js";
  * @property {(event: string) => MessageListener[]} [listenersOf]
  * @property {() => boolean} [listens]
  * @property {(controls: HookControls) => void} [onOpen] is called for a query or a list
- * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
- * @property {{ login?: import("../login/logins.js").Login }} component keeps its state while it is hidden, and
- *   remembers whose that is
+ * @property {boolean} stock whether the hook was given a Socket of phoenix.js. Messages then never wait for a load or
+ *   a listener, and onRestore gets only stored messages.
+ * @property {{ login?: import("../login/logins.js").Login }} component outlasts the screen. A hidden component keeps
+ *   its state, so this object remembers the login to which that state belongs.
  * @property {api.Store} [store]
  */
 
 /**
+ * HookControls is what a query or a list offers to its hook besides the public handle.
  * @typedef {object} HookControls
  * @property {() => void} showOptions shows the effect of new options at once
  * @property {(changes: api.QueryChanges) => void} [change] gives a query another URL or other topics
@@ -31,7 +33,14 @@ import { Reader } from "./reader.js";
  *   be the user's, even after leave. It returns a function that ends this, or null if that is the case already.
  */
 
-/** Screen is the part of one call of join in a channel. */
+/**
+ * Screen stands for one call of join, by the application or by a hook, a query or a list. The screens of a topic share
+ * one channel, but each has its own listeners, its own Reader and its own observers, which are the listeners of
+ * onChange. The application sees a screen only through handleOf.
+ *
+ * A screen has the status of its channel until it leaves, which is final. If the server closes the channel, the screen
+ * can return: it then moves to a new channel of the same topic, so the fields topic and channel can change.
+ */
 export class Screen {
   /**
    * @param {import("./topic.js").SharedTopic} topic
@@ -60,16 +69,16 @@ export class Screen {
      */
     this.onUnheard = null;
     /**
-     * It is called when a message arrives or has been handled.
+     * This function is called when a message has arrived or has been handled.
      * @type {(() => void) | null}
      */
     this.onProgress = null;
     /**
-     * It is called after each event of the channel, even if the observers would see no change.
+     * This function is called after each event of the channel, even if the observers would see no change.
      * @type {(() => void) | null}
      */
     this.onChannelEvent = null;
-    /** It gives the screen another channel if the server has closed its own. The client sets it. */
+    /** This function moves the screen to another channel if the server has closed its own. The client sets it. */
     this.reopen = () => {};
     /**
      * The closed topic to which the screen goes back if the edge refuses its return. It is null after a join.
@@ -86,6 +95,7 @@ export class Screen {
      * @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }}
      */
     this.shown = {};
+
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: (event) => {
@@ -103,6 +113,9 @@ export class Screen {
       stored: options.storeCursor ?? true,
       onProgress: () => this.progressed(),
     });
+
+    // A component that was hidden still has its state, so its first join can be a gap. Its cursor counts only if the
+    // user is the same.
     const earlier = hook?.component.login;
     if (earlier) {
       this.reader.started = true;
@@ -112,14 +125,18 @@ export class Screen {
     this.unwatch = this.watchOutbox();
   }
 
-  /** @returns {(() => void) | undefined} */
+  /**
+   * watchOutbox lets onRestore see the channel's unsent messages. It returns a function that ends this.
+   * @returns {(() => void) | undefined}
+   */
   watchOutbox() {
     const { onRestore } = this.options;
     return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
   }
 
   /**
-   * moveTo keeps the handle and its listeners, which the application may have passed on.
+   * moveTo attaches the screen to another channel of its topic. The handle and its listeners stay, because the
+   * application may have passed them on.
    * @type {(topic: import("./topic.js").SharedTopic) => void}
    */
   moveTo(topic) {
@@ -131,7 +148,8 @@ export class Screen {
   }
 
   /**
-   * rejoin follows a call of reload, with which the application says that its user may have access again.
+   * rejoin returns to a channel that the server has closed. It follows a call of reload, with which the application
+   * says that its user may have access again.
    * @returns {void}
    */
   rejoin() {
@@ -150,7 +168,10 @@ export class Screen {
     if (this.topic !== topic && !this.channel.isJoined) this.closedTopic = topic;
   }
 
-  /** @type {(event: string) => MessageListener[]} */
+  /**
+   * listenersOf returns the listeners of an event. A hook can supply its own instead.
+   * @type {(event: string) => MessageListener[]}
+   */
   listenersOf(event) {
     const ofHook = this.hook?.listenersOf?.(event);
     return ofHook ?? [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener);
@@ -162,7 +183,8 @@ export class Screen {
   }
 
   /**
-   * expectParams reports parameters that cannot take effect.
+   * expectParams reports the first parameter of this screen that cannot take effect, because the shared channel has
+   * another value for it.
    * @type {(ofChannel: () => Params) => void}
    */
   expectParams(ofChannel) {
@@ -171,19 +193,23 @@ export class Screen {
       const own = Object.entries(this.params());
       const [name] = own.find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
       if (name === undefined) return;
+
       const problem = `the channel is open with other params, so "${name}" is ignored`;
       throw new Error(`join "${this.reader.topic}": ${problem}; leave its other screens first`);
     });
   }
 
-  /** @returns {boolean} */
+  /**
+   * Whether the observers have yet to see the reader's present values of loaded and loadError.
+   * @returns {boolean}
+   */
   get loadHasChanged() {
     return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
   }
 
   /**
-   * progressed saves the cursor. The observers come later, because onLoad may have yet to follow an onGap that has
-   * returned.
+   * progressed follows each step of the reader, and saves the cursor. The observers are called in a microtask, because
+   * between the end of onGap and the start of onLoad the reader only seems loaded.
    * @returns {void}
    */
   progressed() {
@@ -192,7 +218,10 @@ export class Screen {
     if (this.loadHasChanged) soon(() => this.notify());
   }
 
-  /** @returns {void} */
+  /**
+   * notify calls the observers if the handle shows something new, and reports a new reason for a rejected join.
+   * @returns {void}
+   */
   notify() {
     this.onChannelEvent?.();
 
@@ -203,17 +232,24 @@ export class Screen {
     const channelIsSame = status === shown.status && error === shown.error && entries === shown.entries;
     if (this.left || (channelIsSame && !this.loadHasChanged)) return;
     this.shown = { status, error, entries, loaded, loadError };
+
+    // An edge that names a time to retry is only busy. A hook returns the error to its component instead.
     const isRejected = status === "waiting" && error && error.retry_after_ms === undefined;
     if (isRejected && error.reason !== shown.error?.reason && !this.hook) {
       this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
     }
+
     for (const observer of [...this.observers]) callListener(this.report, observer);
   }
 
-  /** @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing} */
+  /**
+   * enqueue gives a message to the outbox, which sends it until it has a final reply.
+   * @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing}
+   */
   enqueue(event, payload, options = {}) {
     const { key = randomKey(), signal } = options;
     warnOfUnknown("send", options);
+
     const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.identity.author());
     message.sender = this;
     if (this.left) message.reply.reject(new SendError(event, "channel closed"));
@@ -221,28 +257,37 @@ export class Screen {
     return message;
   }
 
-  /** @type {(event: string, payload?: unknown) => boolean} */
+  /**
+   * push writes a message once, without the outbox. It returns false if the channel is not joined.
+   * @type {(event: string, payload?: unknown) => boolean}
+   */
   push(event, payload) {
     const { channel } = this;
     const content = checkedMessage(event, "unused", payload ?? {});
-    channel.connection.identity.author(); // ends the connection of an earlier user
+    channel.connection.identity.author(); // this call ends the connection if the user has changed
     if (this.left || !channel.isJoined) return false;
+
     channel.cursor?.expectJump();
     channel.write(event, content.payload);
     return true;
   }
 
-  /** @type {(options?: { discard?: boolean }) => void} */
+  /**
+   * leave ends the screen. The channel's unsent messages still go out, unless the option discard deletes them.
+   * @type {(options?: { discard?: boolean }) => void}
+   */
   leave(options = {}) {
     const { discard = false } = options;
     warnOfUnknown("leave", options);
     if (this.left) return;
+
     this.left = true;
     if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
     this.reader.close();
     this.unwatch?.();
     this.topic.remove(this);
     this.onChannelEvent?.();
+
     if (!discard) return;
     this.channel.store?.discard();
     this.channel.outbox.clear("channel closed");

@@ -9,8 +9,15 @@ import { PresenceList } from "./presence.js";
 const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
 
 /**
- * SharedTopic is the one channel of all screens of a topic. It stays open while it has screens, or messages without a
- * reply.
+ * SharedTopic lets all screens of a topic share one channel, because a socket can join a topic only once. Screens come
+ * and go at any time, and reconcile then joins or leaves the channel in a microtask.
+ *
+ * A closed channel never joins again. A screen that wants to return after the server has closed its channel therefore
+ * moves to a new SharedTopic, with takeOver. If the edge refuses that join, sendBack can undo the move.
+ *
+ * Invariants:
+ * - The channel stays open while it has a screen, or a message without a final reply.
+ * - While the channel is open, its readers are those of the screens.
  */
 export class SharedTopic {
   /**
@@ -31,15 +38,16 @@ export class SharedTopic {
      * @type {Screen[]}
      */
     this.sources = [];
-    /** Whether a join with the cursor and parameters of a first screen is due. */
+    /** Whether reconcile must begin a new join, with the cursor and the parameters of a first screen. */
     this.fresh = true;
     /**
-     * The latest reason for a rejected join.
+     * The reason that reportRejection has reported last.
      * @type {unknown}
      */
     this.rejection = undefined;
     /** Whether a call of reconcile is planned. */
     this.planned = false;
+
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
     this.presence = this.channel.presence = new PresenceList();
@@ -48,7 +56,8 @@ export class SharedTopic {
   }
 
   /**
-   * reporterOf chooses who receives the errors of a message, which can outlast its screen and its page.
+   * reporterOf chooses who receives the errors of a message, which can outlast its screen and its page. That is its
+   * sender, or else another screen with onError, or else the client.
    * @type {(sender?: Screen) => (error: unknown) => void}
    */
   reporterOf(sender) {
@@ -56,17 +65,27 @@ export class SharedTopic {
     return screen?.report ?? this.channel.connection.report;
   }
 
-  /** @type {(event: string) => boolean} */
+  /**
+   * hears reports whether any screen listens to an event.
+   * @type {(event: string) => boolean}
+   */
   hears(event) {
     return [...this.screens].some((screen) => screen.listenersOf(event).length > 0);
   }
 
-  /** @returns {import("../../phoenix.js").Params} */
+  /**
+   * params merges the current parameters of the sources.
+   * @returns {import("../../phoenix.js").Params}
+   */
   params() {
     return Object.assign({}, ...this.sources.map((screen) => screen.params()));
   }
 
-  /** @type {(screen: Screen) => void} */
+  /**
+   * add attaches a screen. A hook adds its parameters to those of the channel. Another screen sets them if it is the
+   * first one, and otherwise has to accept them.
+   * @type {(screen: Screen) => void}
+   */
   add(screen) {
     if (screen.hook) {
       this.sources.push(screen);
@@ -77,6 +96,7 @@ export class SharedTopic {
     } else {
       screen.expectParams(() => this.params());
     }
+
     this.screens.add(screen);
     this.channel.readers.add(screen.reader);
     this.reconcileSoon();
@@ -122,6 +142,8 @@ export class SharedTopic {
 
       screen.notify(); // reports the edge's reason
       this.sendBack(screen, closedTopic);
+
+      // The hooks that only show presence have come along, and must not keep the channel open by themselves.
       const others = [...screens];
       if (!others.every(showsOnlyPresence)) continue;
       for (const other of others) this.sendBack(other, closedTopic);
@@ -155,7 +177,10 @@ export class SharedTopic {
     this.reconcileSoon();
   }
 
-  /** @returns {void} */
+  /**
+   * changed follows each event of the channel.
+   * @returns {void}
+   */
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
@@ -174,14 +199,17 @@ export class SharedTopic {
   reportRejection() {
     const { connection, error, failures, outbox, wire } = this.channel;
     if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
+
+    // A busy edge is worth a report only if it keeps rejecting the join.
     if (error.retry_after_ms !== undefined && failures < worthReporting) return;
+
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
 
   /**
-   * The caller of join adds its listeners first. React also runs the effects of a commit without a
-   * pause, including the second mount of strict mode, so they cause a single join.
+   * reconcileSoon waits for a microtask, so that the caller of join can add its listeners first. React runs all effects
+   * of a commit before that, including the second mount of Strict Mode, so they cause a single join.
    * @returns {void}
    */
   reconcileSoon() {
@@ -189,7 +217,10 @@ export class SharedTopic {
     this.planned = true;
   }
 
-  /** @returns {void} */
+  /**
+   * reconcile brings the channel in line with its screens: it leaves, joins, or lets new screens begin to read.
+   * @returns {void}
+   */
   reconcile() {
     const { channel, cursor, screens } = this;
     this.planned = false;
@@ -207,17 +238,23 @@ export class SharedTopic {
     if (this.fresh) this.join();
     for (const screen of [...screens]) {
       screen.notify();
+
+      // A screen that comes to a joined channel begins at the channel's position.
       if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
     }
     channel.outbox.announce();
   }
 
-  /** @returns {void} */
+  /**
+   * join begins a new join, which resumes at the position of the first reader that has one.
+   * @returns {void}
+   */
   join() {
     const { channel } = this;
     this.fresh = false;
     this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
     channel.store?.rewind();
+
     channel.abandon("another screen");
     channel.join();
   }
