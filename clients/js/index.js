@@ -4424,10 +4424,8 @@ function isStoredCursor(value) {
 var Connector = class {
   constructor(target) {
     this.target = target;
-    this.state = /** @type {ConnectionState} */
-    "closed";
-    this.listeners = /** @type {Set<(state: ConnectionState) => void>} */
-    /* @__PURE__ */ new Set();
+    this.state = "closed";
+    this.listeners = /* @__PURE__ */ new Set();
     this.transitions = 0;
     this.failures = 0;
     this.retryAfter = new RetryAfter();
@@ -4450,9 +4448,7 @@ var Connector = class {
   }
   announce() {
     const { state } = this;
-    for (const listener of this.listeners) {
-      void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
-    }
+    for (const listener of this.listeners) soon(() => this.listeners.has(listener) && listener(state));
   }
   after(milliseconds, action) {
     clearTimeout(this.timer);
@@ -4519,15 +4515,16 @@ var Heartbeats = class {
     this.size = 0;
     this.rounds = 0;
     this.timer = void 0;
-    this.listeners = /** @type {Set<() => void>} */
-    /* @__PURE__ */ new Set();
+    this.listeners = /* @__PURE__ */ new Set();
   }
   get awaitsProof() {
     return this.repliedRef <= this.proofAfterRef;
   }
   opened() {
     clearTimeout(this.timer);
-    [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
+    this.repliedRef = this.sentRef;
+    this.proofAfterRef = -1;
+    this.size = this.rounds = 0;
   }
   sent(ref) {
     this.sentRef = Number(ref);
@@ -4540,11 +4537,13 @@ var Heartbeats = class {
     this.size += size;
     const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
     if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
-    const mayContinue = this.rounds > 0 && this.size >= longReplay;
-    [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
-    if (mayContinue) {
+    const replayMayContinue = this.rounds > 0 && this.size >= longReplay;
+    this.size = 0;
+    if (replayMayContinue) {
+      this.rounds--;
       this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
     } else {
+      this.rounds = 0;
       this.repliedRef = Number(ref);
       this.announce();
     }
@@ -4569,24 +4568,28 @@ var ReadTimeout = class {
     this.checkRef = null;
   }
   opened() {
-    [this.openedAt, this.checkRef] = [now(), null];
+    this.openedAt = now();
+    this.checkRef = null;
   }
   cancelCheck() {
     this.checkRef = null;
   }
   timedOut() {
-    if (this.timeLimit.timedOut()) this.report();
+    const isWorthReporting = this.timeLimit.timedOut();
+    if (isWorthReporting) this.report();
   }
   broken() {
-    if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
+    if (now() - this.openedAt < usualTimeLimit) return;
+    const isWorthReporting = this.timeLimit.failed();
+    if (isWorthReporting) this.report();
   }
   report() {
     void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
   }
   receive({ ref }) {
-    if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+    if (this.timeLimit.failures > 0) soon(() => this.check(ref));
   }
-  handled(ref) {
+  check(ref) {
     const { owner } = this;
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
       this.checkRef = null;
@@ -4605,8 +4608,7 @@ var minProxyLimit = 64 * 2 ** 10;
 var SizeGuard = class {
   constructor(channels) {
     this.channels = channels;
-    this.suspects = /** @type {Set<Outgoing>} */
-    /* @__PURE__ */ new Set();
+    this.suspects = /* @__PURE__ */ new Set();
     this.largest = { ref: "", size: 0 };
   }
   reset() {
@@ -4641,7 +4643,8 @@ var SizeGuard = class {
   }
   passed(message) {
     if (this.suspects.size === 0) return;
-    if (message && this.suspects.delete(message)) message.suspicion = 0;
+    const wasSuspect = message && this.suspects.delete(message);
+    if (wasSuspect) message.suspicion = 0;
     for (const { outbox } of this.channels) outbox.flushSoon();
   }
 };
@@ -4661,8 +4664,7 @@ var Connection = class {
   constructor(wire) {
     this.wire = wire;
     this.connector = new Connector(this);
-    this.channels = /** @type {Set<ChannelState>} */
-    /* @__PURE__ */ new Set();
+    this.channels = /* @__PURE__ */ new Set();
     this.identity = new Identity(this);
     this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
     this.sizes = new SizeGuard(this.channels);
@@ -4723,7 +4725,8 @@ var Connection = class {
       return this.connector.after(interval, () => this.checkConnection(left - interval));
     }
     this.connector.after(left, () => {
-      (this.isOpen ? this.readTimeout : this.handshakeLimit).timedOut();
+      if (this.isOpen) this.readTimeout.timedOut();
+      else this.handshakeLimit.timedOut();
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
@@ -4787,7 +4790,8 @@ var Connection = class {
     else this.expectReply(usualTimeLimit);
   }
   probeIfSlept() {
-    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
+    const isSleepUnnoticed = this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof;
+    if (isSleepUnnoticed && !pageIsHidden()) this.probe();
   }
   suspend() {
     this.identity.pageLeft();
@@ -4798,17 +4802,22 @@ var Connection = class {
     this.wire.hangUp(closing);
   }
   closed({ code, reason = "" }) {
+    const { connector, identity } = this;
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
-    if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
-    const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
-    if (this.isOpen && isPlanned) this.identity.connectionMoved();
-    if (this.isOpen && !isPlanned) this.identity.connectionLost();
-    if (this.connector.busy) this.identity.attemptEnded();
-    if (this.connector.busy) this.planNextAttempt();
-    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+    if (this.isOpen) {
+      if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
+      const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
+      if (isPlanned) identity.connectionMoved();
+      else identity.connectionLost();
+    }
+    if (connector.busy) {
+      identity.attemptEnded();
+      this.planNextAttempt();
+    }
+    if (code === closeForbidden) identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
   planNextAttempt() {
     const { connector, identity, isOpen } = this;

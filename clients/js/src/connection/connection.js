@@ -34,7 +34,11 @@ export class Connection {
   constructor(wire) {
     this.wire = wire;
     this.connector = new Connector(this);
-    this.channels = /** @type {Set<ChannelState>} */ (new Set());
+    /**
+     * The channels that are not closed. They add and remove themselves.
+     * @type {Set<ChannelState>}
+     */
+    this.channels = new Set();
     /** @readonly */
     this.identity = new Identity(this);
     this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
@@ -134,7 +138,9 @@ export class Connection {
       return this.connector.after(interval, () => this.checkConnection(left - interval));
     }
     this.connector.after(left, () => {
-      (this.isOpen ? this.readTimeout : this.handshakeLimit).timedOut();
+      // The next connection or handshake gets more time, because the network may just be slow.
+      if (this.isOpen) this.readTimeout.timedOut();
+      else this.handshakeLimit.timedOut();
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
@@ -237,7 +243,8 @@ export class Connection {
    * @returns {void}
    */
   probeIfSlept() {
-    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
+    const isSleepUnnoticed = this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof;
+    if (isSleepUnnoticed && !pageIsHidden()) this.probe();
   }
 
   /** @returns {void} */
@@ -257,17 +264,28 @@ export class Connection {
 
   /** @type {(closing: Closing) => void} */
   closed({ code, reason = "" }) {
+    const { connector, identity } = this;
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
-    if (this.isOpen && brokenCodes.includes(Number(code))) this.readTimeout.broken();
-    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
-    if (this.isOpen && isPlanned) this.identity.connectionMoved();
-    if (this.isOpen && !isPlanned) this.identity.connectionLost();
-    if (this.connector.busy) this.identity.attemptEnded();
-    if (this.connector.busy) this.planNextAttempt();
-    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+
+    if (this.isOpen) {
+      if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
+
+      // After a planned close, the token stays. A move that arrives after a sleep can be old, so it counts as a loss.
+      const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+      if (isPlanned) identity.connectionMoved();
+      else identity.connectionLost();
+    }
+
+    if (connector.busy) {
+      identity.attemptEnded();
+      this.planNextAttempt();
+    }
+
+    // This comes last, because attemptEnded clears the refusal, and the application may react with disconnect.
+    if (code === closeForbidden) identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
 
   /** @returns {void} */

@@ -1,5 +1,6 @@
 import { RetryAfter, SkippedPause, longestPause } from "../base/backoff.js";
 import { watchDevice } from "../base/device.js";
+import { soon } from "../base/microtask.js";
 import { withoutSecrets } from "../base/secrets.js";
 
 /** @import { ConnectionState } from "../../index.js" */
@@ -30,9 +31,17 @@ export class Connector {
   /** @param {Connectable} target */
   constructor(target) {
     this.target = target;
-    this.state = /** @type {ConnectionState} */ ("closed");
-    this.listeners = /** @type {Set<(state: ConnectionState) => void>} */ (new Set());
-    /** The number of calls of enter. A token that arrives after a further one begins no connection. */
+    /**
+     * The current state. Only enter changes it.
+     * @type {ConnectionState}
+     */
+    this.state = "closed";
+    /**
+     * These functions are called in a microtask after each change of the state.
+     * @type {Set<(state: ConnectionState) => void>}
+     */
+    this.listeners = new Set();
+    /** The number of calls of enter. An attempt uses it to notice that it was overtaken while it waited for a token. */
     this.transitions = 0;
     /** The number of failed attempts in a row. */
     this.failures = 0;
@@ -68,9 +77,7 @@ export class Connector {
    */
   announce() {
     const { state } = this;
-    for (const listener of this.listeners) {
-      void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
-    }
+    for (const listener of this.listeners) soon(() => this.listeners.has(listener) && listener(state));
   }
 
   /**

@@ -27,7 +27,11 @@ export class Heartbeats {
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
-    this.listeners = /** @type {Set<() => void>} */ (new Set());
+    /**
+     * These functions are called after each proof, and when the connection falls into doubt.
+     * @type {Set<() => void>}
+     */
+    this.listeners = new Set();
   }
 
   /**
@@ -41,7 +45,9 @@ export class Heartbeats {
   /** @returns {void} */
   opened() {
     clearTimeout(this.timer);
-    [this.repliedRef, this.proofAfterRef, this.size, this.rounds] = [this.sentRef, -1, 0, 0];
+    this.repliedRef = this.sentRef;
+    this.proofAfterRef = -1;
+    this.size = this.rounds = 0;
   }
 
   /** @type {(ref: string) => void} */
@@ -64,11 +70,14 @@ export class Heartbeats {
     // Ping of phoenix.js sends heartbeats too.
     const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
     if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
-    const mayContinue = this.rounds > 0 && this.size >= longReplay;
-    [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
-    if (mayContinue) {
+
+    const replayMayContinue = this.rounds > 0 && this.size >= longReplay;
+    this.size = 0;
+    if (replayMayContinue) {
+      this.rounds--;
       this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
     } else {
+      this.rounds = 0;
       this.repliedRef = Number(ref);
       this.announce();
     }

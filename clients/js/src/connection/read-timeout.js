@@ -1,5 +1,6 @@
 import { usualTimeLimit } from "../base/callback.js";
 import { now } from "../base/clock.js";
+import { soon } from "../base/microtask.js";
 import { TimeLimit, stalledError } from "../base/time-limit.js";
 
 /**
@@ -22,7 +23,8 @@ export class ReadTimeout {
 
   /** @returns {void} */
   opened() {
-    [this.openedAt, this.checkRef] = [now(), null];
+    this.openedAt = now();
+    this.checkRef = null;
   }
 
   /**
@@ -35,7 +37,8 @@ export class ReadTimeout {
 
   /** @returns {void} */
   timedOut() {
-    if (this.timeLimit.timedOut()) this.report();
+    const isWorthReporting = this.timeLimit.timedOut();
+    if (isWorthReporting) this.report();
   }
 
   /**
@@ -44,7 +47,10 @@ export class ReadTimeout {
    * @returns {void}
    */
   broken() {
-    if (now() - this.openedAt >= usualTimeLimit && this.timeLimit.failed()) this.report();
+    if (now() - this.openedAt < usualTimeLimit) return;
+
+    const isWorthReporting = this.timeLimit.failed();
+    if (isWorthReporting) this.report();
   }
 
   /**
@@ -57,14 +63,14 @@ export class ReadTimeout {
 
   /** @type {(frame: import("./wire.js").Frame) => void} */
   receive({ ref }) {
-    if (this.timeLimit.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+    if (this.timeLimit.failures > 0) soon(() => this.check(ref));
   }
 
   /**
-   * handled checks whether the connection has caught up, after a frame and the pushes that it has caused.
+   * check takes the next step of the check, after a frame with this ref.
    * @type {(ref: string | null) => void}
    */
-  handled(ref) {
+  check(ref) {
     const { owner } = this;
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
       this.checkRef = null;

@@ -14,7 +14,11 @@ export class SizeGuard {
   /** @param {Set<ChannelState>} channels */
   constructor(channels) {
     this.channels = channels;
-    this.suspects = /** @type {Set<Outgoing>} */ (new Set());
+    /**
+     * The messages that have to travel alone.
+     * @type {Set<Outgoing>}
+     */
+    this.suspects = new Set();
     /** The largest frame of this connection, which can also be a plain push or a join. */
     this.largest = { ref: "", size: 0 };
   }
@@ -70,7 +74,9 @@ export class SizeGuard {
    */
   passed(message) {
     if (this.suspects.size === 0) return;
-    if (message && this.suspects.delete(message)) message.suspicion = 0;
+
+    const wasSuspect = message && this.suspects.delete(message);
+    if (wasSuspect) message.suspicion = 0;
     for (const { outbox } of this.channels) outbox.flushSoon();
   }
 }
