@@ -12,22 +12,33 @@ import { SizeGuard } from "./size-guard.js";
 /** @import { Closing } from "../../phoenix.js" */
 /** @import { ChannelState } from "../channel/channel.js" */
 
+// The close codes. Connection.closed acts on them, and the client connects again after each one.
 export const closeNormal = 1000;
-export const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
-const closeKicked = 1001;
-const closePolicy = 1008;
-const closeTooLarge = 1009;
-export const closeRestart = 1012; // the edge moves the client
-export const closeForbidden = 4403; // the reason is JSON that says why
-const closeRefused = 4429; // the reason is JSON with the time to wait
-const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
+export const closeSessionGone = 3410; // Long-poll has lost its session, perhaps because a backend has ended it.
+const closeKicked = 1001; // A backend has disconnected the user, who may be logged out.
+const closePolicy = 1008; // The connection has broken a rule of the edge, and its token may be the cause.
+const closeTooLarge = 1009; // A frame of the client was too large.
+export const closeRestart = 1012; // The edge moves the client to another edge.
+export const closeForbidden = 4403; // The edge refuses the user. The reason is JSON that says why.
+const closeRefused = 4429; // The edge is busy. The reason is JSON with the time to wait.
+
+// A time limit of an edge or a proxy can cause these codes, so a large message on a slow network may be to blame.
+const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
 
 /** The edge sends this event directly before the close of a move that it has paced. */
 export const moveEvent = "skein:move";
 
 /**
- * Connection owns what the channels of a socket share: the wire, the heartbeats and the identity. Its Connector keeps
- * it open.
+ * Connection owns what the channels of a socket share: the wire, the heartbeats and the identity. The wire reports its
+ * events to opened, receive and closed. The Connector holds the state, and calls prepare, dial, redial, probe, offline
+ * and suspend to keep the connection open.
+ *
+ * Invariant: a silent edge never holds the client for ever. The Connector's one timer sees to that:
+ * - During a handshake, it ends the attempt at replyDue.
+ * - While the connection is open and replyDue is Infinity, it sends the next heartbeat.
+ * - After a heartbeat, it drops the connection at replyDue, unless any frame arrives first.
+ *
+ * Long-poll needs no regular heartbeats, because each of its requests has a time limit.
  */
 export class Connection {
   /** @param {import("./wire.js").Wire} wire */
@@ -44,24 +55,26 @@ export class Connection {
     this.connector.listeners.add((state) => state === "waiting" && this.noteOffline());
     this.sizes = new SizeGuard(this.channels);
     /**
-     * They are called at once when there is news about the user.
+     * These functions are called at once when there is news about the user.
      * @type {Set<() => void>}
      */
     this.userListeners = new Set();
+    /** The number of connections that have opened so far. */
     this.opens = 0;
     /** Whether the edge has announced that it ends this connection in a paced move. */
     this.isMoveAnnounced = false;
     this.report = reporter(undefined);
-    /** It is called before the joins of each connection. */
+    /** This function is called before the joins of each connection. */
     this.onOpen = () => {};
     /** Whether a Socket of phoenix.js reconnects in a hidden page too. */
     this.whileHidden = false;
+
     this.handshakeLimit = new TimeLimit(longestRequest);
     this.readTimeout = new ReadTimeout(this);
     this.heartbeats = new Heartbeats(this);
     /** The time of the next heartbeat. */
     this.heartbeatDue = Infinity;
-    /** The time by which the handshake must end, or a frame must follow a heartbeat. */
+    /** The time by which the handshake must end, or a frame must follow a heartbeat. Otherwise it is Infinity. */
     this.replyDue = Infinity;
   }
 
@@ -71,27 +84,36 @@ export class Connection {
   }
 
   /**
-   * Whether the timer of the heartbeat is long overdue.
+   * Whether the device seems to have slept, because the timer of the heartbeat is long overdue.
    * @returns {boolean}
    */
   get hasSlept() {
     return now() > this.heartbeatDue + usualTimeLimit;
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * connect follows the application's call. From now on, the Connector keeps the connection open.
+   * @returns {Promise<void>}
+   */
   connect() {
     this.identity.begin();
     return this.connector.start();
   }
 
-  /** @type {(closing?: Closing) => void} */
+  /**
+   * disconnect follows the application's call. The channels stay, and join again after the next connect.
+   * @type {(closing?: Closing) => void}
+   */
   disconnect(closing) {
     this.connector.stop();
     this.identity.end();
     this.wire.hangUp(closing);
   }
 
-  /** @returns {true | Promise<boolean>} */
+  /**
+   * prepare gets a token for the next attempt, if one is needed. The result says whether dial may follow.
+   * @returns {true | Promise<boolean>}
+   */
   prepare() {
     this.replyDue = Infinity;
     return this.identity.prepare();
@@ -108,14 +130,18 @@ export class Connection {
     guarded(this.report, () => this.wire.redial());
   }
 
-  /** @type {(failures: number) => number} */
+  /**
+   * pauseAfter returns the pause before the next attempt. If the application's function for it throws, the usual pause
+   * applies.
+   * @type {(failures: number) => number}
+   */
   pauseAfter(failures) {
     const pause = guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures));
     return pause ?? backoff.reconnectAfterMs(failures);
   }
 
   /**
-   * expectOpen starts the time limit of a handshake.
+   * expectOpen notes that the wire begins a handshake, and starts its time limit.
    * @returns {void}
    */
   expectOpen() {
@@ -133,10 +159,12 @@ export class Connection {
     this.replyDue = Math.min(this.replyDue, now() + limit);
     const left = Math.max(this.replyDue - now(), 0);
     const interval = this.wire.timing.heartbeatIntervalMs;
+
     // Heartbeats continue during a long download, or the edge would take the client for idle.
     if (this.isOpen && left > interval) {
       return this.connector.after(interval, () => this.checkConnection(left - interval));
     }
+
     this.connector.after(left, () => {
       // The next connection or handshake gets more time, because the network may just be slow.
       if (this.isOpen) this.readTimeout.timedOut();
@@ -146,12 +174,13 @@ export class Connection {
   }
 
   /**
-   * opened starts the heartbeats, calls announce, and lets the channels join. It drops a connection whose token has
-   * just expired.
+   * opened starts the heartbeats, and lets the channels join. Before the joins it calls announce, with which a wire
+   * informs its own listeners. A connection whose token has expired during the handshake is dropped instead.
    * @type {(announce?: () => void) => void}
    */
   opened(announce) {
     if (this.identity.tokenExpiredInHandshake()) return this.drop({ reason: "token expired" });
+
     this.connector.enter("open");
     this.isMoveAnnounced = false;
     this.handshakeLimit.succeeded();
@@ -161,31 +190,37 @@ export class Connection {
     this.sizes.reset();
     this.identity.opened();
     this.opens++;
+
     this.onOpen();
     announce?.();
     for (const channel of this.channels) channel.opened();
   }
 
   /**
-   * receive notes a frame, and reports whether the wire may pass it on to a channel.
+   * receive notes a frame, and returns whether the wire may pass it on to a channel.
    * @type {(frame: import("./wire.js").Frame, data: string | ArrayBuffer) => boolean}
    */
   receive(frame, data) {
     if (!this.isOpen) return true;
+
     this.identity.receive(frame);
-    if (!this.isOpen) return false;
-    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    if (!this.isOpen) return false; // the frame has named another user
+
+    // Only a frame shows that the attempt has succeeded, because a refused connection opens too.
+    this.connector.failures = 0;
     this.connector.retryAfter.release();
+
     if (this.replyDue < Infinity) this.planHeartbeat();
     this.readTimeout.receive(frame);
     this.heartbeats.receive(frame, typeof data === "string" ? data.length : data.byteLength);
+
     if (frame.topic === "phoenix" && frame.event === moveEvent) this.moveAnnounced(frame.payload);
     return this.isOpen;
   }
 
   /**
-   * A WebSocket reports its close only after another round trip, so the client does not wait for that. Long-poll does,
-   * because the edge still takes the pushes that are on their way.
+   * moveAnnounced ends a WebSocket at once, because its close would take another round trip. Long-poll waits for the
+   * end of its session, because the edge still takes the pushes that are on their way.
    * @type {(payload: unknown) => void}
    */
   moveAnnounced(payload) {
@@ -193,7 +228,10 @@ export class Connection {
     if (!this.wire.polls) this.drop({ code: closeRestart, reason: String(Object(payload).reason ?? "") });
   }
 
-  /** @returns {void} */
+  /**
+   * planHeartbeat ends the wait for a reply, and sets the timer for the next heartbeat.
+   * @returns {void}
+   */
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
@@ -203,7 +241,10 @@ export class Connection {
     });
   }
 
-  /** @type {(limit: number) => void} */
+  /**
+   * checkConnection sends a heartbeat, and drops the connection unless a frame arrives within the limit.
+   * @type {(limit: number) => void}
+   */
   checkConnection(limit) {
     this.expectReply(limit);
     this.readTimeout.cancelCheck();
@@ -211,7 +252,7 @@ export class Connection {
   }
 
   /**
-   * sendHeartbeat returns the ref of the heartbeat.
+   * sendHeartbeat writes a heartbeat without a time limit, and returns its ref.
    * @returns {string}
    */
   sendHeartbeat() {
@@ -222,14 +263,18 @@ export class Connection {
   }
 
   /**
-   * A connection to localhost outlasts the network, so only the next heartbeat decides.
+   * offline follows the browser's report that it has no network. A connection to localhost outlasts the network, so the
+   * connection stays, and the next heartbeat decides.
    * @returns {void}
    */
   offline() {
     this.heartbeats.requireProof();
   }
 
-  /** @returns {void} */
+  /**
+   * probe finds out within the usual time limit whether the connection or the handshake still works.
+   * @returns {void}
+   */
   probe() {
     if (this.isOpen && this.hasSlept) this.heartbeats.requireProof();
     this.identity.hurry();
@@ -247,7 +292,10 @@ export class Connection {
     if (isSleepUnnoticed && !pageIsHidden()) this.probe();
   }
 
-  /** @returns {void} */
+  /**
+   * suspend ends the connection of a page that the user has left, and that the back button can restore.
+   * @returns {void}
+   */
   suspend() {
     this.identity.pageLeft();
     this.wire.hangUp();
@@ -262,7 +310,10 @@ export class Connection {
     this.wire.hangUp(closing);
   }
 
-  /** @type {(closing: Closing) => void} */
+  /**
+   * closed acts on the end of a connection or an attempt, and plans the next one.
+   * @type {(closing: Closing) => void}
+   */
   closed({ code, reason = "" }) {
     const { connector, identity } = this;
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
@@ -288,7 +339,13 @@ export class Connection {
     if (code === closeForbidden) identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
 
-  /** @returns {void} */
+  /**
+   * planNextAttempt chooses the pause after the end of a connection or an attempt:
+   * - After an announced move, the client skips the pause, unless the application has chosen its own pauses.
+   * - If that immediate attempt fails early, the client waits for the rest of the skipped pause.
+   * - Anything else is an ordinary failure, with the usual backoff.
+   * @returns {void}
+   */
   planNextAttempt() {
     const { connector, identity, isOpen } = this;
     const restOfPause = connector.skippedPause.end();
@@ -304,7 +361,10 @@ export class Connection {
     }
   }
 
-  /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */
+  /**
+   * refused handles the refusal of a busy edge, which can name a time to wait.
+   * @type {(refusal: { retry_after_ms?: unknown } | null) => void}
+   */
   refused(refusal) {
     this.connector.retryAfter.refused(refusal);
     this.identity.edgeIsBusy();
@@ -337,7 +397,10 @@ export class Connection {
   }
 }
 
-/** @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown } | null} */
+/**
+ * parseRefusal reads the JSON in the reason of a close.
+ * @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown } | null}
+ */
 function parseRefusal(reason) {
   try {
     return JSON.parse(reason);

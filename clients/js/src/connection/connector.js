@@ -26,6 +26,8 @@ import { withoutSecrets } from "../base/secrets.js";
  *                         ▲    │        │
  *                       timer  ▼        │
  *                         waiting ◀─────┘
+ *
+ * The method stop leads from every state to closed. The events of the device call wake, offline and suspend.
  */
 export class Connector {
   /** @param {Connectable} target */
@@ -48,23 +50,31 @@ export class Connector {
     this.retryAfter = new RetryAfter();
     this.skippedPause = new SkippedPause();
     /**
-     * It belongs to the current state, and ends with it.
+     * The timer belongs to the current state, and ends with it.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
+    /** This function ends the events of the device, which the Connector watches unless it is closed. */
     this.unwatch = () => {};
   }
 
-  /** @returns {boolean} */
+  /**
+   * Whether there is a connection, or an attempt is running.
+   * @returns {boolean}
+   */
   get busy() {
     return this.state === "connecting" || this.state === "open";
   }
 
-  /** @type {(state: ConnectionState) => void} */
+  /**
+   * enter changes the state. It ends the timer even if the state stays the same.
+   * @type {(state: ConnectionState) => void}
+   */
   enter(state) {
     clearTimeout(this.timer);
     this.transitions++;
     if (state === this.state) return;
+
     if (this.state === "closed") this.unwatch = watchDevice(this);
     if (state === "closed") this.unwatch();
     this.state = state;
@@ -72,7 +82,7 @@ export class Connector {
   }
 
   /**
-   * announce calls the listeners after the transition, because they may connect or disconnect.
+   * announce calls the listeners in a microtask, after the transition, because they may connect or disconnect.
    * @returns {void}
    */
   announce() {
@@ -102,16 +112,18 @@ export class Connector {
   }
 
   /**
-   * attempt dials before it returns, if the target needs no token.
+   * attempt prepares the target, and dials. If the target needs no token, it dials before it returns.
    * @returns {Promise<void>}
    */
   async attempt() {
     this.enter("connecting");
     const { target, transitions } = this;
+
     try {
       const preparing = target.prepare();
       const ready = preparing === true || (await preparing);
-      if (transitions !== this.transitions) return;
+      if (transitions !== this.transitions) return; // a stop or another attempt has come first
+
       if (ready) target.dial();
       else this.fail();
     } catch (error) {
@@ -129,16 +141,23 @@ export class Connector {
     if (this.busy) this.wait(this.target.pauseAfter(++this.failures));
   }
 
-  /** @type {(pause: number) => void} */
+  /**
+   * wait enters the state "waiting" for a pause, or for longer if an edge has asked for that.
+   * @type {(pause: number) => void}
+   */
   wait(pause) {
     this.enter("waiting");
     this.after(this.retryAfter.extend(pause), () => {
-      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
+      // phoenix.js makes no attempt while its page is hidden. This timer then tries again, and an attempt ends it.
+      this.wait(longestPause);
       this.target.redial();
     });
   }
 
-  /** @type {(networkChanged: boolean) => void} */
+  /**
+   * wake follows a sign that the network or the page is back. It ends a pause, or checks the connection.
+   * @type {(networkChanged: boolean) => void}
+   */
   wake(networkChanged) {
     if (networkChanged) this.failures = 0;
     if (this.state === "waiting") this.wait(0);
@@ -151,7 +170,8 @@ export class Connector {
   }
 
   /**
-   * A page in the cache of the back button runs no timers, so the pause lasts until wake.
+   * suspend ends the connection of a page that the user has left. A page in the cache of the back button runs no
+   * timers, so the pause lasts until wake.
    * @returns {void}
    */
   suspend() {

@@ -1,29 +1,36 @@
 import { guarded } from "../base/callback.js";
 
-// An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
+// An edge pauses a long replay while its send queue is half full, and checks again within 200 ms. The reply to a
+// heartbeat can overtake the rest of the replay then. So after this much data, the client pauses and asks again.
 const longReplay = 64 * 2 ** 10; // bytes or characters
-const replayPause = 250;
-const maxRounds = 8; // a busy connection always looks like a long replay
+const replayPause = 250; // milliseconds
+// The number of such questions needs a bound, because a busy connection always looks like a long replay.
+const maxRounds = 8;
 
 /**
- * Heartbeats follows the heartbeats of a connection by their refs, which grow. The reply to a heartbeat
- * proves that the connection works, and that all frames which the edge had queued have arrived. Nothing
- * else marks the end of the messages that follow a resumed join.
+ * Heartbeats knows which heartbeats of a connection have their reply. A reply proves two things:
+ * - The connection works. That is in doubt after the device has slept or lost its network.
+ * - All frames that the edge had queued have arrived. Nothing else marks the end of the messages that the edge replays
+ *   after a resumed join.
+ *
+ * Refs only grow. A caller therefore notes sentRef as its mark, and has its proof once repliedRef is above the mark.
  */
 export class Heartbeats {
   /** @param {import("./connection.js").Connection} owner */
   constructor(owner) {
     this.owner = owner;
+    /** The ref of the latest heartbeat. */
     this.sentRef = 0;
+    /** The ref of the latest heartbeat whose reply counts as a proof. It is never above sentRef. */
     this.repliedRef = 0;
-    /** The ref of the latest heartbeat before the device lost its network or slept. */
+    /** The ref of the latest heartbeat before the device lost its network or slept, or -1. */
     this.proofAfterRef = -1;
     /** The size of the frames since the latest reply. */
     this.size = 0;
     /** How many further heartbeats may wait for the end of a long replay. */
     this.rounds = 0;
     /**
-     * It ends the pause before the next of these heartbeats.
+     * The timer ends the pause before the next of these heartbeats.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
@@ -42,7 +49,10 @@ export class Heartbeats {
     return this.repliedRef <= this.proofAfterRef;
   }
 
-  /** @returns {void} */
+  /**
+   * opened begins a new connection, on which the earlier heartbeats get no reply.
+   * @returns {void}
+   */
   opened() {
     clearTimeout(this.timer);
     this.repliedRef = this.sentRef;
@@ -64,10 +74,14 @@ export class Heartbeats {
     this.announce();
   }
 
-  /** @type {(frame: import("./wire.js").Frame, size: number) => void} */
+  /**
+   * receive takes each frame with its size. A reply after a long replay leads to another heartbeat instead of a proof.
+   * @type {(frame: import("./wire.js").Frame, size: number) => void}
+   */
   receive({ topic, event, ref }, size) {
     this.size += size;
-    // Ping of phoenix.js sends heartbeats too.
+
+    // The method ping of phoenix.js sends heartbeats too, whose replies do not count.
     const isAwaited = Number(ref) > this.repliedRef && Number(ref) <= this.sentRef;
     if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
 
@@ -84,12 +98,14 @@ export class Heartbeats {
   }
 
   /**
-   * request asks for a later heartbeat, which channels that resume together share.
+   * request sends a heartbeat unless one after the mark has its reply. Only one is under way at a time, so channels
+   * that resume together share it.
    * @type {(mark: number) => void}
    */
   request(mark) {
     if (!this.owner.isOpen || this.repliedRef > mark) return;
     if (this.repliedRef < this.sentRef) return; // the listeners ask again after that reply
+
     this.rounds = maxRounds;
     this.owner.sendHeartbeat();
   }

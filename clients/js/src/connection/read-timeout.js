@@ -4,9 +4,14 @@ import { soon } from "../base/microtask.js";
 import { TimeLimit, stalledError } from "../base/time-limit.js";
 
 /**
- * ReadTimeout decides how long a connection may be silent. A large message on a slow network looks like a
- * dead connection, and the next connection carries it again. So that one has more time until it has
- * caught up: its channels have their replies, and no replay holds up a heartbeat.
+ * ReadTimeout decides how long a connection may be silent. A large message on a slow network looks like a dead
+ * connection, and the next connection carries the same message again. So each timeout doubles the limit, until a
+ * connection has caught up.
+ *
+ * While timeLimit has failures, each frame advances a check with three steps:
+ * - The connection is behind while a channel waits for the reply to its join or to its backlog. checkRef is null.
+ * - Once no channel is behind, the check sends a heartbeat, and keeps its ref in checkRef.
+ * - If the reply arrives before the next regular heartbeat, no replay has held it up. The usual limit applies again.
  */
 export class ReadTimeout {
   /** @param {import("./connection.js").Connection} owner */
@@ -15,7 +20,7 @@ export class ReadTimeout {
     this.timeLimit = new TimeLimit();
     this.openedAt = 0;
     /**
-     * The ref of the heartbeat whose reply shows that the connection has caught up, until the next one is due.
+     * The ref of the heartbeat whose reply would show that the connection has caught up, or null.
      * @type {string | null}
      */
     this.checkRef = null;
@@ -28,22 +33,25 @@ export class ReadTimeout {
   }
 
   /**
-   * cancelCheck gives up the heartbeat that was to show that the connection has caught up, because the next one is due.
+   * cancelCheck begins the check again, because the next regular heartbeat is due before the reply has arrived.
    * @returns {void}
    */
   cancelCheck() {
     this.checkRef = null;
   }
 
-  /** @returns {void} */
+  /**
+   * timedOut doubles the limit after a connection has been silent for too long.
+   * @returns {void}
+   */
   timedOut() {
     const isWorthReporting = this.timeLimit.timedOut();
     if (isWorthReporting) this.report();
   }
 
   /**
-   * broken counts a connection that has broken late. Edges and proxies have time limits too, and their close frame
-   * cannot pass a large message.
+   * broken counts a connection that has broken after some time. Edges and proxies have time limits too, and their close
+   * frame cannot overtake a large message.
    * @returns {void}
    */
   broken() {
@@ -54,14 +62,17 @@ export class ReadTimeout {
   }
 
   /**
-   * report calls the application after the end of the connection, because it may disconnect.
+   * report calls the application in a microtask, after the end of the connection, because it may disconnect.
    * @returns {void}
    */
   report() {
     void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
   }
 
-  /** @type {(frame: import("./wire.js").Frame) => void} */
+  /**
+   * receive advances the check in a microtask, when the channels have handled the frame and sent what follows from it.
+   * @type {(frame: import("./wire.js").Frame) => void}
+   */
   receive({ ref }) {
     if (this.timeLimit.failures > 0) soon(() => this.check(ref));
   }

@@ -1,5 +1,5 @@
-// A wire carries frames, and decides nothing about attempts, tokens or users. websocket.js is the
-// wire of a SkeinClient with a URL, and phoenix-*.js make one of a Socket of phoenix.js.
+// A wire carries frames, and decides nothing about attempts, tokens or users. In ../transport, websocket.js is the
+// wire of a SkeinClient with a URL, and phoenix-*.js make a wire of a Socket of phoenix.js.
 
 import type { ChannelStatus } from "../../index.js";
 import type { Closing, Params } from "../../phoenix.js";
@@ -25,12 +25,15 @@ export interface Timing {
 export interface Wire {
   readonly connection: Connection;
   readonly timing: Timing;
-  /** Long-poll needs no heartbeats. */
+  /** Whether the wire uses long-poll, which needs no regular heartbeats. */
   readonly polls: boolean;
   /** Returns what the wire sends to identify its user, except for cookies. */
   credentials(): string;
+  /** Makes each handshake carry the current token, in the parameter if one is named. */
   useToken(current: () => string, param?: string): void;
+  /** Begins a handshake. */
   dial(): void;
+  /** Follows a pause, and leads to the next attempt of the Connector. */
   redial(): void;
   /** Ends the connection and its joins at once. No later event of it is reported. */
   hangUp(closing?: Closing): void;
