@@ -1130,18 +1130,9 @@ var Logins = class {
     this.first = this.current;
     this.getUser = null;
   }
-  get isFirst() {
-    return this.current === this.first;
-  }
   expect(user) {
     this.expected = user;
     this.learn({ appName: user, knownUser: user });
-  }
-  useNames(getUser) {
-    this.getUser = getUser;
-  }
-  nameNext(name) {
-    if (!this.isActive) this.connectName = name;
   }
   begin() {
     if (this.isOver) {
@@ -1152,7 +1143,7 @@ var Logins = class {
     this.isOver = false;
   }
   end() {
-    this.isOver ||= this.isActive && this.expected === null;
+    if (this.isActive && this.expected === null) this.isOver = true;
     this.isActive = false;
   }
   newAppName() {
@@ -1161,12 +1152,10 @@ var Logins = class {
     return { appName: name, lastAppName: name };
   }
   learn(facts) {
-    const { current } = this;
-    const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
-    const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
-    if (subjectsDiffer || namesDiffer) this.replace();
+    const isOtherUser = contradicts(facts, this.current);
+    if (isOtherUser) this.replace();
     Object.assign(this.current, facts);
-    return subjectsDiffer || namesDiffer;
+    return isOtherUser;
   }
   replace() {
     Object.assign(this.current, { isReplaced: true });
@@ -1175,14 +1164,16 @@ var Logins = class {
   compare(login) {
     const { current } = this;
     if (login === current) return "same";
-    if (login === storedGuest && !current.isGreeted) return "undecided";
-    if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
+    if (login === storedGuest) {
+      if (!current.isGreeted) return "undecided";
+      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
+      return isNamelessGuest ? "same" : "other";
+    }
     if (login.isReplaced) return "other";
     if (differ(login.appName, current.appName)) return "other";
-    const bothAreKnown = login.knownUser !== void 0 && current.knownUser !== void 0;
-    if (bothAreKnown && (login.knownUser || current.knownUser)) {
-      return login.knownUser === current.knownUser ? "same" : "other";
-    }
+    const edgeNamedBoth = login.knownUser !== void 0 && current.knownUser !== void 0;
+    const bothAreGuests = !login.knownUser && !current.knownUser;
+    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
     if (isBlank(current)) return "undecided";
     if (seemSame(login, current)) return "same";
     if (login.knownUser && !current.isGreeted) return "undecided";
@@ -1199,9 +1190,15 @@ var Logins = class {
   }
 };
 var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
+function contradicts(facts, login) {
+  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
+  const edgeNamedBoth = login.knownUser && facts.knownUser;
+  return !edgeNamedBoth && differ(login.subject, facts.subject);
+}
 function seemSame(a, b) {
   if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
-  return labelOf(a) === labelOf(b) && (labelOf(a) !== void 0 || a.fingerprint === b.fingerprint);
+  if (labelOf(a) !== labelOf(b)) return false;
+  return labelOf(a) !== void 0 || a.fingerprint === b.fingerprint;
 }
 
 // src/live/initial-data.js
@@ -1325,21 +1322,18 @@ var Admission = class {
     this.admitted = credentials;
     this.hasLostLogin = false;
   }
-  hasAdmitted(credentials) {
-    return this.admitted === credentials;
-  }
-  revoke({ losesLogin }) {
+  revoke() {
     this.admitted = "";
-    this.hasLostLogin ||= losesLogin;
+  }
+  loseLogin() {
+    this.revoke();
+    this.hasLostLogin = true;
   }
   refuse(reason, report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
-  }
-  clearRefusal() {
-    this.refusal = null;
   }
   reset() {
     this.refusal = null;
@@ -2966,7 +2960,8 @@ var TokenSource = class {
 };
 function tokenIn(body) {
   const value = jsonIn(body);
-  const token = value === void 0 ? body : typeof value === "string" ? value : Object(value).token;
+  let token = body;
+  if (value !== void 0) token = typeof value === "string" ? value : Object(value).token;
   return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : void 0;
 }
 
@@ -3004,14 +2999,16 @@ var Token = class {
     this.text = "";
     this.expires = 0;
     this.isRenewalDue = false;
-    this.renewal = /** @type {Promise<boolean> | null} */
-    null;
+    this.renewal = null;
     this.loginNeedsCheck = false;
     this.isRequestOutdated = false;
     this.movedAt = null;
   }
   get expired() {
     return this.expires <= now();
+  }
+  get isUsable() {
+    return !this.expired && !this.loginNeedsCheck;
   }
   expire() {
     this.expires = 0;
@@ -3047,7 +3044,9 @@ var Token = class {
     return await renewed || !this.expired;
   }
   forget() {
-    [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.text = "";
+    this.expires = 0;
+    this.renewal = null;
     this.movedAt = null;
     this.source.abort();
   }
@@ -3060,11 +3059,13 @@ var Token = class {
       this.renewal = null;
       if (text === "") return false;
       if (this.isRequestOutdated) return this.renew();
-      [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
+      this.text = text;
+      this.expires = expiryOf(text);
+      this.isRenewalDue = false;
       if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
       const mayBeOfAnotherLogin = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
-      this.onNew?.(text, { mayBeOfAnotherLogin });
+      this.onNew?.(text, mayBeOfAnotherLogin);
       return this.text === text;
     });
     this.renewal = renewal;
@@ -3086,8 +3087,8 @@ var Authenticator = class {
       this.forget();
       login.onLoggedOut();
     };
-    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(this.source, (text, about) => guarded(report, () => login.onToken(text, about)));
+    const source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    this.token = new Token(source, (...news) => guarded(report, () => login.onToken(...news)));
     this.inherited = "";
     this.validAtDial = false;
     this.obtainedAt = -Infinity;
@@ -3103,24 +3104,12 @@ var Authenticator = class {
     this.token.forget();
     this.endPause();
   }
-  renewBeforeNextUse() {
-    this.token.renewBeforeNextUse();
-  }
-  keepForNextUse() {
-    this.token.keepForNextUse();
-  }
   hurry() {
     this.endPause();
-    this.source.timeLimit.shorten();
-  }
-  recheckLoginLater() {
-    this.token.recheckLoginLater();
+    this.token.source.timeLimit.shorten();
   }
   confirmLogin() {
-    if (this.source.url) void this.obtain(false);
-  }
-  prepare() {
-    return this.token.prepare();
+    if (this.token.source.url) void this.obtain(false);
   }
   dialed() {
     const { token } = this;
@@ -3132,12 +3121,6 @@ var Authenticator = class {
   opened() {
     this.token.keepForNextUse();
     if (this.token.loginNeedsCheck) this.confirmLogin();
-  }
-  moved() {
-    this.token.moved();
-  }
-  moveParams() {
-    return this.token.moveParams();
   }
   admitted(advice) {
     this.token.arrived(advice);
@@ -3152,13 +3135,15 @@ var Authenticator = class {
   }
   async obtain(expired) {
     const { token } = this;
-    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
+    const isRecent = now() - this.obtainedAt < sharedFor;
+    if (isRecent && !token.renewal && token.isUsable) return true;
     if (expired) token.expire();
     this.obtaining ??= this.retryUntilRenewed().finally(() => this.obtaining = null);
     return this.obtaining;
   }
   async refresh() {
-    if (!await this.renew()) return false;
+    const isRenewed = await this.renew();
+    if (!isRenewed) return false;
     await this.owner.pushToken();
     return true;
   }
@@ -3172,7 +3157,9 @@ var Authenticator = class {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
-      if (token.text !== old && !token.expired && !token.loginNeedsCheck || await token.renew()) {
+      const hasNewToken = token.text !== old && token.isUsable;
+      const isRenewed = hasNewToken || await token.renew();
+      if (isRenewed) {
         this.obtainedAt = now();
         return true;
       }
@@ -3209,7 +3196,7 @@ var FallbackUserCheck = class {
   confirm(credentials) {
     this.wasRefused = false;
     this.reference = null;
-    this.allows(credentials);
+    this.learn(credentials);
   }
   refused(reason) {
     this.wasRefused ||= reason === anotherUser || reason === "login required";
@@ -3221,26 +3208,30 @@ var FallbackUserCheck = class {
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
   allows(credentials) {
+    this.learn(credentials);
     const claims = claimsOf(credentials);
-    if (!claims) return !this.wasRefused;
-    if (this.expected === "") return !this.wasRefused && !claims.sub;
+    if (claims && this.tokensHaveName) return this.hasName(claims);
+    if (this.wasRefused) return false;
+    if (!claims) return true;
+    if (this.expected === "") return !claims.sub;
+    return hintsOf(credentials).subject === this.reference?.subject;
+  }
+  learn(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims || this.expected === "") return;
     const hints = hintsOf(credentials);
-    this.nameIsInSub ||= hints.subject === this.expected;
-    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
-    const hasName = candidates.some((value) => String(value) === this.expected);
-    this.tokensHaveName ||= hasName;
+    if (hints.subject === this.expected) this.nameIsInSub = true;
+    if (this.hasName(claims)) this.tokensHaveName = true;
     this.reference ??= hints;
-    return this.tokensHaveName ? hasName : !this.wasRefused && hints.subject === this.reference.subject;
+  }
+  hasName(claims) {
+    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
+    return candidates.some((value) => String(value) === this.expected);
   }
 };
 
-// src/login/identity.js
-var userEvent = "skein:user";
-function checkedUser(caller, user) {
-  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
-  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
-}
-var Identity = class {
+// src/login/identity-state.js
+var IdentityState = class {
   constructor(owner) {
     this.owner = owner;
     this.logins = new Logins();
@@ -3248,11 +3239,10 @@ var Identity = class {
     this.authenticator = null;
     this.fallbackCheck = null;
     this.credentials = "";
-    this.firstFrameArrived = false;
+    this.hasFirstFrame = false;
     this.edgeNamesUsers = false;
     this.isClosed = false;
   }
-  // What other parts ask.
   get current() {
     return this.logins.current;
   }
@@ -3265,21 +3255,14 @@ var Identity = class {
   get hasLostLogin() {
     return this.admission.hasLostLogin;
   }
-  get hasFirstFrame() {
-    return this.firstFrameArrived;
-  }
   get isFirstLogin() {
-    return this.logins.isFirst;
+    return this.current === this.logins.first;
   }
   get loginOfNewChannel() {
-    return this.logins.isOver ? {} : this.logins.current;
+    return this.logins.isOver ? {} : this.current;
   }
   get tokens() {
     return this.authenticator;
-  }
-  author() {
-    this.askApp();
-    return this.logins.current;
   }
   compare(login) {
     return this.logins.compare(login);
@@ -3289,23 +3272,23 @@ var Identity = class {
   }
   isStillLoggedIn(login) {
     if (this.logins.isOver || this.hasLostLogin) return false;
-    return this.logins.compare(login) === "same";
+    return this.compare(login) === "same";
   }
   mustForget(login) {
-    return !isBlank(login) && this.logins.compare(login) === "other";
+    return !isBlank(login) && this.compare(login) === "other";
   }
   mayShowEarlyData(login) {
-    const isAdmitted = this.owner.isOpen && this.firstFrameArrived;
+    const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
     const hasOtherCookie = this.hasLostLogin || !isAdmitted && this.hasTokenOfAnotherUser();
-    const hasEndedUnknown = Boolean(login.isFollowed) && !isNamed(login) && !login.isGreeted;
+    const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
     return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
   }
   isCertainlyOther(login) {
-    return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
+    return login.isReplaced || isNamed(login) || isNamed(this.current);
   }
   bestLoginFor(login) {
-    const { current } = this.logins;
-    return current.isGreeted && this.logins.compare(login) === "same" ? current : login;
+    const { current } = this;
+    return current.isGreeted && this.compare(login) === "same" ? current : login;
   }
   mayTake({ user, known }) {
     const { expected, connectName } = this.logins;
@@ -3313,20 +3296,27 @@ var Identity = class {
     if (known !== void 0) return known === expected;
     return user === expected || connectName !== null && user === connectName;
   }
-  mayJoin() {
-    const { owner, fallbackCheck } = this;
-    if (this.firstFrameArrived || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
-    if (owner.isOpen) owner.probe();
-    return false;
-  }
   hasTokenOfAnotherUser() {
     return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  }
+  needsDisconnectFor(name) {
+    const { current, expected, isActive } = this.logins;
+    return isActive && expected === null && name !== null && name !== labelOf(current);
   }
   handshakeParams() {
     const { expected } = this.logins;
     const user = expected !== null && { _skein_user: expected };
-    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.token.moveParams() };
   }
+};
+
+// src/login/identity.js
+var userEvent = "skein:user";
+function checkedUser(caller, user) {
+  if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
+  throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
+}
+var Identity = class extends IdentityState {
   // What the application does.
   expect(user, { hasStore }) {
     const { logins } = this;
@@ -3339,7 +3329,7 @@ var Identity = class {
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
-      onToken: (token, { mayBeOfAnotherLogin }) => {
+      onToken: (token, mayBeOfAnotherLogin) => {
         this.learnFrom(token);
         if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
@@ -3348,21 +3338,21 @@ var Identity = class {
     return this.authenticator;
   }
   useNames(getUser) {
-    this.logins.useNames(getUser);
+    this.logins.getUser = getUser;
     this.askApp();
   }
-  needsDisconnectFor(name) {
-    const { current, expected, isActive } = this.logins;
-    return isActive && expected === null && name !== null && name !== labelOf(current);
-  }
   nameNextLogin(name) {
-    this.logins.nameNext(name);
+    if (!this.logins.isActive) this.logins.connectName = name;
   }
   begin() {
     if (!this.logins.isActive) this.authenticator?.forget();
     this.logins.begin();
     guarded(this.owner.report, () => this.askApp());
     this.owner.identified();
+  }
+  author() {
+    this.askApp();
+    return this.current;
   }
   end() {
     this.logins.end();
@@ -3375,14 +3365,14 @@ var Identity = class {
   // What happens to the connection.
   prepare() {
     this.askApp();
-    if (this.authenticator) return this.authenticator.prepare();
+    if (this.authenticator) return this.authenticator.token.prepare();
     this.credentials = this.owner.wire.credentials();
     this.learnFrom(this.credentials);
     return true;
   }
   dialed() {
     if (this.authenticator) this.credentials = this.authenticator.dialed();
-    this.firstFrameArrived = false;
+    this.hasFirstFrame = false;
   }
   tokenExpiredInHandshake() {
     return this.authenticator?.expiredInHandshake() ?? false;
@@ -3390,31 +3380,38 @@ var Identity = class {
   opened() {
     this.authenticator?.opened();
   }
+  mayJoin() {
+    const { owner, fallbackCheck } = this;
+    if (this.hasFirstFrame || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
+    if (owner.isOpen) owner.probe();
+    return false;
+  }
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
     const namesUser2 = topic === "phoenix" && event === userEvent;
-    if (this.firstFrameArrived && !namesUser2) return;
-    const checkLogin = namesUser2 && Object(payload).check_login === true;
-    if (!this.firstFrameArrived) this.authenticator?.admitted({ checkLogin });
-    this.firstFrameArrived = true;
+    if (this.hasFirstFrame && !namesUser2) return;
+    const greeting = namesUser2 ? Object(payload) : null;
+    if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
+    this.hasFirstFrame = true;
     this.edgeNamesUsers = namesUser2;
     if (fallbackCheck && !namesUser2) {
       const tokens = [credentials, this.authenticator?.currentToken ?? ""];
       fallbackCheck.warn(owner.report);
       if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
     }
-    if (this.admission.refusal !== null) owner.connector.announce();
+    if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
-    if (namesUser2) fallbackCheck?.confirm(credentials);
-    if (fallbackCheck) return owner.identified();
-    const { user } = Object(payload);
-    const isReliable = namesUser2 && (user || !this.authenticator);
-    const facts = { ...isReliable && { knownUser: String(user) }, ...namesUser2 && { isGuest: !user } };
-    this.logins.learn({ ...hintsOf(credentials), ...facts, isGreeted: true });
+    if (!fallbackCheck) this.greeted(credentials, greeting);
+    else if (namesUser2) fallbackCheck.confirm(credentials);
     owner.identified();
   }
+  refused(reason) {
+    this.fallbackCheck?.refused(reason);
+    this.handleRefusal(reason);
+  }
   channelUserNamed(user, earlier) {
-    if ((earlier ?? user) === user || this.logins.current.knownUser) return this.reconnectIfTokenDiffers();
+    const isNewLogin = earlier !== null && earlier !== user && !this.current.knownUser;
+    if (!isNewLogin) return this.reconnectIfTokenDiffers();
     this.logins.replace();
     this.reconnect();
     this.owner.identified();
@@ -3428,44 +3425,49 @@ var Identity = class {
     this.authenticator?.hurry();
   }
   pageLeft() {
-    if (isNamed(this.logins.current)) this.authenticator?.forget();
-    this.authenticator?.recheckLoginLater();
+    if (isNamed(this.current)) this.authenticator?.forget();
+    this.authenticator?.token.recheckLoginLater();
   }
   sessionEnded() {
     this.authenticator?.forget();
   }
   policyViolated() {
-    this.authenticator?.renewBeforeNextUse();
+    this.authenticator?.token.renewBeforeNextUse();
   }
   edgeIsBusy() {
-    this.authenticator?.keepForNextUse();
+    this.authenticator?.token.keepForNextUse();
   }
   extraAttemptFailed() {
-    this.authenticator?.keepForNextUse();
+    this.authenticator?.token.keepForNextUse();
   }
   connectionLost() {
-    this.authenticator?.recheckLoginLater();
+    this.authenticator?.token.recheckLoginLater();
   }
   connectionMoved() {
-    this.authenticator?.moved();
+    this.authenticator?.token.moved();
   }
   attemptEnded() {
-    this.admission.clearRefusal();
-  }
-  refused(reason) {
-    this.fallbackCheck?.refused(reason);
-    this.handleRefusal(reason);
+    this.admission.refusal = null;
   }
   noteOffline() {
-    if (this.admission.refusal !== null || this.logins.current.wasOffline) return false;
+    if (this.refusal !== null || this.current.wasOffline) return false;
     this.logins.learn({ wasOffline: true });
     return true;
   }
+  greeted(credentials, greeting) {
+    const facts = { ...hintsOf(credentials), isGreeted: true };
+    if (greeting) {
+      const { user } = greeting;
+      facts.isGuest = !user;
+      if (user || !this.authenticator) facts.knownUser = String(user);
+    }
+    this.logins.learn(facts);
+  }
   askApp() {
-    const { logins } = this;
-    const facts = logins.newAppName();
+    const facts = this.logins.newAppName();
     if (!facts) return;
-    if (logins.learn(facts)) {
+    const isOtherUser = this.logins.learn(facts);
+    if (isOtherUser) {
       this.authenticator?.forget();
       this.reconnect();
     }
@@ -3478,11 +3480,14 @@ var Identity = class {
     if (logins.current !== before) return;
     if (fallbackCheck) {
       const isAllowed = fallbackCheck.allows(credentials);
-      if (!isAllowed && owner.isOpen && this.firstFrameArrived && !this.edgeNamesUsers) this.refuseAnotherUser();
+      const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
+      if (!isAllowed && isUnchecked) this.refuseAnotherUser();
       return;
     }
-    if (logins.isOver || this.edgeNamesUsers && logins.current.knownUser) return;
-    if (logins.learn(hintsOf(credentials))) this.reconnect();
+    const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
+    if (logins.isOver || isNamedByEdge) return;
+    const isOtherUser = logins.learn(hintsOf(credentials));
+    if (isOtherUser) this.reconnect();
     owner.identified();
   }
   reconnect() {
@@ -3490,15 +3495,19 @@ var Identity = class {
   }
   refuseAnotherUser() {
     this.reconnect();
-    this.admission.revoke({ losesLogin: false });
+    this.admission.revoke();
     this.handleRefusal(anotherUser);
   }
   handleRefusal(reason) {
     const { admission, authenticator } = this;
-    const mayBeOutdated = authenticator && admission.hasAdmitted(this.credentials);
-    admission.revoke({ losesLogin: reason === anotherUser });
-    if (reason === anotherUser) authenticator?.forget();
-    else authenticator?.renewBeforeNextUse();
+    const mayBeOutdated = authenticator && admission.admitted === this.credentials;
+    if (reason === anotherUser) {
+      admission.loseLogin();
+      authenticator?.forget();
+    } else {
+      admission.revoke();
+      authenticator?.token.renewBeforeNextUse();
+    }
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }
   loggedOutByBackend(report) {
@@ -3506,7 +3515,7 @@ var Identity = class {
     if (owner.connector.state === "closed") return;
     if (owner.connector.busy) owner.drop({ reason: loggedOut });
     else if (admission.refusal !== loggedOut) owner.connector.announce();
-    admission.revoke({ losesLogin: true });
+    admission.loseLogin();
     admission.refuse(loggedOut, report);
   }
 };
@@ -3815,12 +3824,14 @@ var nobody = {};
 function authorOfLogin(login) {
   if (isBlank(login)) return null;
   const user = labelOf(login) ?? null;
-  return { user, known: login.knownUser || (login.isGuest && user === null ? "" : void 0) };
+  const isGuest = login.isGuest && user === null;
+  return { user, known: login.knownUser || (isGuest ? "" : void 0) };
 }
 function loginOfAuthor({ user, known }) {
-  if (known === void 0 && typeof user !== "string" && user !== false) return null;
+  if (user === false) return nobody;
   if (user === null && known === "") return storedGuest;
-  return user === false ? nobody : { appName: user ?? void 0, knownUser: known };
+  if (typeof user !== "string" && known === void 0) return null;
+  return { appName: user ?? void 0, knownUser: known };
 }
 
 // src/store/key-index.js

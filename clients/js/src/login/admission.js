@@ -14,10 +14,7 @@ export class Admission {
      * outlasts an outage and a disconnect, because the cookies do.
      */
     this.hasLostLogin = false;
-    /**
-     * The credentials of the latest admitted connection, or an empty string once they have been refused.
-     * @private
-     */
+    /** The credentials of the latest admitted connection, or an empty string after a refusal. */
     this.admitted = "";
     /**
      * The latest reason that the application has received since that connection.
@@ -34,18 +31,21 @@ export class Admission {
     this.hasLostLogin = false;
   }
 
-  /** @type {(credentials: string) => boolean} */
-  hasAdmitted(credentials) {
-    return this.admitted === credentials;
+  /**
+   * revoke forgets the admitted credentials.
+   * @returns {void}
+   */
+  revoke() {
+    this.admitted = "";
   }
 
   /**
-   * revoke forgets the admitted credentials.
-   * @type {(effect: { losesLogin: boolean }) => void}
+   * loseLogin notes that the page's cookie is another user's or nobody's.
+   * @returns {void}
    */
-  revoke({ losesLogin }) {
-    this.admitted = "";
-    this.hasLostLogin ||= losesLogin;
+  loseLogin() {
+    this.revoke();
+    this.hasLostLogin = true;
   }
 
   /**
@@ -57,11 +57,6 @@ export class Admission {
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
-  }
-
-  /** @returns {void} */
-  clearRefusal() {
-    this.refusal = null;
   }
 
   /**

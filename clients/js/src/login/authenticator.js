@@ -21,7 +21,7 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
 /** Authenticator requests the tokens of a socket, and gives them to its connections. */
 export class Authenticator {
   /**
-   * @param {import("./identity.js").Owner} owner
+   * @param {import("./owner.js").Owner} owner
    * @param {import("../../index.js").GetToken} getToken
    * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
    * @param {LoginLink} login
@@ -35,10 +35,9 @@ export class Authenticator {
       this.forget();
       login.onLoggedOut();
     };
-    /** @private */
-    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    /** @private */
-    this.token = new Token(this.source, (text, about) => guarded(report, () => login.onToken(text, about)));
+    const source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    /** @readonly */
+    this.token = new Token(source, (...news) => guarded(report, () => login.onToken(...news)));
     /**
      * The token of the connection, which a join without a token uses.
      * @private
@@ -85,24 +84,9 @@ export class Authenticator {
   }
 
   /** @returns {void} */
-  renewBeforeNextUse() {
-    this.token.renewBeforeNextUse();
-  }
-
-  /** @returns {void} */
-  keepForNextUse() {
-    this.token.keepForNextUse();
-  }
-
-  /** @returns {void} */
   hurry() {
     this.endPause();
-    this.source.timeLimit.shorten();
-  }
-
-  /** @returns {void} */
-  recheckLoginLater() {
-    this.token.recheckLoginLater();
+    this.token.source.timeLimit.shorten();
   }
 
   /**
@@ -110,15 +94,7 @@ export class Authenticator {
    * @returns {void}
    */
   confirmLogin() {
-    if (this.source.url) void this.obtain(false);
-  }
-
-  /**
-   * prepare gets a token if one is needed, and reports whether a connection may begin.
-   * @returns {Promise<boolean>}
-   */
-  prepare() {
-    return this.token.prepare();
+    if (this.token.source.url) void this.obtain(false);
   }
 
   /**
@@ -138,16 +114,6 @@ export class Authenticator {
   opened() {
     this.token.keepForNextUse();
     if (this.token.loginNeedsCheck) this.confirmLogin();
-  }
-
-  /** @returns {void} */
-  moved() {
-    this.token.moved();
-  }
-
-  /** @returns {Record<string, string>} */
-  moveParams() {
-    return this.token.moveParams();
   }
 
   /**
@@ -180,7 +146,10 @@ export class Authenticator {
    */
   async obtain(expired) {
     const { token } = this;
-    if (now() - this.obtainedAt < sharedFor && !token.renewal && !token.expired && !token.loginNeedsCheck) return true;
+
+    // The channels of a socket often need a token at the same moment, and one request serves them all.
+    const isRecent = now() - this.obtainedAt < sharedFor;
+    if (isRecent && !token.renewal && token.isUsable) return true;
     if (expired) token.expire();
     this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
     return this.obtaining;
@@ -191,7 +160,8 @@ export class Authenticator {
    * @returns {Promise<boolean>}
    */
   async refresh() {
-    if (!(await this.renew())) return false;
+    const isRenewed = await this.renew();
+    if (!isRenewed) return false;
     await this.owner.pushToken();
     return true;
   }
@@ -215,7 +185,10 @@ export class Authenticator {
     const { token, owner } = this;
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
-      if ((token.text !== old && !token.expired && !token.loginNeedsCheck) || (await token.renew())) {
+      // Another caller may have got a token during the pause.
+      const hasNewToken = token.text !== old && token.isUsable;
+      const isRenewed = hasNewToken || (await token.renew());
+      if (isRenewed) {
         this.obtainedAt = now();
         return true;
       }

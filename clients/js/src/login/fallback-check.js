@@ -43,7 +43,7 @@ export class FallbackUserCheck {
   confirm(credentials) {
     this.wasRefused = false;
     this.reference = null;
-    this.allows(credentials);
+    this.learn(credentials);
   }
 
   /**
@@ -71,15 +71,42 @@ export class FallbackUserCheck {
    * @type {(credentials: string) => boolean}
    */
   allows(credentials) {
+    this.learn(credentials);
     const claims = claimsOf(credentials);
-    if (!claims) return !this.wasRefused;
-    if (this.expected === "") return !this.wasRefused && !claims.sub;
+    if (claims && this.tokensHaveName) return this.hasName(claims);
+
+    // Without that evidence, the refusal of an edge holds until an edge confirms the user again.
+    if (this.wasRefused) return false;
+
+    // Credentials that are no JWT reveal nothing.
+    if (!claims) return true;
+
+    // The token of a guest has no subject.
+    if (this.expected === "") return !claims.sub;
+
+    return hintsOf(credentials).subject === this.reference?.subject;
+  }
+
+  /**
+   * learn notes where a JWT has the expected name, and makes it the reference if there is none.
+   * @private
+   * @type {(credentials: string) => void}
+   */
+  learn(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims || this.expected === "") return;
     const hints = hintsOf(credentials);
-    this.nameIsInSub ||= hints.subject === this.expected;
-    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
-    const hasName = candidates.some((value) => String(value) === this.expected);
-    this.tokensHaveName ||= hasName;
+    if (hints.subject === this.expected) this.nameIsInSub = true;
+    if (this.hasName(claims)) this.tokensHaveName = true;
     this.reference ??= hints;
-    return this.tokensHaveName ? hasName : !this.wasRefused && hints.subject === this.reference.subject;
+  }
+
+  /**
+   * @private
+   * @type {(claims: Record<string, unknown>) => boolean}
+   */
+  hasName(claims) {
+    const candidates = this.nameIsInSub ? [claims.sub] : Object.values(claims);
+    return candidates.some((value) => String(value) === this.expected);
   }
 }

@@ -1,32 +1,15 @@
 import { guarded } from "../base/callback.js";
-import { Admission, anotherUser, loggedOut } from "./admission.js";
+import { anotherUser, loggedOut } from "./admission.js";
 import { Authenticator } from "./authenticator.js";
 import { FallbackUserCheck } from "./fallback-check.js";
 import { hintsOf } from "./hints.js";
-import { Logins, isBlank, isNamed, labelOf } from "./logins.js";
+import { IdentityState } from "./identity-state.js";
+import { isNamed } from "./logins.js";
 
-/** @import { ConnectionState, GetToken } from "../../index.js" */
-/** @import { Login, Verdict } from "./logins.js" */
-/** @import { Author } from "./stored-author.js" */
+/** @import { GetToken } from "../../index.js" */
+/** @import { Login } from "./logins.js" */
 
-/**
- * Owner is all that this folder knows of a connection.
- * @typedef {object} Owner
- * @property {boolean} isOpen
- * @property {{ state: ConnectionState, busy: boolean, announce(): void }} connector
- * @property {OwnerWire} wire
- * @property {(error: unknown) => void} report
- * @property {(closing: { reason: string }) => void} drop ends the connection, after which the next one is due
- * @property {() => void} probe sends a heartbeat
- * @property {() => void} identified lets the channels and queries react to news about the user
- * @property {() => Promise<unknown>} pushToken gives the latest token to all channels
- *
- * @typedef {object} OwnerWire
- * @property {{ timeout: number }} timing
- * @property {() => string} credentials
- * @property {(current: () => string, param?: string) => void} useToken
- */
-
+/** The event with which an edge names the user of a connection or a channel. */
 export const userEvent = "skein:user";
 
 /**
@@ -39,226 +22,26 @@ export function checkedUser(caller, user) {
 }
 
 /**
- * Identity knows who the user of a socket is, and decides what may be sent and shown. Other parts report events to it
- * and ask it, but change none of its state. README.md in this folder lists the states and gives the reasons.
+ * Identity follows who the user of a socket is. The application and the connection report their events to it, and it
+ * updates the fields of IdentityState, which answers the questions about that user.
+ *
+ * A login runs from begin to end. Meanwhile, each attempt to connect passes through these calls:
+ *
+ *   prepare   gets the credentials, which can hint at the user.
+ *   dialed    notes that the handshake has begun.
+ *   opened    notes that it has succeeded. The edge can still refuse the connection.
+ *   receive   takes the first frame, which admits the connection and names its user.
+ *   refused   takes the place of receive if the edge refuses the connection.
+ *
+ * Three rules always hold:
+ *
+ *   - A connection keeps its user. So any news of another user ends the connection.
+ *   - An edge that names the user overrules the hints of a token.
+ *   - With an expected user, the login does not follow such news. Anybody else is refused instead.
+ *
+ * The methods follow in three groups: the calls of the application, the events of the connection, and private steps.
  */
-export class Identity {
-  /** @param {Owner} owner */
-  constructor(owner) {
-    /** @private */
-    this.owner = owner;
-    /** @private */
-    this.logins = new Logins();
-    /** @private */
-    this.admission = new Admission();
-    /**
-     * It is null unless the application has passed getToken.
-     * @private
-     * @type {Authenticator | null}
-     */
-    this.authenticator = null;
-    /**
-     * It is null unless the application has passed expectedUser.
-     * @private
-     * @type {FallbackUserCheck | null}
-     */
-    this.fallbackCheck = null;
-    /**
-     * The token or the parameters of the latest attempt to connect. The client cannot see its cookies.
-     * @private
-     */
-    this.credentials = "";
-    /**
-     * Whether a frame has arrived since that attempt began.
-     * @private
-     */
-    this.firstFrameArrived = false;
-    /**
-     * Whether the edge of the latest first frame names its users. One that does not name them checks nothing either.
-     * @private
-     */
-    this.edgeNamesUsers = false;
-    /**
-     * Whether the application has ended the client for good, as it does at a logout.
-     * @private
-     */
-    this.isClosed = false;
-  }
-
-  // What other parts ask.
-
-  /** @returns {Login} */
-  get current() {
-    return this.logins.current;
-  }
-
-  /** @returns {string | null} */
-  get expectedUser() {
-    return this.logins.expected;
-  }
-
-  /**
-   * The reason for which the latest attempt to connect was refused, or null.
-   * @returns {string | null}
-   */
-  get refusal() {
-    return this.admission.refusal;
-  }
-
-  /**
-   * Whether the page's cookie is known to be another user's or nobody's, so that no load may begin.
-   * @returns {boolean}
-   */
-  get hasLostLogin() {
-    return this.admission.hasLostLogin;
-  }
-
-  /**
-   * Whether the latest connection has had a frame. A refused connection opens too, but gets none.
-   * @returns {boolean}
-   */
-  get hasFirstFrame() {
-    return this.firstFrameArrived;
-  }
-
-  /**
-   * Whether no other login has preceded the current one in this page.
-   * @returns {boolean}
-   */
-  get isFirstLogin() {
-    return this.logins.isFirst;
-  }
-
-  /**
-   * The login to which a new channel belongs. After a disconnect it is a blank one, because anybody may come next.
-   * @returns {Login}
-   */
-  get loginOfNewChannel() {
-    return this.logins.isOver ? {} : this.logins.current;
-  }
-
-  /**
-   * What other parts may do with the tokens, or null without getToken.
-   * @returns {import("./authenticator.js").Tokens | null}
-   */
-  get tokens() {
-    return this.authenticator;
-  }
-
-  /**
-   * author returns the login to which a new message belongs. If the application now names another user, it first ends
-   * the connection of the previous one.
-   * @returns {Login}
-   */
-  author() {
-    this.askApp();
-    return this.logins.current;
-  }
-
-  /**
-   * compare says whether a login has the current user. A message may be sent only with the verdict "same".
-   * @type {(login: Login) => Verdict}
-   */
-  compare(login) {
-    return this.logins.compare(login);
-  }
-
-  /**
-   * mayShow reports whether the application may see an unsent message of a login.
-   * @type {(login: Login) => boolean}
-   */
-  mayShow(login) {
-    return this.logins.mayShow(login);
-  }
-
-  /**
-   * isStillLoggedIn reports whether nothing suggests that the user of a login has left.
-   * @type {(login: Login) => boolean}
-   */
-  isStillLoggedIn(login) {
-    if (this.logins.isOver || this.hasLostLogin) return false;
-    return this.logins.compare(login) === "same";
-  }
-
-  /**
-   * mustForget reports whether what was received under a login belongs to another user. A blank login has nothing.
-   * @type {(login: Login) => boolean}
-   */
-  mustForget(login) {
-    return !isBlank(login) && this.logins.compare(login) === "other";
-  }
-
-  /**
-   * mayShowEarlyData judges data that a page has before its first join. It is stricter than mustForget, because the
-   * login of such data can end before anybody has named its user, and can then never be compared with the next one.
-   * @type {(login: Login) => boolean}
-   */
-  mayShowEarlyData(login) {
-    const isAdmitted = this.owner.isOpen && this.firstFrameArrived;
-    const hasOtherCookie = this.hasLostLogin || (!isAdmitted && this.hasTokenOfAnotherUser());
-    const hasEndedUnknown = Boolean(login.isFollowed) && !isNamed(login) && !login.isGreeted;
-    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
-  }
-
-  /**
-   * isCertainlyOther reports whether the verdict "other" is more than a guess. Credentials without a name also differ
-   * between two logins of the same user.
-   * @type {(login: Login) => boolean}
-   */
-  isCertainlyOther(login) {
-    return Boolean(login.isReplaced) || isNamed(login) || isNamed(this.logins.current);
-  }
-
-  /**
-   * bestLoginFor returns the current login in place of an earlier one of the same user, once an edge has described it.
-   * @type {(login: Login) => Login}
-   */
-  bestLoginFor(login) {
-    const { current } = this.logins;
-    return current.isGreeted && this.logins.compare(login) === "same" ? current : login;
-  }
-
-  /**
-   * mayTake reports whether the client may send or remove stored data. With an expected user, it must be that user's.
-   * @type {(author: Author) => boolean}
-   */
-  mayTake({ user, known }) {
-    const { expected, connectName } = this.logins;
-    if (expected === null) return true;
-    if (known !== undefined) return known === expected;
-    return user === expected || (connectName !== null && user === connectName);
-  }
-
-  /**
-   * mayJoin is false while a join could be that of another user. The first frame then decides.
-   * @returns {boolean}
-   */
-  mayJoin() {
-    const { owner, fallbackCheck } = this;
-    if (this.firstFrameArrived || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
-    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
-    return false;
-  }
-
-  /**
-   * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
-   * user's. That is the only sign of another login while no edge is reachable.
-   * @returns {boolean}
-   */
-  hasTokenOfAnotherUser() {
-    return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
-  }
-
-  /**
-   * handshakeParams asks the edge to name and check the user. Browsers hide the response to a handshake, so the
-   * parameters also ask for a refusal in a close frame.
-   * @returns {Record<string, string>}
-   */
-  handshakeParams() {
-    const { expected } = this.logins;
-    const user = expected !== null && { _skein_user: expected };
-    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.moveParams() };
-  }
+export class Identity extends IdentityState {
 
   // What the application does.
 
@@ -284,7 +67,7 @@ export class Identity {
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
-      onToken: (token, { mayBeOfAnotherLogin }) => {
+      onToken: (token, mayBeOfAnotherLogin) => {
         this.learnFrom(token);
         if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
@@ -298,18 +81,8 @@ export class Identity {
    * @type {(getUser: () => unknown) => void}
    */
   useNames(getUser) {
-    this.logins.useNames(getUser);
+    this.logins.getUser = getUser;
     this.askApp();
-  }
-
-  /**
-   * needsDisconnectFor reports whether the argument of connect names another user than the running login has.
-   * A connection keeps its user, even a guest.
-   * @type {(name: string | null) => boolean}
-   */
-  needsDisconnectFor(name) {
-    const { current, expected, isActive } = this.logins;
-    return isActive && expected === null && name !== null && name !== labelOf(current);
   }
 
   /**
@@ -317,7 +90,7 @@ export class Identity {
    * @type {(name: string | null) => void}
    */
   nameNextLogin(name) {
-    this.logins.nameNext(name);
+    if (!this.logins.isActive) this.logins.connectName = name;
   }
 
   /**
@@ -330,6 +103,16 @@ export class Identity {
     this.logins.begin();
     guarded(this.owner.report, () => this.askApp());
     this.owner.identified();
+  }
+
+  /**
+   * author returns the login to which a new message belongs. If the application now names another user, it first ends
+   * the connection of the previous one.
+   * @returns {Login}
+   */
+  author() {
+    this.askApp();
+    return this.current;
   }
 
   /**
@@ -355,7 +138,7 @@ export class Identity {
    */
   prepare() {
     this.askApp();
-    if (this.authenticator) return this.authenticator.prepare();
+    if (this.authenticator) return this.authenticator.token.prepare();
     this.credentials = this.owner.wire.credentials();
     this.learnFrom(this.credentials);
     return true;
@@ -367,7 +150,7 @@ export class Identity {
    */
   dialed() {
     if (this.authenticator) this.credentials = this.authenticator.dialed();
-    this.firstFrameArrived = false;
+    this.hasFirstFrame = false;
   }
 
   /**
@@ -384,6 +167,19 @@ export class Identity {
   }
 
   /**
+   * mayJoin is false while a join could be that of another user, which only the first frame can rule out. An older
+   * edge sends no frame by itself, so mayJoin then asks for one with a heartbeat.
+   * @returns {boolean}
+   */
+  mayJoin() {
+    const { owner, fallbackCheck } = this;
+    if (this.hasFirstFrame || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
+
+    if (owner.isOpen) owner.probe();
+    return false;
+  }
+
+  /**
    * receive learns the user from the first frame of a connection. It sees each frame before any channel does, and
    * can end the connection.
    * @type {(frame: { topic: string, event: string, payload: unknown }) => void}
@@ -391,27 +187,35 @@ export class Identity {
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
     const namesUser = topic === "phoenix" && event === userEvent;
-    if (this.firstFrameArrived && !namesUser) return;
-    const checkLogin = namesUser && Object(payload).check_login === true;
-    if (!this.firstFrameArrived) this.authenticator?.admitted({ checkLogin });
-    this.firstFrameArrived = true;
+    if (this.hasFirstFrame && !namesUser) return;
+
+    const greeting = namesUser ? Object(payload) : null;
+    if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
+    this.hasFirstFrame = true;
     this.edgeNamesUsers = namesUser;
     if (fallbackCheck && !namesUser) {
       const tokens = [credentials, this.authenticator?.currentToken ?? ""];
       fallbackCheck.warn(owner.report);
       if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
     }
+
     // The state has been open since the handshake, so its listeners would not learn that the refusal has ended.
-    if (this.admission.refusal !== null) owner.connector.announce();
+    if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
-    if (namesUser) fallbackCheck?.confirm(credentials);
-    if (fallbackCheck) return owner.identified();
-    const { user } = Object(payload);
-    // A mount that admits guests takes an expired token for none, so with tokens an empty name proves nothing.
-    const isReliable = namesUser && (user || !this.authenticator);
-    const facts = { ...(isReliable && { knownUser: String(user) }), ...(namesUser && { isGuest: !user }) };
-    this.logins.learn({ ...hintsOf(credentials), ...facts, isGreeted: true });
+
+    // The login of an expected user has nothing left to learn.
+    if (!fallbackCheck) this.greeted(credentials, greeting);
+    else if (namesUser) fallbackCheck.confirm(credentials);
     owner.identified();
+  }
+
+  /**
+   * refused handles the edge's refusal of a connection.
+   * @type {(reason: string) => void}
+   */
+  refused(reason) {
+    this.fallbackCheck?.refused(reason);
+    this.handleRefusal(reason);
   }
 
   /**
@@ -420,7 +224,9 @@ export class Identity {
    * @type {(user: string, earlier: string | null) => void}
    */
   channelUserNamed(user, earlier) {
-    if ((earlier ?? user) === user || this.logins.current.knownUser) return this.reconnectIfTokenDiffers();
+    // On a guest's socket, a change of the channel's user is the only sign of a new login.
+    const isNewLogin = earlier !== null && earlier !== user && !this.current.knownUser;
+    if (!isNewLogin) return this.reconnectIfTokenDiffers();
     this.logins.replace();
     this.reconnect();
     this.owner.identified();
@@ -449,9 +255,9 @@ export class Identity {
    * @returns {void}
    */
   pageLeft() {
-    // If nobody is named, only the old token is sure to be the same user's.
-    if (isNamed(this.logins.current)) this.authenticator?.forget();
-    this.authenticator?.recheckLoginLater();
+    // A login without a name keeps its token, because a new token could not be recognized as the same user's.
+    if (isNamed(this.current)) this.authenticator?.forget();
+    this.authenticator?.token.recheckLoginLater();
   }
 
   /**
@@ -467,7 +273,7 @@ export class Identity {
    * @returns {void}
    */
   policyViolated() {
-    this.authenticator?.renewBeforeNextUse();
+    this.authenticator?.token.renewBeforeNextUse();
   }
 
   /**
@@ -475,7 +281,7 @@ export class Identity {
    * @returns {void}
    */
   edgeIsBusy() {
-    this.authenticator?.keepForNextUse();
+    this.authenticator?.token.keepForNextUse();
   }
 
   /**
@@ -483,7 +289,7 @@ export class Identity {
    * @returns {void}
    */
   extraAttemptFailed() {
-    this.authenticator?.keepForNextUse();
+    this.authenticator?.token.keepForNextUse();
   }
 
   /**
@@ -491,7 +297,7 @@ export class Identity {
    * @returns {void}
    */
   connectionLost() {
-    this.authenticator?.recheckLoginLater();
+    this.authenticator?.token.recheckLoginLater();
   }
 
   /**
@@ -499,7 +305,7 @@ export class Identity {
    * @returns {void}
    */
   connectionMoved() {
-    this.authenticator?.moved();
+    this.authenticator?.token.moved();
   }
 
   /**
@@ -507,16 +313,7 @@ export class Identity {
    * @returns {void}
    */
   attemptEnded() {
-    this.admission.clearRefusal();
-  }
-
-  /**
-   * refused handles the edge's refusal of a connection.
-   * @type {(reason: string) => void}
-   */
-  refused(reason) {
-    this.fallbackCheck?.refused(reason);
-    this.handleRefusal(reason);
+    this.admission.refusal = null;
   }
 
   /**
@@ -525,9 +322,27 @@ export class Identity {
    * @returns {boolean}
    */
   noteOffline() {
-    if (this.admission.refusal !== null || this.logins.current.wasOffline) return false;
+    if (this.refusal !== null || this.current.wasOffline) return false;
     this.logins.learn({ wasOffline: true });
     return true;
+  }
+
+  /**
+   * greeted adds to the login what a first frame reveals. The greeting is null if the edge names no users.
+   * @private
+   * @type {(credentials: string, greeting: { user?: unknown } | null) => void}
+   */
+  greeted(credentials, greeting) {
+    /** @type {import("./logins.js").Facts} */
+    const facts = { ...hintsOf(credentials), isGreeted: true };
+    if (greeting) {
+      const { user } = greeting;
+      facts.isGuest = !user;
+
+      // A mount that admits guests takes an expired token for none, so with tokens an empty name proves nothing.
+      if (user || !this.authenticator) facts.knownUser = String(user);
+    }
+    this.logins.learn(facts);
   }
 
   /**
@@ -536,10 +351,11 @@ export class Identity {
    * @returns {void}
    */
   askApp() {
-    const { logins } = this;
-    const facts = logins.newAppName();
+    const facts = this.logins.newAppName();
     if (!facts) return;
-    if (logins.learn(facts)) {
+
+    const isOtherUser = this.logins.learn(facts);
+    if (isOtherUser) {
       this.authenticator?.forget();
       this.reconnect();
     }
@@ -559,12 +375,17 @@ export class Identity {
     if (fallbackCheck) {
       // The check must see each token. But the next edge may know better, so only an open connection ends.
       const isAllowed = fallbackCheck.allows(credentials);
-      if (!isAllowed && owner.isOpen && this.firstFrameArrived && !this.edgeNamesUsers) this.refuseAnotherUser();
+      const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
+      if (!isAllowed && isUnchecked) this.refuseAnotherUser();
       return;
     }
-    // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
-    if (logins.isOver || (this.edgeNamesUsers && logins.current.knownUser)) return;
-    if (logins.learn(hintsOf(credentials))) this.reconnect();
+
+    // After a disconnect, a token cannot show who wrote the earlier messages. An edge's name overrules it anyway.
+    const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
+    if (logins.isOver || isNamedByEdge) return;
+
+    const isOtherUser = logins.learn(hintsOf(credentials));
+    if (isOtherUser) this.reconnect();
     owner.identified();
   }
 
@@ -584,7 +405,7 @@ export class Identity {
    */
   refuseAnotherUser() {
     this.reconnect();
-    this.admission.revoke({ losesLogin: false });
+    this.admission.revoke(); // otherwise handleRefusal would take the token for merely outdated
     this.handleRefusal(anotherUser);
   }
 
@@ -595,10 +416,17 @@ export class Identity {
    */
   handleRefusal(reason) {
     const { admission, authenticator } = this;
-    const mayBeOutdated = authenticator && admission.hasAdmitted(this.credentials);
-    admission.revoke({ losesLogin: reason === anotherUser });
-    if (reason === anotherUser) authenticator?.forget();
-    else authenticator?.renewBeforeNextUse();
+
+    // A token that has worked before may only be outdated. The application then hears nothing until a new one fails.
+    const mayBeOutdated = authenticator && admission.admitted === this.credentials;
+
+    if (reason === anotherUser) {
+      admission.loseLogin();
+      authenticator?.forget();
+    } else {
+      admission.revoke();
+      authenticator?.token.renewBeforeNextUse();
+    }
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }
 
@@ -612,7 +440,8 @@ export class Identity {
     if (owner.connector.state === "closed") return;
     if (owner.connector.busy) owner.drop({ reason: loggedOut });
     else if (admission.refusal !== loggedOut) owner.connector.announce();
-    admission.revoke({ losesLogin: true });
+
+    admission.loseLogin();
     admission.refuse(loggedOut, report);
   }
 }

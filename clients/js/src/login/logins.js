@@ -1,7 +1,9 @@
 /**
- * Login is the time from a connect of the application to its disconnect, or to a change of the user. It has what is
- * known about its user so far. Only Logins changes it. Other parts keep it with their data, and have it compared.
- * @typedef {Readonly<import("./hints.js").Hints & LoginFields>} Login
+ * A Login is the time from a connect of the application to its disconnect, or to a change of the user. The object has
+ * the facts that are known about its user so far. Only Logins changes it. Other folders keep it with their data, and
+ * ask later whether it has the current user.
+ * @typedef {Readonly<Facts>} Login
+ * @typedef {import("./hints.js").Hints & LoginFields} Facts
  *
  * @typedef {object} LoginFields
  * @property {string} [knownUser] The user as an edge has named it. It is empty for a guest, and absent until an edge
@@ -16,10 +18,14 @@
  * @property {boolean} [isReplaced] Another user has followed without a disconnect. This is final.
  */
 
-/** @typedef {"same" | "other" | "undecided"} Verdict */
+/**
+ * A message is sent after the verdict "same", fails after "other", and waits after "undecided".
+ * @typedef {"same" | "other" | "undecided"} Verdict
+ */
 
 /**
- * labelOf returns the name by which a user is recognized while no edge has named one. It is never a secret.
+ * labelOf returns the name by which a user is recognized while no edge has named one: the application's name, or else
+ * the subject of the token. It is never a secret, so a store may have it.
  * @type {(login: Login) => string | undefined}
  */
 export const labelOf = (login) => login.appName ?? login.subject;
@@ -61,35 +67,20 @@ export class Logins {
     this.isActive = false;
     /** Whether a disconnect has ended the current login, so that the next connect begins another one. */
     this.isOver = false;
-    /** @private */
+    /** The first login of this page. */
     this.first = this.current;
+
     /**
-     * The function of identify, or null.
-     * @private
+     * The function with which the application names its user, or null.
      * @type {(() => unknown) | null}
      */
     this.getUser = null;
-  }
-
-  /** @returns {boolean} */
-  get isFirst() {
-    return this.current === this.first;
   }
 
   /** @type {(user: string) => void} */
   expect(user) {
     this.expected = user;
     this.learn({ appName: user, knownUser: user });
-  }
-
-  /** @type {(getUser: () => unknown) => void} */
-  useNames(getUser) {
-    this.getUser = getUser;
-  }
-
-  /** @type {(name: string | null) => void} */
-  nameNext(name) {
-    if (!this.isActive) this.connectName = name;
   }
 
   /** @returns {void} */
@@ -104,7 +95,7 @@ export class Logins {
 
   /** @returns {void} */
   end() {
-    this.isOver ||= this.isActive && this.expected === null;
+    if (this.isActive && this.expected === null) this.isOver = true;
     this.isActive = false;
   }
 
@@ -123,13 +114,10 @@ export class Logins {
    * @type {(facts: Login) => boolean}
    */
   learn(facts) {
-    const { current } = this;
-    // Where an edge has named both users, the subjects of their tokens do not count.
-    const subjectsDiffer = !(current.knownUser && facts.knownUser) && differ(current.subject, facts.subject);
-    const namesDiffer = differ(current.knownUser, facts.knownUser) || differ(labelOf(current), facts.appName);
-    if (subjectsDiffer || namesDiffer) this.replace();
+    const isOtherUser = contradicts(facts, this.current);
+    if (isOtherUser) this.replace();
     Object.assign(this.current, facts);
-    return subjectsDiffer || namesDiffer;
+    return isOtherUser;
   }
 
   /**
@@ -149,14 +137,23 @@ export class Logins {
   compare(login) {
     const { current } = this;
     if (login === current) return "same";
-    if (login === storedGuest && !current.isGreeted) return "undecided";
-    if (login === storedGuest) return current.isGuest && !current.knownUser && !labelOf(current) ? "same" : "other";
+
+    if (login === storedGuest) {
+      // A cookie can name a user of whom the page knows nothing, so only the first frame can show a guest.
+      if (!current.isGreeted) return "undecided";
+
+      // What a guest has written must not appear under an account.
+      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
+      return isNamelessGuest ? "same" : "other";
+    }
     if (login.isReplaced) return "other";
     if (differ(login.appName, current.appName)) return "other";
-    const bothAreKnown = login.knownUser !== undefined && current.knownUser !== undefined;
-    if (bothAreKnown && (login.knownUser || current.knownUser)) {
-      return login.knownUser === current.knownUser ? "same" : "other";
-    }
+
+    // An edge sees the cookie and the connect handler's result, so its names overrule any token. But all guests have
+    // the same empty name, which proves nothing.
+    const edgeNamedBoth = login.knownUser !== undefined && current.knownUser !== undefined;
+    const bothAreGuests = !login.knownUser && !current.knownUser;
+    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
     if (isBlank(current)) return "undecided";
     if (seemSame(login, current)) return "same";
     if (login.knownUser && !current.isGreeted) return "undecided";
@@ -186,10 +183,23 @@ export class Logins {
 const differ = (a, b) => a !== undefined && b !== undefined && a !== b;
 
 /**
+ * contradicts reports whether new facts belong to another user than that of a login.
+ * @type {(facts: Login, login: Login) => boolean}
+ */
+function contradicts(facts, login) {
+  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
+
+  // Where an edge has named the same user twice, the subjects of the tokens do not count.
+  const edgeNamedBoth = login.knownUser && facts.knownUser;
+  return !edgeNamedBoth && differ(login.subject, facts.subject);
+}
+
+/**
  * seemSame compares the subjects of two logins, or else their labels, or else their credentials.
  * @type {(a: Login, b: Login) => boolean}
  */
 function seemSame(a, b) {
   if (a.subject !== undefined && b.subject !== undefined) return a.subject === b.subject;
-  return labelOf(a) === labelOf(b) && (labelOf(a) !== undefined || a.fingerprint === b.fingerprint);
+  if (labelOf(a) !== labelOf(b)) return false;
+  return labelOf(a) !== undefined || a.fingerprint === b.fingerprint;
 }

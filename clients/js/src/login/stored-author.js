@@ -27,7 +27,8 @@ export const nobody = {};
 export function authorOfLogin(login) {
   if (isBlank(login)) return null;
   const user = labelOf(login) ?? null;
-  return { user, known: login.knownUser || (login.isGuest && user === null ? "" : undefined) };
+  const isGuest = login.isGuest && user === null;
+  return { user, known: login.knownUser || (isGuest ? "" : undefined) };
 }
 
 /**
@@ -35,7 +36,8 @@ export function authorOfLogin(login) {
  * @type {(author: Author) => Login | null}
  */
 export function loginOfAuthor({ user, known }) {
-  if (known === undefined && typeof user !== "string" && user !== false) return null;
+  if (user === false) return nobody;
   if (user === null && known === "") return storedGuest;
-  return user === false ? nobody : { appName: user ?? undefined, knownUser: known };
+  if (typeof user !== "string" && known === undefined) return null;
+  return { appName: user ?? undefined, knownUser: known };
 }

@@ -77,6 +77,7 @@ export class TokenSource {
 /** @type {(body: string) => string | undefined} */
 function tokenIn(body) {
   const value = jsonIn(body);
-  const token = value === undefined ? body : typeof value === "string" ? value : Object(value).token;
+  let token = body;
+  if (value !== undefined) token = typeof value === "string" ? value : Object(value).token;
   return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : undefined;
 }

@@ -20,7 +20,7 @@ export function claimsOf(token) {
 export class Token {
   /**
    * @param {import("./token-source.js").TokenSource} source
-   * @param {(text: string, about: { mayBeOfAnotherLogin: boolean }) => void} [onNew] can forget the token again
+   * @param {(text: string, mayBeOfAnotherLogin: boolean) => void} [onNew] gets each new token, and may call forget
    */
   constructor(source, onNew) {
     this.source = source;
@@ -30,7 +30,11 @@ export class Token {
     this.expires = 0;
     /** Whether the next connection asks for a new token, and uses this one only if that fails. */
     this.isRenewalDue = false;
-    this.renewal = /** @type {Promise<boolean> | null} */ (null);
+    /**
+     * The result of the running request, or null.
+     * @type {Promise<boolean> | null}
+     */
+    this.renewal = null;
     /** Whether the login may have ended since the latest token arrived. */
     this.loginNeedsCheck = false;
     /**
@@ -52,6 +56,14 @@ export class Token {
    */
   get expired() {
     return this.expires <= now();
+  }
+
+  /**
+   * Whether the token has not expired, and nothing suggests that its login has ended.
+   * @returns {boolean}
+   */
+  get isUsable() {
+    return !this.expired && !this.loginNeedsCheck;
   }
 
   /**
@@ -128,7 +140,9 @@ export class Token {
    * @returns {void}
    */
   forget() {
-    [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.text = "";
+    this.expires = 0;
+    this.renewal = null;
     this.movedAt = null;
     this.source.abort();
   }
@@ -147,11 +161,15 @@ export class Token {
       this.renewal = null;
       if (text === "") return false;
       if (this.isRequestOutdated) return this.renew();
-      [this.text, this.expires, this.isRenewalDue] = [text, expiryOf(text), false];
+
+      this.text = text;
+      this.expires = expiryOf(text);
+      this.isRenewalDue = false;
       if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began); // the login was still valid then
       const mayBeOfAnotherLogin = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
-      this.onNew?.(text, { mayBeOfAnotherLogin });
+
+      this.onNew?.(text, mayBeOfAnotherLogin);
       return this.text === text;
     });
     this.renewal = renewal;

@@ -1,0 +1,231 @@
+import { Admission } from "./admission.js";
+import { Logins, isBlank, isNamed, labelOf } from "./logins.js";
+
+/** @import { Authenticator, Tokens } from "./authenticator.js" */
+/** @import { FallbackUserCheck } from "./fallback-check.js" */
+/** @import { Login, Verdict } from "./logins.js" */
+/** @import { Owner } from "./owner.js" */
+/** @import { Author } from "./stored-author.js" */
+
+/**
+ * IdentityState has what a socket knows about its user, and answers the questions of other folders, such as whether a
+ * message may be sent or shown. Its subclass Identity takes the events that change this state.
+ *
+ * The state has three independent parts:
+ *
+ *   logins      A login lasts from a connect of the application to its disconnect, or to a change of the user. Other
+ *               folders keep the login under which their data arose, and ask here whether it has the current user.
+ *   admission   The latest attempt to connect was admitted or refused, or the client is merely offline.
+ *   connection  An open connection proves nothing, because a refused one opens too. Only its first frame does.
+ *
+ * README.md in this folder lists their combinations, and what may be sent in each.
+ */
+export class IdentityState {
+  /** @param {Owner} owner */
+  constructor(owner) {
+    /** @protected */
+    this.owner = owner;
+    /** @protected */
+    this.logins = new Logins();
+    /** @protected */
+    this.admission = new Admission();
+    /**
+     * The source of tokens. It is null unless the application has passed getToken.
+     * @protected
+     * @type {Authenticator | null}
+     */
+    this.authenticator = null;
+    /**
+     * It judges tokens while no edge checks the user. It is null unless the application has passed expectedUser.
+     * @protected
+     * @type {FallbackUserCheck | null}
+     */
+    this.fallbackCheck = null;
+
+    /**
+     * The token or the parameters of the latest attempt to connect. The client cannot see the cookies of an attempt.
+     * @protected
+     */
+    this.credentials = "";
+    /** Whether a frame has arrived since that attempt began. A refused connection gets none. */
+    this.hasFirstFrame = false;
+    /**
+     * Whether the latest first frame has named the user. An older edge names nobody, and checks no user either.
+     * @protected
+     */
+    this.edgeNamesUsers = false;
+
+    /**
+     * Whether the application has ended the client for good, as it does at a logout.
+     * @protected
+     */
+    this.isClosed = false;
+  }
+
+  /**
+   * The current login. After a disconnect, it is the login that has ended.
+   * @returns {Login}
+   */
+  get current() {
+    return this.logins.current;
+  }
+
+  /** @returns {string | null} */
+  get expectedUser() {
+    return this.logins.expected;
+  }
+
+  /**
+   * The reason for which the latest attempt to connect was refused, or null.
+   * @returns {string | null}
+   */
+  get refusal() {
+    return this.admission.refusal;
+  }
+
+  /**
+   * Whether the page's cookie is known to be another user's or nobody's. No request for data may begin then.
+   * @returns {boolean}
+   */
+  get hasLostLogin() {
+    return this.admission.hasLostLogin;
+  }
+
+  /**
+   * Whether no other login has preceded the current one in this page.
+   * @returns {boolean}
+   */
+  get isFirstLogin() {
+    return this.current === this.logins.first;
+  }
+
+  /**
+   * The login to which a new channel belongs. After a disconnect it is a blank one, because anybody may come next.
+   * @returns {Login}
+   */
+  get loginOfNewChannel() {
+    return this.logins.isOver ? {} : this.current;
+  }
+
+  /**
+   * The functions with which other folders get tokens, or null without getToken.
+   * @returns {Tokens | null}
+   */
+  get tokens() {
+    return this.authenticator;
+  }
+
+  /**
+   * compare reports whether a login has the current user. A message may be sent only with the verdict "same".
+   * @type {(login: Login) => Verdict}
+   */
+  compare(login) {
+    return this.logins.compare(login);
+  }
+
+  /**
+   * mayShow reports whether the application may see an unsent message of a login.
+   * @type {(login: Login) => boolean}
+   */
+  mayShow(login) {
+    return this.logins.mayShow(login);
+  }
+
+  /**
+   * isStillLoggedIn reports whether nothing suggests that the user of a login has left.
+   * @type {(login: Login) => boolean}
+   */
+  isStillLoggedIn(login) {
+    if (this.logins.isOver || this.hasLostLogin) return false;
+    return this.compare(login) === "same";
+  }
+
+  /**
+   * mustForget reports whether the data that has arrived under a login belongs to another user. Nothing has arrived
+   * under a blank login.
+   * @type {(login: Login) => boolean}
+   */
+  mustForget(login) {
+    return !isBlank(login) && this.compare(login) === "other";
+  }
+
+  /**
+   * mayShowEarlyData judges data that a page has before its first join, such as data that the server has rendered.
+   * @type {(login: Login) => boolean}
+   */
+  mayShowEarlyData(login) {
+    // Until an edge has admitted the socket, only the token can reveal that somebody else has logged in.
+    const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
+    const hasOtherCookie = this.hasLostLogin || (!isAdmitted && this.hasTokenOfAnotherUser());
+
+    // A login that has ended before anybody named its user can never be compared with the next one.
+    const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
+
+    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
+  }
+
+  /**
+   * isCertainlyOther reports whether the verdict "other" is more than a guess. It is a guess if neither login has a
+   * name, because the credentials also differ between two logins of the same user.
+   * @type {(login: Login) => boolean}
+   */
+  isCertainlyOther(login) {
+    return login.isReplaced || isNamed(login) || isNamed(this.current);
+  }
+
+  /**
+   * bestLoginFor returns the current login in place of an earlier one of the same user, once an edge has described it.
+   * Later comparisons can then use the edge's name of the user.
+   * @type {(login: Login) => Login}
+   */
+  bestLoginFor(login) {
+    const { current } = this;
+    return current.isGreeted && this.compare(login) === "same" ? current : login;
+  }
+
+  /**
+   * mayTake reports whether the client may send or remove the stored data of an author.
+   * @type {(author: Author) => boolean}
+   */
+  mayTake({ user, known }) {
+    const { expected, connectName } = this.logins;
+
+    // Without an expected user, the client takes all data, and compares the login of each message before it sends it.
+    if (expected === null) return true;
+
+    // The name that an edge has given overrules that of the application.
+    if (known !== undefined) return known === expected;
+
+    return user === expected || (connectName !== null && user === connectName);
+  }
+
+  /**
+   * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
+   * user's. That is the only sign of another login while no edge is reachable.
+   * @returns {boolean}
+   */
+  hasTokenOfAnotherUser() {
+    return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  }
+
+  /**
+   * needsDisconnectFor reports whether the argument of connect names another user than the running login has. That
+   * user needs a new connection, because a connection keeps its user, even a guest.
+   * @type {(name: string | null) => boolean}
+   */
+  needsDisconnectFor(name) {
+    const { current, expected, isActive } = this.logins;
+    return isActive && expected === null && name !== null && name !== labelOf(current);
+  }
+
+  /**
+   * handshakeParams returns the parameters that ask the edge to name and check the user. Browsers hide the response to
+   * a handshake, so _skein_wait asks for any refusal in a close frame.
+   * @returns {Record<string, string>}
+   */
+  handshakeParams() {
+    const { expected } = this.logins;
+    const user = expected !== null && { _skein_user: expected };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.token.moveParams() };
+  }
+}
