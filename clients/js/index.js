@@ -3317,7 +3317,6 @@ function checkedUser(caller, user) {
   throw new TypeError(`${caller}: expectedUser must be the name or the id that the server has, or "" for a guest`);
 }
 var Identity = class extends IdentityState {
-  // What the application does.
   expect(user, { hasStore }) {
     const { logins } = this;
     if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
@@ -3362,7 +3361,6 @@ var Identity = class extends IdentityState {
   close() {
     this.isClosed = true;
   }
-  // What happens to the connection.
   prepare() {
     this.askApp();
     if (this.authenticator) return this.authenticator.token.prepare();

@@ -1,11 +1,18 @@
+// Two reasons of a refusal mean that the page has lost its user's login.
 export const anotherUser = "another user";
 export const loggedOut = "logged out";
 
-/** Admission remembers whether the latest connection was admitted or refused, and reports each new reason once. */
+/**
+ * Admission remembers how the latest attempt to connect has ended, and reports each new reason of a refusal once.
+ *
+ *   admitted   A first frame has arrived. refusal is null, and admitted has the credentials of that connection.
+ *   refused    The edge or the backend has refused the user. refusal has the reason.
+ *   offline    The attempt has failed without a reason. refusal is null, and the other fields keep their values.
+ */
 export class Admission {
   constructor() {
     /**
-     * The reason for which the latest attempt was refused. It is null while the client is merely offline.
+     * The reason for which the latest attempt was refused, or null.
      * @type {string | null}
      */
     this.refusal = null;
@@ -24,7 +31,10 @@ export class Admission {
     this.reported = null;
   }
 
-  /** @type {(credentials: string) => void} */
+  /**
+   * admit notes that an edge has accepted credentials, which ends any refusal.
+   * @type {(credentials: string) => void}
+   */
   admit(credentials) {
     this.reset();
     this.admitted = credentials;
@@ -49,18 +59,19 @@ export class Admission {
   }
 
   /**
-   * refuse sets the refusal, and reports it unless the application has received that reason last.
+   * refuse sets the refusal and reports it. The client keeps trying, so it does not report the same reason again.
    * @type {(reason: string, report: (error: unknown) => void) => void}
    */
   refuse(reason, report) {
     this.refusal = reason;
     if (reason === this.reported) return;
+
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
   }
 
   /**
-   * reset also lets the same reason be reported again.
+   * reset ends the refusal, and lets the same reason be reported again.
    * @returns {void}
    */
   reset() {

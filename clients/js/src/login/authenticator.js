@@ -10,15 +10,26 @@ import { Token } from "./token.js";
  */
 
 /**
+ * LoginLink is what an Authenticator needs of its Identity.
  * @typedef {object} LoginLink
  * @property {() => boolean} isLoggedIn
- * @property {(token: string, about: { mayBeOfAnotherLogin: boolean }) => void} onToken
+ * @property {(token: string, mayBeOfAnotherLogin: boolean) => void} onToken
  * @property {() => void} onLoggedOut
  */
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
-/** Authenticator requests the tokens of a socket, and gives them to its connections. */
+/**
+ * Authenticator gives the latest token of a socket to its connections and joins. Token keeps that token and makes
+ * each single request. Authenticator remembers with which token the connection began, and serves four callers:
+ *
+ *   obtain         A channel's token has failed. Requests are repeated for as long as the connection is open.
+ *   confirmLogin   The user may have logged out. It is like obtain, but only a URL can report a logout.
+ *   renew          The user's rights may have changed. One request is made, which begins after the call.
+ *   refresh        The application asks for a new token. It is like renew, and all channels then get the token.
+ *
+ * At most one series of repeated requests runs at a time, and all channels share it.
+ */
 export class Authenticator {
   /**
    * @param {import("./owner.js").Owner} owner
@@ -31,6 +42,7 @@ export class Authenticator {
     this.owner = owner;
     /** @private */
     this.login = login;
+
     const onLoggedOut = () => {
       this.forget();
       login.onLoggedOut();
@@ -38,31 +50,35 @@ export class Authenticator {
     const source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
     /** @readonly */
     this.token = new Token(source, (...news) => guarded(report, () => login.onToken(...news)));
+
     /**
-     * The token of the connection, which a join without a token uses.
+     * The token with which the connection began. A join without a token inherits it.
      * @private
      */
     this.inherited = "";
     /**
-     * Whether that token seemed valid. If the clock of the device is far ahead, even a new token seems expired.
+     * Whether that token seemed valid then. If the clock of the device is far ahead, even a new token seems expired.
      * @private
      */
     this.validAtDial = false;
+
     /**
-     * When a channel last caused a new token.
+     * When obtain last got a new token.
      * @private
      */
     this.obtainedAt = -Infinity;
     /**
+     * The result of the running series of requests, or null.
      * @private
      * @type {Promise<boolean> | null}
      */
     this.obtaining = null;
     /**
-     * Ends the pause between two requests.
+     * It ends the pause between two requests of that series.
      * @private
      */
     this.endPause = () => {};
+
     owner.wire.useToken(() => this.token.text, param);
   }
 
@@ -83,7 +99,10 @@ export class Authenticator {
     this.endPause();
   }
 
-  /** @returns {void} */
+  /**
+   * hurry ends the pause between two requests, and shortens the time limit of a running one.
+   * @returns {void}
+   */
   hurry() {
     this.endPause();
     this.token.source.timeLimit.shorten();
@@ -105,12 +124,16 @@ export class Authenticator {
     const { token } = this;
     this.inherited = token.text;
     this.validAtDial = !token.expired;
+
     // Browsers do not reveal why a handshake has failed, so any failure could be the token's.
     token.renewBeforeNextUse();
     return token.text;
   }
 
-  /** @returns {void} */
+  /**
+   * opened keeps the token, which has passed the handshake, and begins any check of the login that is still due.
+   * @returns {void}
+   */
   opened() {
     this.token.keepForNextUse();
     if (this.token.loginNeedsCheck) this.confirmLogin();
@@ -125,7 +148,10 @@ export class Authenticator {
     if (advice.checkLogin) this.confirmLogin();
   }
 
-  /** @returns {boolean} */
+  /**
+   * expiredInHandshake reports whether the token has expired since the connection was dialed.
+   * @returns {boolean}
+   */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
   }
@@ -141,7 +167,8 @@ export class Authenticator {
   }
 
   /**
-   * obtain gets a new token for a channel, and gives up only when the connection ends.
+   * obtain gets a new token for a channel, and gives up only when the connection ends. expired is true if the
+   * edge has called the token expired.
    * @type {(expired: boolean) => Promise<boolean>}
    */
   async obtain(expired) {
@@ -150,6 +177,7 @@ export class Authenticator {
     // The channels of a socket often need a token at the same moment, and one request serves them all.
     const isRecent = now() - this.obtainedAt < sharedFor;
     if (isRecent && !token.renewal && token.isUsable) return true;
+
     if (expired) token.expire();
     this.obtaining ??= this.retryUntilRenewed().finally(() => (this.obtaining = null));
     return this.obtaining;
@@ -162,6 +190,7 @@ export class Authenticator {
   async refresh() {
     const isRenewed = await this.renew();
     if (!isRenewed) return false;
+
     await this.owner.pushToken();
     return true;
   }
@@ -172,12 +201,18 @@ export class Authenticator {
    */
   async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
-    await this.token.renewal; // it may have begun before the change that the caller knows of
+
+    // A running request may have begun before the change that the caller knows of, so its token will not do.
+    await this.token.renewal;
+
+    // If the application has disconnected meanwhile, a new token could be the next user's.
     if (wasLoggedIn && !this.login.isLoggedIn()) return false;
+
     return this.token.renew();
   }
 
   /**
+   * retryUntilRenewed requests tokens, with growing pauses, until it has a new one or the connection ends.
    * @private
    * @returns {Promise<boolean>}
    */
@@ -198,6 +233,7 @@ export class Authenticator {
   }
 
   /**
+   * pause waits for a time, or until endPause is called.
    * @private
    * @type {(milliseconds: number) => Promise<void>}
    */

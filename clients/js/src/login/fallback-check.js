@@ -3,8 +3,15 @@ import { hintsOf } from "./hints.js";
 import { claimsOf } from "./token.js";
 
 /**
- * FallbackUserCheck judges from a token whether it can be the expected user's. That counts only until an edge has
- * checked the user, and on an edge that does not check it.
+ * FallbackUserCheck judges from a token whether it can be the expected user's. Its verdict counts only until an edge
+ * has checked the user, and on an older edge that does not check it.
+ *
+ * A connect handler may translate names, so a token need not contain the expected name at all. The check therefore
+ * learns what the user's tokens look like, and moves down this list, but never back:
+ *
+ *   no token has had the name         A token must have the same subject as the reference.
+ *   a token had it in some claim      Each token must have the name in some claim.
+ *   a token had it in the claim sub   Each token must have the name in sub.
  */
 export class FallbackUserCheck {
   /** @param {string} expected */
@@ -13,6 +20,7 @@ export class FallbackUserCheck {
     this.expected = expected;
     /** @private */
     this.hasWarned = false;
+
     /**
      * Whether a token has had the expected name in a claim. Then each token of the user has it.
      * @private
@@ -60,18 +68,20 @@ export class FallbackUserCheck {
    */
   warn(report) {
     if (this.hasWarned) return;
+
     this.hasWarned = true;
     const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
 
   /**
-   * allows judges credentials, and learns from them where tokens have the name. A connect handler may translate
-   * names, so a token need not have it at all.
+   * allows learns from credentials, and then judges them.
    * @type {(credentials: string) => boolean}
    */
   allows(credentials) {
     this.learn(credentials);
+
+    // The name in a token is the best evidence. It can show that the user has returned after a refusal.
     const claims = claimsOf(credentials);
     if (claims && this.tokensHaveName) return this.hasName(claims);
 
@@ -95,6 +105,7 @@ export class FallbackUserCheck {
   learn(credentials) {
     const claims = claimsOf(credentials);
     if (!claims || this.expected === "") return;
+
     const hints = hintsOf(credentials);
     if (hints.subject === this.expected) this.nameIsInSub = true;
     if (this.hasName(claims)) this.tokensHaveName = true;

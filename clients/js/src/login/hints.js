@@ -1,5 +1,5 @@
-// What credentials suggest about their user. That counts only where no edge names the user: before the
-// first connection, on an edge older than 0.6.0, and for a guest.
+// Hints are what credentials suggest about their user. They count only where no edge names the user: before the first
+// connection, on an edge older than 0.6.0, and for a guest.
 
 import { claimsOf } from "./token.js";
 
@@ -15,7 +15,11 @@ import { claimsOf } from "./token.js";
  */
 export const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
 
-/** @type {(credentials: string) => Hints} */
+/**
+ * hintsOf leaves the times and the id of a JWT out of its fingerprint, because each renewal changes them. Other
+ * credentials are their own fingerprint.
+ * @type {(credentials: string) => Hints}
+ */
 export function hintsOf(credentials) {
   const claims = claimsOf(credentials);
   const fingerprint = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;

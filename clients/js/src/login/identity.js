@@ -42,9 +42,6 @@ export function checkedUser(caller, user) {
  * The methods follow in three groups: the calls of the application, the events of the connection, and private steps.
  */
 export class Identity extends IdentityState {
-
-  // What the application does.
-
   /**
    * expect ties the socket to one user for good. It throws if anybody else could have used the socket or its store.
    * @type {(user: string, socket: { hasStore: boolean }) => void}
@@ -54,6 +51,7 @@ export class Identity extends IdentityState {
     if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
       throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
     }
+
     logins.expect(user);
     this.fallbackCheck = new FallbackUserCheck(user);
   }
@@ -77,7 +75,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * useNames takes the function of identify, which is asked before each message and each connection.
+   * useNames takes the function that the application has passed to identify. It returns the name of the user, and is
+   * called before each message and each connection.
    * @type {(getUser: () => unknown) => void}
    */
   useNames(getUser) {
@@ -100,6 +99,7 @@ export class Identity extends IdentityState {
   begin() {
     // A token that was requested since the disconnect may be the previous user's.
     if (!this.logins.isActive) this.authenticator?.forget();
+
     this.logins.begin();
     guarded(this.owner.report, () => this.askApp());
     this.owner.identified();
@@ -130,8 +130,6 @@ export class Identity extends IdentityState {
     this.isClosed = true;
   }
 
-  // What happens to the connection.
-
   /**
    * prepare gets the credentials for an attempt to connect, and reports whether the attempt may begin.
    * @returns {true | Promise<boolean>}
@@ -139,6 +137,7 @@ export class Identity extends IdentityState {
   prepare() {
     this.askApp();
     if (this.authenticator) return this.authenticator.token.prepare();
+
     this.credentials = this.owner.wire.credentials();
     this.learnFrom(this.credentials);
     return true;
@@ -180,8 +179,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * receive learns the user from the first frame of a connection. It sees each frame before any channel does, and
-   * can end the connection.
+   * receive learns the user from the first frame of a connection, and from any later one that names the user. It sees
+   * each frame before any channel does, and can end the connection.
    * @type {(frame: { topic: string, event: string, payload: unknown }) => void}
    */
   receive({ topic, event, payload }) {
@@ -193,6 +192,8 @@ export class Identity extends IdentityState {
     if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
     this.hasFirstFrame = true;
     this.edgeNamesUsers = namesUser;
+
+    // An edge that names nobody has not checked the expected user either, so the client must judge its own tokens.
     if (fallbackCheck && !namesUser) {
       const tokens = [credentials, this.authenticator?.currentToken ?? ""];
       fallbackCheck.warn(owner.report);
@@ -219,26 +220,29 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * channelUserNamed handles a join whose user is not that of the socket. On a guest's socket, a change of that user
-   * is the only sign of a new login.
+   * channelUserNamed handles a join whose user is not that of the socket. earlier is the user of the channel's
+   * previous join.
    * @type {(user: string, earlier: string | null) => void}
    */
   channelUserNamed(user, earlier) {
     // On a guest's socket, a change of the channel's user is the only sign of a new login.
     const isNewLogin = earlier !== null && earlier !== user && !this.current.knownUser;
     if (!isNewLogin) return this.reconnectIfTokenDiffers();
+
     this.logins.replace();
     this.reconnect();
     this.owner.identified();
   }
 
   /**
-   * reconnectIfTokenDiffers lets a handshake show whose the latest token is, unless only its times have changed.
+   * reconnectIfTokenDiffers lets a new handshake show whose the latest token is. That is needless if the token differs
+   * from that of the connection only in its times, and useless with an edge that names nobody.
    * @returns {void}
    */
   reconnectIfTokenDiffers() {
     const token = this.authenticator?.currentToken;
     if (!this.edgeNamesUsers || !token) return;
+
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
   }
 
@@ -293,7 +297,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * connectionLost plans a check of the login, because the client now misses the disconnect of a logout.
+   * connectionLost plans a check of the login, because the client would now miss the disconnect of a logout.
    * @returns {void}
    */
   connectionLost() {
@@ -301,7 +305,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * connectionMoved keeps the token. The next edge says whether the client has missed a disconnect.
+   * connectionMoved keeps the token, because the next edge reports whether the client has missed a disconnect.
    * @returns {void}
    */
   connectionMoved() {
@@ -317,12 +321,13 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * noteOffline marks the login as offline, unless the latest attempt was refused. It reports whether that is news,
+   * noteOffline marks the login as offline, unless the latest attempt was refused. It returns true if that is news,
    * after which mayShow can allow further messages.
    * @returns {boolean}
    */
   noteOffline() {
     if (this.refusal !== null || this.current.wasOffline) return false;
+
     this.logins.learn({ wasOffline: true });
     return true;
   }
@@ -369,11 +374,15 @@ export class Identity extends IdentityState {
    */
   learnFrom(credentials) {
     const { logins, fallbackCheck, owner } = this;
+
+    // If the application names another user now, the credentials may still be those of the previous one.
     const before = logins.current;
     this.askApp();
-    if (logins.current !== before) return; // the token may be older than the name
+    if (logins.current !== before) return;
+
+    // The check learns from each token. But the next edge may know better, so its verdict ends only a connection that
+    // an edge has admitted without checking the user.
     if (fallbackCheck) {
-      // The check must see each token. But the next edge may know better, so only an open connection ends.
       const isAllowed = fallbackCheck.allows(credentials);
       const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
       if (!isAllowed && isUnchecked) this.refuseAnotherUser();
@@ -390,7 +399,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * A connection keeps its user, so the next user needs another one.
+   * reconnect ends the connection, because it keeps its user and the next user needs another one.
    * @private
    * @returns {void}
    */
@@ -399,7 +408,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * refuseAnotherUser ends a connection that an edge without the check of the expected user has admitted.
+   * refuseAnotherUser ends a connection that an edge has admitted without checking the expected user.
    * @private
    * @returns {void}
    */
@@ -410,7 +419,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * handleRefusal asks for a new token, and tells the application unless that token may be all that is needed.
+   * handleRefusal asks for a new token, and reports the refusal to the application.
    * @private
    * @type {(reason: string) => void}
    */
@@ -438,6 +447,8 @@ export class Identity extends IdentityState {
   loggedOutByBackend(report) {
     const { admission, owner } = this;
     if (owner.connector.state === "closed") return;
+
+    // Between two attempts there is nothing to end, but the listeners of the state must learn of the new refusal.
     if (owner.connector.busy) owner.drop({ reason: loggedOut });
     else if (admission.refusal !== loggedOut) owner.connector.announce();
 

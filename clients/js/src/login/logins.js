@@ -48,7 +48,16 @@ export const isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !==
  */
 export const storedGuest = { knownUser: "", isGuest: true };
 
-/** Logins has the current login, and compares earlier ones with it. With an expected user, there is only one login. */
+/**
+ * Logins has the current login, and decides whether an earlier one has the same user. The current login is
+ *
+ *   not begun   until the first connect, which continues it. So it can have messages already.
+ *   active      from a connect to the next disconnect. If a fact shows another user, a new login replaces it at once.
+ *   over        after a disconnect. The next connect begins a new login, because anybody may come next.
+ *
+ * With an expected user, a login is never over, because the edge refuses everybody else. A login that is no longer
+ * the current one never changes again.
+ */
 export class Logins {
   constructor() {
     /** @type {Login} */
@@ -63,6 +72,7 @@ export class Logins {
      * @type {string | null}
      */
     this.connectName = null;
+
     /** Whether the application has connected, and not disconnected since. */
     this.isActive = false;
     /** Whether a disconnect has ended the current login, so that the next connect begins another one. */
@@ -100,12 +110,13 @@ export class Logins {
   }
 
   /**
-   * newAppName returns the name that the application gives, or null if it is no news.
+   * newAppName returns the application's name of the user as facts for learn, or null if the name is no news.
    * @returns {Login | null}
    */
   newAppName() {
     const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
     if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
+
     return { appName: name, lastAppName: name };
   }
 
@@ -116,6 +127,7 @@ export class Logins {
   learn(facts) {
     const isOtherUser = contradicts(facts, this.current);
     if (isOtherUser) this.replace();
+
     Object.assign(this.current, facts);
     return isOtherUser;
   }
@@ -130,12 +142,13 @@ export class Logins {
   }
 
   /**
-   * compare says whether a login has the current user. Each return is one row of the second table in README.md,
-   * which gives its reason.
+   * compare decides whether a login has the current user. The first rule that applies gives the verdict.
    * @type {(login: Login) => Verdict}
    */
   compare(login) {
     const { current } = this;
+
+    // A change of the user always begins another login.
     if (login === current) return "same";
 
     if (login === storedGuest) {
@@ -146,7 +159,11 @@ export class Logins {
       const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
       return isNamelessGuest ? "same" : "other";
     }
+
+    // A change of the user is a fact, whatever is learned later.
     if (login.isReplaced) return "other";
+
+    // The application may tell apart accounts that have one name on the server.
     if (differ(login.appName, current.appName)) return "other";
 
     // An edge sees the cookie and the connect handler's result, so its names overrule any token. But all guests have
@@ -154,22 +171,34 @@ export class Logins {
     const edgeNamedBoth = login.knownUser !== undefined && current.knownUser !== undefined;
     const bothAreGuests = !login.knownUser && !current.knownUser;
     if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
+
+    // Nothing is known about the current user yet, but a token or a first frame will follow.
     if (isBlank(current)) return "undecided";
+
+    // Hints are the best evidence while no edge has named both users.
     if (seemSame(login, current)) return "same";
+
+    // Different tokens can belong to one user. An edge has named the earlier user, so the first frame will decide.
     if (login.knownUser && !current.isGreeted) return "undecided";
+
+    // Failing a message, which the application learns of, does less harm than sending it as somebody else.
     return "other";
   }
 
   /**
-   * mayShow reports whether the application may see an unsent message of a login. While no edge is reachable, stored
-   * messages without a label count as the user's, because a page that starts offline could otherwise never show them.
+   * mayShow reports whether the application may see an unsent message of a login.
    * @type {(login: Login) => boolean}
    */
   mayShow(login) {
-    if (this.isOver) return false; // a disconnect may have been a logout
+    // A disconnect may have been a logout.
+    if (this.isOver) return false;
+
     const { current } = this;
     const verdict = this.compare(login);
     if (verdict !== "undecided") return verdict === "same";
+
+    // If only an edge could decide and none is reachable, the message counts as the user's. Otherwise a page that
+    // starts offline could never show its stored messages.
     const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
     const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
     return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);

@@ -1,4 +1,5 @@
-// How a store names the user of a message or a cursor. The field names are part of the stored format.
+// A store keeps the author of each message and cursor, because a login does not outlast its page. These functions
+// translate between the two. The field names are part of the stored format.
 
 import { isBlank, labelOf, storedGuest } from "./logins.js";
 
@@ -10,8 +11,9 @@ import { isBlank, labelOf, storedGuest } from "./logins.js";
  */
 
 /**
- * Author has the label of a login, and in known the user that an edge has named.
- * @typedef {{ user: StoredUser, known?: string }} Author
+ * @typedef {object} Author
+ * @property {StoredUser} user The label of the login.
+ * @property {string} [known] The user as an edge has named it. It is empty for a guest without a label.
  */
 
 /**
@@ -21,11 +23,13 @@ import { isBlank, labelOf, storedGuest } from "./logins.js";
 export const nobody = {};
 
 /**
- * authorOfLogin returns null for a blank login.
+ * authorOfLogin returns null for a login of whose user nothing is known.
  * @type {(login: Login) => Author | null}
  */
 export function authorOfLogin(login) {
   if (isBlank(login)) return null;
+
+  // A login with a label is not stored as a guest's, because its token may only have expired.
   const user = labelOf(login) ?? null;
   const isGuest = login.isGuest && user === null;
   return { user, known: login.knownUser || (isGuest ? "" : undefined) };

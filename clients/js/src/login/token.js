@@ -4,7 +4,7 @@ import { now } from "../base/clock.js";
 import { textOf } from "../base/utf8.js";
 
 /**
- * claimsOf returns null for a token that is not a JWT.
+ * claimsOf returns the claims of a JWT without verifying them, and null for any other token.
  * @type {(token: string) => Record<string, unknown> | null}
  */
 export function claimsOf(token) {
@@ -16,7 +16,20 @@ export function claimsOf(token) {
   }
 }
 
-/** Token is the latest token of a socket or a stream. */
+/**
+ * Token is the latest token of a socket or a stream. It decides whether the next connection needs a new one:
+ *
+ *   valid     The connection uses the token.
+ *   due       The token has not expired, but may have caused a failure. The connection asks for a new one first, and
+ *             uses the old one only if that request fails or is slow.
+ *   expired   There is no token, or it has expired. No connection begins without a new one.
+ *
+ * A token also outlives a logout. The backend then disconnects the user, but a client without a connection misses
+ * that. So after a lost connection, loginNeedsCheck stays set until the backend has given another token. After a
+ * planned move, the next edge reports whether that check is needed.
+ *
+ * At most one request counts at a time: the one in renewal. The result of any other request is dropped.
+ */
 export class Token {
   /**
    * @param {import("./token-source.js").TokenSource} source
@@ -25,6 +38,8 @@ export class Token {
   constructor(source, onNew) {
     this.source = source;
     this.onNew = onNew;
+
+    /** The token itself, or an empty string. */
     this.text = "";
     /** When the token expires, on the clock of now. */
     this.expires = 0;
@@ -35,6 +50,7 @@ export class Token {
      * @type {Promise<boolean> | null}
      */
     this.renewal = null;
+
     /** Whether the login may have ended since the latest token arrived. */
     this.loginNeedsCheck = false;
     /**
@@ -90,6 +106,7 @@ export class Token {
    */
   recheckLoginLater() {
     if (!this.source.url) return;
+
     this.loginNeedsCheck = true;
     this.renewBeforeNextUse();
   }
@@ -103,7 +120,7 @@ export class Token {
   }
 
   /**
-   * moveParams asks the next edge whether the user has been disconnected since the move.
+   * moveParams returns the parameter that asks the next edge whether the user was disconnected during the move.
    * @returns {Record<string, string>}
    */
   moveParams() {
@@ -111,12 +128,14 @@ export class Token {
   }
 
   /**
-   * arrived ends a move, and takes the advice in the edge's first frame.
+   * arrived ends a move, and takes the advice in the edge's first frame. checkLogin means that the client may have
+   * missed a disconnect.
    * @type {(advice: { checkLogin: boolean }) => void}
    */
   arrived({ checkLogin }) {
     this.movedAt = null;
     if (!checkLogin) return;
+
     this.isRequestOutdated = true;
     this.recheckLoginLater();
   }
@@ -128,8 +147,10 @@ export class Token {
    */
   async prepare() {
     if (!this.isRenewalDue && !this.expired) return true;
+
+    // With a valid token, the connection waits only for the usual time, unless the token expires meanwhile. The
+    // request itself continues, because its time limit can be longer.
     const renewal = this.renew();
-    // A valid token waits only for the usual time. The request continues, because it may have more.
     const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
     const renewed = this.expired ? renewal : waitBriefly();
     return (await renewed) || !this.expired;
@@ -148,16 +169,17 @@ export class Token {
   }
 
   /**
-   * renew reports whether it has got a new token. Concurrent calls share one request.
+   * renew requests a token, and reports whether it has got one. Concurrent calls share one request.
    * @returns {Promise<boolean>}
    */
   renew() {
     if (this.renewal) return this.renewal;
+
     const began = now();
     this.isRequestOutdated = false;
     /** @type {Promise<boolean>} */
     const renewal = this.source.request().then((text) => {
-      if (this.renewal !== renewal) return false;
+      if (this.renewal !== renewal) return false; // forget has dropped this request
       this.renewal = null;
       if (text === "") return false;
       if (this.isRequestOutdated) return this.renew();
@@ -165,12 +187,14 @@ export class Token {
       this.text = text;
       this.expires = expiryOf(text);
       this.isRenewalDue = false;
-      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began); // the login was still valid then
+
+      // The token proves that a login was valid when the request began, though perhaps that of another user.
+      if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
       const mayBeOfAnotherLogin = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
 
       this.onNew?.(text, mayBeOfAnotherLogin);
-      return this.text === text;
+      return this.text === text; // onNew may have called forget
     });
     this.renewal = renewal;
     return renewal;
