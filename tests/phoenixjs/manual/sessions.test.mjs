@@ -38,13 +38,21 @@ def renew_and_hold(response):
     return response
 `;
 
-for (const step of ["What the app still lacks", "Next steps"]) {
-  test(`Flask, with the tutorial up to "${step}"`, async (t) => {
+/** The tutorial tells readers who skip its second page to add this class to a login that renews its session. */
+const sessionClass = blocks("docs/edits-and-logouts.md", "python").find((code) => code.includes("class Sessions"));
+
+const flaskApps = {
+  "the tutorial's first page and the class Sessions": tutorial(read, "What the app still lacks").python + sessionClass,
+  "the whole tutorial": tutorial(read, "Next steps").python,
+};
+
+for (const [name, python] of Object.entries(flaskApps)) {
+  test(`Flask, with ${name}`, async (t) => {
     const cwd = scratch("flask");
     const [address] = await addresses(1);
     writeFileSync(`${cwd}/token.key`, secret);
     writeFileSync(`${cwd}/handler.secret`, secret);
-    writeFileSync(`${cwd}/app.py`, `${tutorial(read, step).python}${flaskAdditions}app.run(*"${address}".split(":"))`);
+    writeFileSync(`${cwd}/app.py`, `${python}${flaskAdditions}app.run(*"${address}".split(":"))`);
     const flask = spawn("/usr/bin/python3", ["app.py"], { cwd, stdio: "ignore" });
     t.after(() => flask.kill());
     await eventually("Flask", () => fetch(`http://${address}`).catch(() => false));

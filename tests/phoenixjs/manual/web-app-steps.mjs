@@ -73,7 +73,7 @@ test("each step of the tutorial has the result that it promises", async (t) => {
     bob = await browser.page(`${app}/login/bob`);
     for (const page of [ada, bob]) for (const name of ["Ada", "Bob"]) await shows(page, "output", name);
   });
-  await step("Show a live list", async () => {
+  await step("Show notifications in a live list", async () => {
     await reloadBoth();
     await shows(ada, "output", "Bob");
     sh(notify);
@@ -133,6 +133,9 @@ test("each step of the tutorial has the result that it promises", async (t) => {
     await start(serve, ready);
     await Promise.all([ada.goto(`${app}/login/ada`), bob.goto(`${app}/login/bob`)]);
     await shows(bob, "output", "Ada");
+    for (const route of ["/token", "/messages/room:1"]) {
+      assert.equal((await ada.request.get(app + route)).headers()["set-cookie"], undefined);
+    }
     await ada.evaluate(`(async () => { ${logOut} })()`);
     await shows(ada, "em", "(logged out)");
     await eventually("Ada is offline", async () => (await bob.textContent("output")) === "Bob");
