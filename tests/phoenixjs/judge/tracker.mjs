@@ -88,8 +88,9 @@ export class Tracker extends Guide {
 
   /** @type {() => {sql: string, yaml: string, claim: string, python: string, js: string}} */
   code() {
-    const [[sql], [yaml], [claim, routes, announce, semaphore], [js]] =
+    const [[sql], [yaml], [claim, routes, announce], [js]] =
       ["sql", "yaml", "python", "js"].map((language) => new Guide().blocks(language, "live-tables"));
+    const [semaphore] = new Guide().blocks("python", "query-recipes");
     const limited = routes.replace(/^@app\.get.*\n/gm, "$&@limited()\n").replace("@app.get", `${semaphore}\n$&`);
     // A replica's session fires no triggers, so the app's announcement is the only one, as with another database.
     const python = `${limited}\n${announce}\nROLE_OF_ANNOUNCED_WRITES = "replica"\n${moreRoutes}`;

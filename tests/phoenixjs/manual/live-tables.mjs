@@ -1,5 +1,6 @@
-// Runs the blocks and the statements of docs/live-tables.md with PostgreSQL, Flask, TanStack Query and supabase-js.
-// The judge runs its tracker in browsers. tests/outbox runs this file.
+// Runs the blocks and the statements of docs/live-tables.md, and the recipes of other pages that continue it, with
+// PostgreSQL, Flask, TanStack Query and supabase-js. The judge runs its tracker in browsers. tests/outbox runs this
+// file.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -19,12 +20,18 @@ import { Fleet, addresses, binaries, run } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
-const manual = "docs/live-tables.md";
-const text = readFileSync(new URL(`../../../${manual}`, import.meta.url), "utf8");
-const [[rules], [schema, names], [claim, routes, announce], [script, tanStackScript, supabaseScript]] =
-  ["yaml", "sql", "python", "js"].map((language) => blocks(manual, language));
-const [, supabaseNamespace, supabaseTopic] = text.match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);
-const yaml = rules.replace("topics: users", text.match(/`(topics: \[users.*?)`/)[1]);
+/** @type {(page: string) => string} */
+const read = (page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8");
+
+const [text, recipes] = [read("live-tables.md"), read("query-recipes.md")];
+const [[rules], [schema], [claim, routes, announce], [script]] =
+  ["yaml", "sql", "python", "js"].map((language) => blocks("docs/live-tables.md", language));
+const [names] = blocks("docs/query-recipes.md", "sql");
+const [tanStackScript] = blocks("docs/tanstack-query.md", "js");
+const supabaseScript = blocks("docs/supabase.md", "js").find((code) => code.includes("refetch"));
+const [, supabaseNamespace, supabaseTopic] =
+  read("supabase.md").match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);
+const yaml = rules.replace("topics: users", recipes.match(/`(topics: \[users.*?)`/)[1]);
 const config = `supabase: true\ntoken_keys: ${keyFile}\n${yaml}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config, http: true });
 const folder = mkdtempSync(path.join(tmpdir(), "skein-tables-"));
@@ -127,7 +134,7 @@ test("a new member's page joins and follows without a call", async (t) => {
 
 test("the list of a user's projects follows their memberships and the names", async (t) => {
   await db.query(names);
-  const [, call] = text.match(/``(client\.query.*?)``/);
+  const [, call] = recipes.match(/``(client\.query.*?)``/);
   const { query } = evaluate(`const query = ${call}`, { client: connect(t, "ada"), user: "ada" }, "query");
   for (const [statement, wanted] of [
     ["SELECT 1", "Blog"],
