@@ -20,7 +20,7 @@ func (f *fleet) startNginx(tls string) {
 		"/etc/skein/tls", dir,
 		"ssl_protocols TLSv1.2 TLSv1.3;",
 		fmt.Sprintf("ssl_protocols TLSv1.2 %[1]s; grpc_ssl_protocols %[1]s; proxy_ssl_protocols %[1]s;", tls),
-	).Replace(blocks(read(f.t, "docs/grpc-clients.md"), "nginx")[0])
+	).Replace(blocks(read(f.t, "docs/grpc-proxy.md"), "nginx")[0])
 	if f.failureTimeout > 0 {
 		config = strings.ReplaceAll(config, "read_timeout 15s", fmt.Sprintf("read_timeout %ds", f.failureTimeout+12))
 	}
@@ -37,7 +37,7 @@ func (f *fleet) startHAProxy() {
 		"bind ", "bind "+f.address(proxyHost),
 		"/etc/skein/tls/ca.crt", filepath.Join(f.dir, "ca.crt"),
 		"/etc/skein/tls", dir,
-	).Replace(blocks(read(f.t, "docs/grpc-clients.md"), "haproxy")[0])
+	).Replace(blocks(read(f.t, "docs/grpc-proxy.md"), "haproxy")[0])
 	if f.failureTimeout > 0 {
 		config = strings.ReplaceAll(config, "fall 2", fmt.Sprint("fall ", (f.failureTimeout+1)/2))
 	}

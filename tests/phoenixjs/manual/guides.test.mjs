@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { createClient } from "@supabase/supabase-js";
 import WebSocket from "ws";
 import { SkeinClient, authenticate, backoff, resume } from "../../../clients/js/index.js";
 import { Client as Backend } from "../../../clients/node/index.js";
+import { blocks } from "../lib/blocks.mjs";
 import { Client, Member, versions } from "../lib/client.mjs";
 import { Fleet, host } from "../lib/fleet.mjs";
 import { keyFile, sign } from "../lib/signed.mjs";
@@ -22,8 +22,7 @@ namespaces:
   - {topics: "room:*", history: {size: 2}}
   - {topics: "chat:*"}
   - {topics: "realtime:*", history: {size: 2}}
-  - {topics: agents, join: token, presence: {key: claims.sub, meta: [status], update: [status]}}
-`,
+${blocks("docs/presence.md", "yaml")[0].replace("namespaces:\n", "")}`,
 });
 before(() => fleet.start());
 after(() => fleet.stop());
@@ -35,8 +34,7 @@ const AsyncFunction = (async () => {}).constructor;
  * For a block that awaits a result or loops over a subscription, it returns a promise.
  */
 function run(page, text, scope, result = "") {
-  const blocks = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8").matchAll(/```js\n(.*?)```/gs);
-  const code = [...blocks].map((match) => match[1]).find((block) => block.includes(text));
+  const code = blocks(page, "js").find((block) => block.includes(text));
   assert.ok(code, `${page} has no block with ${text}`);
   const compile = /for await|^const .* = await /m.test(code) ? AsyncFunction : Function;
   return compile(...Object.keys(scope), `${code.replace(/^import .*$/gm, "")}\nreturn { ${result} }`)(...Object.values(scope));
@@ -118,7 +116,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
     await new Promise((resolve) => socket.disconnect(resolve));
     t.mock.method(globalThis, "fetch", async () => Response.json({ token: sign({ sub: version }) }));
     run("docs/tokens.md", "authenticate(", { socket, authenticate });
-    const { channel } = run("docs/rules.md", "skein:presence", { socket }, "channel");
+    const { channel } = run("docs/presence.md", "skein:presence", { socket }, "channel");
     const presence = new phoenix.Presence(channel);
     const ids = new Set();
     for (const count of [1, 2]) {
