@@ -52,8 +52,8 @@ test("topics and handlers are private", async () => {
   const data = { caller: { user: "ada", topic: "room:1" } };
   const headers = { "webhook-timestamp": (Date.now() / 1000).toFixed(), "webhook-signature": "v1,AAAA" };
   assert.equal((await eve.request.post(`${app}/skein/join`, { data, headers })).status(), 400);
-  assert.equal((await eve.request.delete(`${app}/messages/room:1/2`)).status(), 403);
-  assert.equal((await bob.request.delete(`${app}/messages/room:1/2`)).status(), 404); // it is Ada's
+  assert.equal((await eve.request.delete(`${app}/messages/room:1/2?version=1`)).status(), 403);
+  assert.equal((await bob.request.delete(`${app}/messages/room:1/2?version=1`)).status(), 409); // it is Ada's
   for (const path of ["token", "messages/user:eve"]) {
     assert.equal((await eve.request.get(`${app}/${path}`)).headers()["cache-control"], "no-store");
   }
@@ -130,10 +130,10 @@ test("a message waits while the database fails, and the page says so", async () 
 
 test("a retried push undoes neither an edit nor a deletion", async () => {
   const retry = () => ada.evaluate(() => window.client.join("room:1").send("message", { text: "two" }, { key: "k" }));
-  await ada.request.put(`${app}/messages/room:1/3`, { data: "edited" });
+  await ada.request.put(`${app}/messages/room:1/3?version=1`, { data: "edited" });
   assert.deepEqual(await retry(), { id: 3 }); // the restart has made Skein forget the key
   await lists(bob, notice, "ada: one", "ada: edited", "ada: three", "ada: four");
-  await ada.request.delete(`${app}/messages/room:1/3`);
+  await ada.request.delete(`${app}/messages/room:1/3?version=2`);
   await retry();
   await say(ada, "five");
   await lists(bob, notice, "ada: one", "ada: three", "ada: four", "ada: five");
