@@ -22,7 +22,7 @@ namespaces:
   - {topics: "room:*", history: {size: 2}}
   - {topics: "chat:*"}
   - {topics: "realtime:*", history: {size: 2}}
-${blocks("docs/presence.md", "yaml")[0].replace("namespaces:\n", "")}`,
+${blocks("docs/presence.md", "yaml")[0].split("namespaces:\n")[1]}`,
 });
 before(() => fleet.start());
 after(() => fleet.stop());

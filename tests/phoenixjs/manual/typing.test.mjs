@@ -10,7 +10,7 @@ import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 const [[rules], [script]] = ["yaml", "js"].map((language) => blocks("docs/typing-indicators.md", language));
-const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: `token_keys: ${keyFile}\n${rules}` });
+const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: rules.replace("token.key", keyFile) });
 before(() => fleet.start());
 after(() => fleet.stop());
 
