@@ -161,7 +161,7 @@ var rehearsed = []struct {
 	{ref{"tests/bench/README.md", "make bench"}, "it takes many minutes"},
 	{ref{"docs/performance.md", "bin/skein bench join"}, "it takes minutes, and contains process ids"},
 	{ref{"tests/bench/README.md", "cd ../.."}, "it takes minutes; tests/e2e runs it with fewer users"},
-	{ref{"docs/troubleshooting.md", "skein verify"}, "it needs a public fleet; tests/chaos runs it while processes fail"},
+	{ref{"docs/verify.md", "skein verify"}, "it needs a public fleet; tests/chaos runs it while processes fail"},
 	{ref{"docs/security.md", "skein-router --id router-1"}, "it needs three machines; tests/e2e runs it on loopback"},
 	{ref{"docs/sizing.md", "sudo sysctl"}, "it changes kernel settings"},
 	{ref{"deploy/haproxy/README.md", "EDGE_1="}, "it needs other machines; tests/balancer uses the same files on loopback"},
