@@ -1130,13 +1130,9 @@ var Logins = class {
     this.first = this.current;
     this.getUser = null;
   }
-  expect(user) {
-    this.expected = user;
-    this.learn({ appName: user, knownUser: user });
-  }
   begin() {
     if (this.isOver) {
-      Object.assign(this.current, { isFollowed: true });
+      this.current.isFollowed = true;
       this.current = {};
     }
     this.isActive = true;
@@ -1146,11 +1142,6 @@ var Logins = class {
     if (this.isActive && this.expected === null) this.isOver = true;
     this.isActive = false;
   }
-  newAppName() {
-    const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
-    if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
-    return { appName: name, lastAppName: name };
-  }
   learn(facts) {
     const isOtherUser = contradicts(facts, this.current);
     if (isOtherUser) this.replace();
@@ -1158,7 +1149,7 @@ var Logins = class {
     return isOtherUser;
   }
   replace() {
-    Object.assign(this.current, { isReplaced: true });
+    this.current.isReplaced = true;
     this.current = { lastAppName: this.current.lastAppName };
   }
   compare(login) {
@@ -1178,15 +1169,6 @@ var Logins = class {
     if (seemSame(login, current)) return "same";
     if (login.knownUser && !current.isGreeted) return "undecided";
     return "other";
-  }
-  mayShow(login) {
-    if (this.isOver) return false;
-    const { current } = this;
-    const verdict = this.compare(login);
-    if (verdict !== "undecided") return verdict === "same";
-    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
-    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
   }
 };
 var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
@@ -2926,17 +2908,16 @@ var TokenSource = class {
     }
     this.getToken = getToken;
     this.options = options;
-    this.usual = options.usual;
     this.timeLimit = new TimeLimit(longestRequest);
     this.controller = null;
   }
   async request() {
-    const { caller, onLoggedOut, onRequest, report } = this.options;
+    const { caller, onLoggedOut, onRequest, report, usual } = this.options;
     const controller = this.url ? new AbortController() : null;
     this.controller = controller;
     onRequest?.();
     try {
-      const text = await this.timeLimit.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const text = await this.timeLimit.within(usual(), `${caller}: getToken`, this.ask(controller?.signal));
       const token = typeof text === "string" ? text.trim() : "";
       if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
       return token;
@@ -3022,7 +3003,7 @@ var Token = class {
   recheckLoginLater() {
     if (!this.source.url) return;
     this.loginNeedsCheck = true;
-    this.renewBeforeNextUse();
+    this.isRenewalDue = true;
   }
   moved() {
     if (this.source.url) this.movedAt ??= now();
@@ -3039,7 +3020,7 @@ var Token = class {
   async prepare() {
     if (!this.isRenewalDue && !this.expired) return true;
     const renewal = this.renew();
-    const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    const waitBriefly = () => within(this.source.options.usual(), "", renewal).catch(() => this.expired && renewal);
     const renewed = this.expired ? renewal : waitBriefly();
     return await renewed || !this.expired;
   }
@@ -3063,9 +3044,9 @@ var Token = class {
       this.expires = expiryOf(text);
       this.isRenewalDue = false;
       if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
-      const mayBeOfAnotherLogin = this.loginNeedsCheck;
+      const mayBeOther = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
-      this.onNew?.(text, mayBeOfAnotherLogin);
+      this.onNew?.(text, mayBeOther);
       return this.text === text;
     });
     this.renewal = renewal;
@@ -3143,9 +3124,8 @@ var Authenticator = class {
   }
   async refresh() {
     const isRenewed = await this.renew();
-    if (!isRenewed) return false;
-    await this.owner.pushToken();
-    return true;
+    if (isRenewed) await this.owner.pushToken();
+    return isRenewed;
   }
   async renew() {
     const wasLoggedIn = this.login.isLoggedIn();
@@ -3158,8 +3138,7 @@ var Authenticator = class {
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
       const hasNewToken = token.text !== old && token.isUsable;
-      const isRenewed = hasNewToken || await token.renew();
-      if (isRenewed) {
+      if (hasNewToken || await token.renew()) {
         this.obtainedAt = now();
         return true;
       }
@@ -3264,11 +3243,20 @@ var IdentityState = class {
   get tokens() {
     return this.authenticator;
   }
+  get token() {
+    return this.authenticator?.token;
+  }
   compare(login) {
     return this.logins.compare(login);
   }
   mayShow(login) {
-    return this.logins.mayShow(login);
+    if (this.logins.isOver) return false;
+    const { current } = this;
+    const verdict = this.compare(login);
+    if (verdict !== "undecided") return verdict === "same";
+    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
+    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
   }
   isStillLoggedIn(login) {
     if (this.logins.isOver || this.hasLostLogin) return false;
@@ -3306,7 +3294,7 @@ var IdentityState = class {
   handshakeParams() {
     const { expected } = this.logins;
     const user = expected !== null && { _skein_user: expected };
-    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.token.moveParams() };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.token?.moveParams() };
   }
 };
 
@@ -3322,15 +3310,16 @@ var Identity = class extends IdentityState {
     if (logins.isActive || logins.isOver || logins.expected !== null || hasStore) {
       throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
     }
-    logins.expect(user);
+    logins.expected = user;
+    logins.learn({ appName: user, knownUser: user });
     this.fallbackCheck = new FallbackUserCheck(user);
   }
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
-      onToken: (token, mayBeOfAnotherLogin) => {
+      onToken: (token, mayBeOther) => {
         this.learnFrom(token);
-        if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
+        if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
       onLoggedOut: () => this.loggedOutByBackend(options.report)
     });
@@ -3363,7 +3352,7 @@ var Identity = class extends IdentityState {
   }
   prepare() {
     this.askApp();
-    if (this.authenticator) return this.authenticator.token.prepare();
+    if (this.token) return this.token.prepare();
     this.credentials = this.owner.wire.credentials();
     this.learnFrom(this.credentials);
     return true;
@@ -3386,21 +3375,20 @@ var Identity = class extends IdentityState {
   }
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
-    const namesUser2 = topic === "phoenix" && event === userEvent;
-    if (this.hasFirstFrame && !namesUser2) return;
-    const greeting = namesUser2 ? Object(payload) : null;
+    const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
+    if (this.hasFirstFrame && !greeting) return;
     if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
     this.hasFirstFrame = true;
-    this.edgeNamesUsers = namesUser2;
-    if (fallbackCheck && !namesUser2) {
-      const tokens = [credentials, this.authenticator?.currentToken ?? ""];
+    this.edgeNamesUsers = greeting !== null;
+    if (fallbackCheck && !greeting) {
+      const tokens = [credentials, this.token?.text ?? ""];
       fallbackCheck.warn(owner.report);
       if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
     }
     if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
     if (!fallbackCheck) this.greeted(credentials, greeting);
-    else if (namesUser2) fallbackCheck.confirm(credentials);
+    else if (greeting) fallbackCheck.confirm(credentials);
     owner.identified();
   }
   refused(reason) {
@@ -3415,7 +3403,7 @@ var Identity = class extends IdentityState {
     this.owner.identified();
   }
   reconnectIfTokenDiffers() {
-    const token = this.authenticator?.currentToken;
+    const token = this.token?.text;
     if (!this.edgeNamesUsers || !token) return;
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
   }
@@ -3424,25 +3412,25 @@ var Identity = class extends IdentityState {
   }
   pageLeft() {
     if (isNamed(this.current)) this.authenticator?.forget();
-    this.authenticator?.token.recheckLoginLater();
+    this.token?.recheckLoginLater();
   }
   sessionEnded() {
     this.authenticator?.forget();
   }
   policyViolated() {
-    this.authenticator?.token.renewBeforeNextUse();
+    this.token?.renewBeforeNextUse();
   }
   edgeIsBusy() {
-    this.authenticator?.token.keepForNextUse();
+    this.token?.keepForNextUse();
   }
   extraAttemptFailed() {
-    this.authenticator?.token.keepForNextUse();
+    this.token?.keepForNextUse();
   }
   connectionLost() {
-    this.authenticator?.token.recheckLoginLater();
+    this.token?.recheckLoginLater();
   }
   connectionMoved() {
-    this.authenticator?.token.moved();
+    this.token?.moved();
   }
   attemptEnded() {
     this.admission.refusal = null;
@@ -3457,14 +3445,15 @@ var Identity = class extends IdentityState {
     if (greeting) {
       const { user } = greeting;
       facts.isGuest = !user;
-      if (user || !this.authenticator) facts.knownUser = String(user);
+      if (user || !this.token) facts.knownUser = String(user);
     }
     this.logins.learn(facts);
   }
   askApp() {
-    const facts = this.logins.newAppName();
-    if (!facts) return;
-    const isOtherUser = this.logins.learn(facts);
+    const { logins } = this;
+    const name = logins.connectName ?? (logins.getUser && String(logins.getUser() ?? ""));
+    if (name === null || name === this.current.lastAppName || logins.expected !== null) return;
+    const isOtherUser = logins.learn({ appName: name, lastAppName: name });
     if (isOtherUser) {
       this.authenticator?.forget();
       this.reconnect();
@@ -3497,14 +3486,14 @@ var Identity = class extends IdentityState {
     this.handleRefusal(anotherUser);
   }
   handleRefusal(reason) {
-    const { admission, authenticator } = this;
-    const mayBeOutdated = authenticator && admission.admitted === this.credentials;
+    const { admission, token } = this;
+    const mayBeOutdated = token && admission.admitted === this.credentials;
     if (reason === anotherUser) {
       admission.loseLogin();
-      authenticator?.forget();
+      this.authenticator?.forget();
     } else {
       admission.revoke();
-      authenticator?.token.renewBeforeNextUse();
+      token?.renewBeforeNextUse();
     }
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }
@@ -3521,14 +3510,15 @@ var Identity = class extends IdentityState {
 // src/store/locks.js
 var locked = /* @__PURE__ */ new WeakSet();
 var visit = null;
-var currentVisit = () => visit;
 function lockWritesOf(store) {
   if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return;
   locked.add(store);
   if (visit) return;
   visit = new AbortController();
   addEventListener("pagehide", () => visit?.abort(), { capture: true });
-  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
+  addEventListener("pageshow", ({ persisted }) => {
+    if (persisted) visit = new AbortController();
+  });
 }
 async function withLock({ store, key, report }, task) {
   if (!locked.has(store) || visit?.signal.aborted) return task();
@@ -3541,7 +3531,8 @@ async function withLock({ store, key, report }, task) {
   let result;
   const run = () => {
     clearTimeout(timer);
-    return result ??= task();
+    result ??= task();
+    return result;
   };
   return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
 }
@@ -3559,7 +3550,8 @@ function writesOf(store, start = "") {
 }
 function watchWrite(report, write) {
   const burst = bursts.get(report) ?? [];
-  if (burst.push(write) > 1) return;
+  burst.push(write);
+  if (burst.length > 1) return;
   bursts.set(report, burst);
   void Promise.resolve().then(() => {
     bursts.delete(report);
@@ -3580,8 +3572,7 @@ var Item = class {
     this.store = store;
     this.key = key;
     this.report = report;
-    this.next = /** @type {(() => unknown) | null} */
-    null;
+    this.next = null;
   }
   get isBusy() {
     return latestTasks.get(this.store)?.has(this.key) ?? false;
@@ -3589,15 +3580,19 @@ var Item = class {
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
-    const visit2 = currentVisit();
+    const before = visit;
     const text = await result;
-    if (visit2 !== currentVisit()) return this.read();
+    if (visit !== before) return this.read();
     try {
       return parseStored(this.key, text ?? "null");
     } catch (error) {
       this.report(error);
       return null;
     }
+  }
+  async readList(isValid) {
+    const list = await this.read();
+    return Array.isArray(list) ? list.filter(isValid) : [];
   }
   async write(value) {
     const { key, report, store } = this;
@@ -3606,6 +3601,9 @@ var Item = class {
     const written = Promise.resolve(result);
     watchWrite(report, written);
     await written;
+  }
+  writeList(list) {
+    return this.write(list.length > 0 ? list : null);
   }
   load() {
     return this.inTurn(() => this.read());
@@ -3630,9 +3628,12 @@ var Item = class {
     const { store, key } = this;
     const tasks = latestTasks.get(store) ?? /* @__PURE__ */ new Map();
     const result = tasks.get(key)?.then(task) ?? task();
-    const end = () => tasks.get(key) === turn && tasks.delete(key);
+    const end = () => {
+      if (tasks.get(key) === turn) tasks.delete(key);
+    };
     const turn = result.then(end, end);
-    latestTasks.set(store, tasks.set(key, turn));
+    tasks.set(key, turn);
+    latestTasks.set(store, tasks);
     return result;
   }
 };
@@ -3645,9 +3646,10 @@ var maxQuietWaits = 5;
 var longestSendDelay = 500;
 function listerOf(store) {
   const { getAllKeys, keys, key } = Object(store);
-  const byPosition = () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
-  const method = [getAllKeys, keys].find((method2) => typeof method2 === "function");
-  return method?.bind(store) ?? (typeof key === "function" ? byPosition : void 0);
+  const method = [getAllKeys, keys].find((each) => typeof each === "function");
+  if (method) return method.bind(store);
+  if (typeof key !== "function") return;
+  return () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
 }
 var keyScans = /* @__PURE__ */ new WeakMap();
 function keyScanOf(connection, store, report) {
@@ -3667,7 +3669,8 @@ var KeyScan = class {
     this.joins = 0;
     this.readTime = 0;
     this.isFast = typeof Object(store).length === "number";
-    this.slow = { opens: -1, until: 0 };
+    this.opens = -1;
+    this.notBefore = 0;
     this.began = null;
     this.ended = null;
     this.overdue = Promise.resolve();
@@ -3690,25 +3693,30 @@ var KeyScan = class {
     this.hurry?.();
   }
   async update() {
-    const { connection, slow } = this;
-    const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
-    if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
-      [slow.opens, this.began] = [connection.opens, null];
-      const wanted = this.waitForJoinsToStop();
-      const ended = wanted.then((yes) => yes ? this.list() : void 0).catch(this.report).then(() => {
-        if (this.ended !== ended) return;
-        const time = now() - (this.began ?? now());
-        if (this.began !== null) this.isFast = time < slowScan;
-        [slow.opens, slow.until] = time < slowScan ? [-1, 0] : [connection.opens, now() + pauseFactor * time];
-        [this.began, this.ended] = [null, null];
-      });
-      this.ended = ended;
-      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {
-      });
-    }
+    const isStuck = this.began !== null && now() - this.began >= usualTimeLimit;
+    const isDue = this.ended ? isStuck : now() >= this.notBefore;
+    if (isDue && this.opens !== this.connection.opens && listerOf(this.store)) this.plan();
     await this.ended;
   }
-  async waitForJoinsToStop() {
+  plan() {
+    this.opens = this.connection.opens;
+    this.began = null;
+    const wanted = this.waitForQuiet();
+    const ended = wanted.then((isWanted) => isWanted ? this.list() : void 0).catch(this.report).then(() => {
+      if (this.ended !== ended) return;
+      const time = now() - (this.began ?? now());
+      const isFast = time < slowScan;
+      if (this.began !== null) this.isFast = isFast;
+      this.opens = isFast ? -1 : this.connection.opens;
+      this.notBefore = isFast ? 0 : now() + pauseFactor * time;
+      this.began = null;
+      this.ended = null;
+    });
+    this.ended = ended;
+    this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {
+    });
+  }
+  async waitForQuiet() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
     for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {
@@ -3753,19 +3761,14 @@ var OldPages = class {
     this.head = this.item("unsent");
     this.topics = new Item(store, `${prefix}:topics`, report);
     this.pages = /* @__PURE__ */ new Map();
-    this.edits = /** @type {Set<{ page: string, key: string, next: Author | null, replied?: boolean }>} */
-    /* @__PURE__ */ new Set();
+    this.edits = /* @__PURE__ */ new Set();
     this.exists = false;
-  }
-  async readPage(page) {
-    const list = await this.item(page).read();
-    return Array.isArray(list) ? list.filter(Boolean) : [];
   }
   async readPages() {
     const { first, end } = Object(await this.item("pages").read());
-    const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
-    const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
-    return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
+    const isValid = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages;
+    const pages = ["unsent", ...Array.from({ length: isValid ? end - first : 0 }, (_, i) => `page:${first + i}`)];
+    return Promise.all(pages.map(async (page) => [page, await this.item(page).readList(Boolean)]));
   }
   async load() {
     const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
@@ -3780,24 +3783,25 @@ var OldPages = class {
       stored: { ...stored, time: -1 },
       change: (next, replied) => {
         this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
-        if (!replied || --left < this.edits.size * pageLength) this.save();
+        if (replied) left--;
+        if (replied && left >= this.edits.size * pageLength) return;
+        this.head.plan(() => withLock(this.head, () => this.applyEdits()));
       }
     }));
   }
-  save() {
-    if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
-  }
   async applyEdits() {
-    for (const page of new Set([...this.edits].map(({ page: page2 }) => page2))) {
-      const list = await this.readPage(page);
+    for (const page of new Set([...this.edits].map((edit) => edit.page))) {
+      const list = await this.item(page).readList(Boolean);
       const edits = [...this.edits].filter((edit) => edit.page === page);
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
       for (const { key, next } of edits) {
         const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
-        if (i >= 0) list.splice(i, 1, ...next ? [{ ...list[i], ...next }] : []);
+        if (i < 0) continue;
+        if (next) list[i] = { ...list[i], ...next };
+        else list.splice(i, 1);
       }
-      await this.item(page).write(list.length > 0 ? list : null);
+      await this.item(page).writeList(list);
       for (const edit of edits) this.edits.delete(edit);
     }
   }
@@ -3810,7 +3814,8 @@ var OldPages = class {
       await this.item("pages").write(null);
       await topics.run(() => withLock(topics, async () => {
         const others = await oldTopics(topics);
-        if (others.delete(this.topic)) await topics.write(others.size > 0 ? [...others] : null);
+        const wasListed = others.delete(this.topic);
+        if (wasListed) await topics.writeList([...others]);
       }));
       this.exists = false;
     }));
@@ -3832,6 +3837,51 @@ function loginOfAuthor({ user, known }) {
   return { appName: user ?? void 0, knownUser: known };
 }
 
+// src/store/authors.js
+var savedIn = /* @__PURE__ */ new WeakMap();
+var Authors = class {
+  constructor(identity, item) {
+    this.identity = identity;
+    this.item = item;
+    this.lastUser = false;
+    this.replaced = null;
+    this.laterUser = void 0;
+  }
+  get savedLogin() {
+    const { item } = this;
+    const login = this.identity.current;
+    return item && savedIn.get(login)?.get(item.key) === item.store ? login : null;
+  }
+  loaded(user, savedLogin) {
+    this.lastUser = typeof user === "string" || user === null ? user : false;
+    if (savedLogin === this.identity.current && typeof user === "string" && user !== labelOf(savedLogin)) {
+      this.replaced = savedLogin;
+      this.laterUser = user;
+    }
+  }
+  isOfLaterUser({ user }) {
+    return this.replaced !== null && user === this.laterUser;
+  }
+  loginOf(stored) {
+    return (this.item && loginOfAuthor(stored)) ?? this.identity.current;
+  }
+  authorOf(login) {
+    return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
+  }
+  save() {
+    const { item } = this;
+    const login = this.identity.current;
+    if (!item || login === this.replaced) return;
+    const { user } = this.authorOf(login);
+    if (user !== this.lastUser) item.save(user);
+    this.lastUser = user;
+    if (labelOf(login) === void 0 || savedIn.get(login)?.has(item.key)) return;
+    void item.load().then((last) => {
+      if (last === user) savedIn.set(login, (savedIn.get(login) ?? /* @__PURE__ */ new Map()).set(item.key, item.store));
+    });
+  }
+};
+
 // src/store/key-index.js
 var runLength = 36 ** 2;
 var step = 8;
@@ -3840,6 +3890,7 @@ var checkInterval = 500;
 var unindexedRuns = /* @__PURE__ */ new WeakMap();
 var keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
 var topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
+var isRun = (entry) => typeof entry?.[0] === "string" && entry[1] > 0;
 var keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
 var KeyIndex = class {
   constructor(store, prefix, report, keyScan) {
@@ -3852,8 +3903,7 @@ var KeyIndex = class {
     this.unindexed = unindexedRuns.get(store) ?? /* @__PURE__ */ new Map();
     unindexedRuns.set(store, this.unindexed);
     this.added = [];
-    this.nextChange = /** @type {Promise<void> | null} */
-    null;
+    this.nextChange = null;
     this.indexed = false;
     this.recent = /* @__PURE__ */ new Map();
     this.entry = "";
@@ -3861,29 +3911,27 @@ var KeyIndex = class {
     this.timer = void 0;
   }
   async read(start, after) {
-    const [latest] = await Promise.all([this.runsIn(this.latest), after]);
-    const indexed = await this.runsIn(this.index);
+    const [latest] = await Promise.all([this.latest.readList(isRun), after]);
+    const indexed = await this.index.readList(isRun);
     const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
     if (missing.length > 0) this.record(missing).catch(this.report);
     const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
     this.indexed ||= runs.length > 0;
     return runs.flatMap(keysOfRun);
   }
-  async runsIn(item) {
-    const runs = await item.read();
-    return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
-  }
   async add(run, number, write) {
     const { keyScan, store, unindexed } = this;
-    const [key, length] = [keyOf(run, number), number - number % step + step];
-    const isNew = number % step === 0 && !listerOf(store);
+    const key = keyOf(run, number);
+    const length = number - number % step + step;
     const entry = `${run} ${length}`;
-    const needsIndex = !listerOf(store) || !keyScan?.listsKeys && entry !== this.entry;
+    const canList = listerOf(store);
+    const needsIndex = !canList || !keyScan?.listsKeys && entry !== this.entry;
+    const needsLatest = !canList && number % step === 0;
     this.recent.set(key, [run, length]);
     this.checksLeft = checks;
     this.planCheck();
     keyScan?.expect(key);
-    const announced = isNew ? this.writeLatest(run, length) : null;
+    const announced = needsLatest ? this.writeLatest(run, length) : null;
     announced?.catch(() => {
     });
     try {
@@ -3895,13 +3943,14 @@ var KeyIndex = class {
       this.recent.delete(key);
       throw error;
     } finally {
-      if (isNew && unindexed.get(run) === length) unindexed.delete(run);
+      if (needsLatest && unindexed.get(run) === length) unindexed.delete(run);
     }
   }
   planCheck() {
     this.timer ??= setTimeout(() => {
       this.timer = void 0;
-      this.check(--this.checksLeft === 0);
+      this.checksLeft--;
+      this.check(this.checksLeft === 0);
     }, checkInterval * (0.5 + Math.random()));
   }
   check(isLast) {
@@ -3919,10 +3968,11 @@ var KeyIndex = class {
   record(runs) {
     this.added.push(...runs);
     this.indexed = true;
-    return this.nextChange ??= this.change(async (lengths) => {
+    this.nextChange ??= this.change(async (lengths) => {
       this.nextChange = null;
       for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
     });
+    return this.nextChange;
   }
   tidy(start) {
     const { latest, store } = this;
@@ -3934,10 +3984,10 @@ var KeyIndex = class {
     };
     const removeEmpty = () => this.change(async (lengths) => {
       for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
-      const runs = await this.runsIn(latest);
+      const runs = await latest.readList(isRun);
       const empty = await Promise.all(runs.map(isEmpty));
       const rest = runs.filter((_, i) => !empty[i]);
-      if (rest.length < runs.length) await latest.write(rest.length > 0 ? rest : null);
+      if (rest.length < runs.length) await latest.writeList(rest);
       this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
     });
     this.check(true);
@@ -3950,14 +4000,14 @@ var KeyIndex = class {
   change(edit) {
     const { index } = this;
     return index.run(() => withLock(index, async () => {
-      const before = await this.runsIn(index).catch((error) => {
+      const before = await index.readList(isRun).catch((error) => {
         this.nextChange = null;
         throw error;
       });
       const lengths = new Map(before);
       await edit(lengths);
       const after = [...lengths];
-      if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
+      if (JSON.stringify(after) !== JSON.stringify(before)) await index.writeList(after);
     }));
   }
 };
@@ -3998,7 +4048,7 @@ var StoredMessages = class {
   }
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
-    if (typeof multiGet !== "function" || keys.length < 2) return void 0;
+    if (typeof multiGet !== "function" || keys.length < 2) return;
     try {
       const texts = new Map(await multiGet.call(this.store, keys));
       const sample = keys.find((key) => texts.get(key));
@@ -4006,7 +4056,6 @@ var StoredMessages = class {
     } catch (error) {
       this.report(error);
     }
-    return void 0;
   }
   async read(key) {
     const text = await this.store.getItem(key);
@@ -4018,7 +4067,7 @@ var StoredMessages = class {
     const decode = (text2) => guarded(() => {
     }, () => decodeMessage(key, text2 ?? "", this.user));
     const stored = decode(text);
-    if (!stored) return void 0;
+    if (!stored) return;
     const verify = async () => {
       const current = await this.read(key);
       if (!current || contentOf(decode(current)) === contentOf(stored)) return;
@@ -4030,16 +4079,16 @@ var StoredMessages = class {
     const text = await this.read(key);
     if (text === null || text === void 0) return null;
     const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
-    if (!stored) this.change(key, null);
-    return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
+    if (stored) return { id: key, stored, change: (next) => this.change(key, next) };
+    this.change(key, null);
+    return null;
   }
   add(stored, ready) {
     if (this.isFull) this.tidy();
-    const [run, number] = [this.writer + this.run.toString(36), this.length++];
+    const run = this.writer + this.run.toString(36);
+    const number = this.length++;
     const item = new Item(this.store, keyOf(run, number), this.report);
-    let latest = (
-      stored
-    );
+    let latest = stored;
     const written = this.attempt(item, async () => {
       if (latest?.user === false) await ready;
       const first = latest;
@@ -4051,7 +4100,8 @@ var StoredMessages = class {
     const change = (next, replied) => {
       latest = next;
       if (!next) this.keyIndex.recent.delete(item.key);
-      if (!next && !replied && item.isBusy) item.write(null).catch(() => {
+      const isCancelled = !next && !replied;
+      if (isCancelled && item.isBusy) item.write(null).catch(() => {
       });
       this.change(item.key, next);
     };
@@ -4082,7 +4132,8 @@ var StoredMessages = class {
     new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
   }
   tidy() {
-    if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
+    if (this.length > 0) this.run++;
+    this.length = 0;
     this.keyIndex.tidy(this.start);
   }
 };
@@ -4099,13 +4150,15 @@ function decodeMessage(name, text, owner) {
 }
 async function storedTopics(store, prefix, report, listed) {
   const keyIndex = new KeyIndex(store, prefix, report);
-  const latest = (
-    /* @__PURE__ */ new Map()
-  );
-  const keys = [...await keyIndex.read(keyIndex.start), ...listed.filter((key) => key.startsWith(keyIndex.start))];
-  for (const key of [...new Set(keys)].sort().reverse()) {
-    const [run, topic] = [key.slice(0, -2), topicOf(keyIndex.start, key)];
-    if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
+  const { start } = keyIndex;
+  const indexed = await keyIndex.read(start);
+  const keys = /* @__PURE__ */ new Set([...indexed, ...listed.filter((key) => key.startsWith(start))]);
+  const latest = /* @__PURE__ */ new Map();
+  for (const key of [...keys].sort().reverse()) {
+    const run = key.slice(0, -2);
+    const topic = topicOf(start, key);
+    const hasLatest = (latest.get(run)?.time ?? -1) >= 0;
+    if (!topic || hasLatest) continue;
     const text = await store.getItem(key) ?? "";
     latest.set(run, { topic, time: -1, ...guarded(() => {
     }, () => decodeMessage(key, text, null)) });
@@ -4136,72 +4189,58 @@ var Tabs = class {
 };
 
 // src/store/store.js
-var storesOfLogins = /* @__PURE__ */ new WeakMap();
 var prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
 var ChannelStore = class {
   constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
+    const { identity } = owner.connection;
     this.owner = owner;
-    this.identity = owner.connection.identity;
     this.report = report;
     this.onOrphan = onOrphan;
-    const expected = this.identity.expectedUser;
-    const { topic } = owner.wire;
+    const expected = identity.expectedUser;
     const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
+    const { topic } = owner.wire;
     this.keyScan = keyScanOf(owner.connection, store, report);
-    this.messageSets = prefixes.map((start, i) => {
-      return new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan);
-    });
-    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, this.identity));
+    this.messageSets = prefixes.map((start, i) => new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan));
+    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, identity));
     this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
+    this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
-    this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
     this.sharedCursor = null;
-    this.slots = /** @type {Map<Outgoing, Slot>} */
-    /* @__PURE__ */ new Map();
+    this.cursor = null;
+    this.cursorUsed = false;
+    this.slots = /* @__PURE__ */ new Map();
     this.seen = /* @__PURE__ */ new Set();
     this.time = 0;
     this.ready = false;
-    this.reading = /** @type {Promise<void> | null} */
-    null;
-    this.blockingTasks = 0;
+    this.reading = null;
+    this.blockers = 0;
     this.closed = false;
     this.discarded = false;
     this.discardTime = -Infinity;
-    this.lastUser = false;
-    this.replaced = null;
-    this.laterUser = void 0;
-    this.cursor = /** @type {StoredCursor | null} */
-    null;
-    this.cursorUsed = false;
     this.loading = this.read(() => this.load());
-    void this.blockSendingDuring(this.search());
+    void this.blockDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
   }
   get blocksSending() {
-    return this.blockingTasks > 0;
+    return this.blockers > 0;
   }
   get mayAdd() {
-    return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
+    const isScanWaiting = !this.reading && this.keyScan.hurry;
+    return !this.authors.item && this.blocksSending && !isScanWaiting;
   }
   get isOver() {
     return this.owner.ended && this.discardTime < 0;
   }
   async load() {
-    const { cursorItems, identity, sources, userItem } = this;
-    const login = identity.current;
-    const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
-    const reads = (
-      [userItem?.load(), loadAll(sources), loadAll(cursorItems)]
-    );
-    const [user, lists, cursors = []] = await this.inTime(Promise.all(reads)) ?? [];
-    const found = lists?.flat() ?? [];
-    this.lastUser = typeof user === "string" || user === null ? user : false;
-    if (wasLast && login === identity.current && typeof user === "string" && user !== labelOf(login)) {
-      [this.replaced, this.laterUser] = [login, user];
-    }
-    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.identity.mayTake(stored)) ?? null;
+    const { authors, cursorItems } = this;
+    const { savedLogin } = authors;
+    const reads = Promise.all([authors.item?.load(), loadAll(this.sources), loadAll(cursorItems)]);
+    const [user, lists = [], cursors = []] = await this.inTime(reads) ?? [];
+    authors.loaded(user, savedLogin);
+    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => authors.identity.mayTake(stored)) ?? null;
     if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
+    const found = lists.flat();
     const next = timeAfter(found);
     for (const [message, slot] of this.slots) this.correct(message, slot, next);
     this.time = Math.max(this.time, next);
@@ -4209,14 +4248,18 @@ var ChannelStore = class {
     this.adopt(found);
   }
   reload() {
-    if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
-    void this.blockSendingDuring(this.search());
+    const task = async () => {
+      const lists = await this.inTime(loadAll(this.sources));
+      this.adopt(lists?.flat());
+    };
+    if (!this.reading) void this.read(task);
+    void this.blockDuring(this.search());
   }
   async search() {
     await this.reading;
     if (this.isOver) return;
     const { keyScan } = this;
-    const listed = keyScan.update().then(() => void this.blockSendingDuring(this.readListed()));
+    const listed = keyScan.update().then(() => void this.blockDuring(this.readListed()));
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
@@ -4226,7 +4269,8 @@ var ChannelStore = class {
     while (this.reading) await this.reading;
     if (listed.every((key) => this.seen.has(key))) return;
     await this.read(async () => {
-      const found = (await this.inTime(Promise.all(this.sources.map((source) => source.load(listed)))))?.flat();
+      const lists = await this.inTime(loadAll(this.sources, listed));
+      const found = lists?.flat();
       const next = timeAfter(found ?? []);
       for (const slot of this.slots.values()) {
         if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
@@ -4241,13 +4285,13 @@ var ChannelStore = class {
     const reading = task().finally(() => this.reading = null);
     this.reading = reading;
     this.keyScan.follow(reading);
-    void this.blockSendingDuring(reading);
+    void this.blockDuring(reading);
     return reading;
   }
-  async blockSendingDuring(task) {
-    this.blockingTasks++;
+  async blockDuring(task) {
+    this.blockers++;
     await task.catch(this.report);
-    this.blockingTasks--;
+    this.blockers--;
     if (!this.owner.ended) this.owner.restored();
   }
   async inTime(read) {
@@ -4262,20 +4306,21 @@ var ChannelStore = class {
     }
   }
   adopt(found, discardTime = -Infinity) {
-    const { owner, seen, slots } = this;
-    const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
-    const own = news.filter(({ stored }) => this.identity.mayTake(stored));
+    const { authors, owner, seen: seenBefore, slots } = this;
+    const news = (found ?? []).filter(({ id, stored }) => !seenBefore.has(id) && !authors.isOfLaterUser(stored));
+    const own = news.filter(({ stored }) => authors.identity.mayTake(stored));
     const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
     for (const slot of own) if (!isWanted(slot)) slot.change(null);
     if (owner.ended) return this.tidy();
     if (found) this.seen = new Set(found.map(({ id }) => id));
     for (const [message, { id }] of slots) {
-      if (seen.has(id) && !this.seen.has(id) && !message.announced) owner.outbox.remove(message, { replied: true });
+      const hasVanished = seenBefore.has(id) && !this.seen.has(id);
+      if (hasVanished && !message.announced) owner.outbox.remove(message, { replied: true });
     }
     const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
     owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
     if (slots.size === 0) this.tidy();
-    if (news.some(({ stored }) => stored.known === void 0 && !this.identity.mayTake(stored))) {
+    if (news.some(({ stored }) => stored.known === void 0 && !authors.identity.mayTake(stored))) {
       const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
       this.report(new Error(text));
     }
@@ -4288,9 +4333,11 @@ var ChannelStore = class {
       slot.change(null);
       return [];
     }
-    const message = outgoing(content, this.loginOf(slot.stored));
+    const message = outgoing(content, this.authors.loginOf(slot.stored));
     this.slots.set(message, slot);
-    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
+    message.reply.promise.catch((error) => {
+      if (!message.announced) this.failedUnseen(message, error);
+    });
     return [message];
   }
   failedUnseen({ login, event, key, reply }, error) {
@@ -4302,7 +4349,8 @@ var ChannelStore = class {
     else if (!this.closed) report(error);
   }
   discard() {
-    [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
+    this.discarded = true;
+    this.discardTime = Math.max(Date.now(), this.time);
     this.keyScan.hurry?.();
     for (const message of this.slots.keys()) this.tellCancelled(message);
   }
@@ -4327,7 +4375,7 @@ var ChannelStore = class {
     const [messages] = this.messageSets;
     this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
-    const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
+    const sender = this.authors.item ? this.authors.authorOf(login) : { user: null, params: this.joinParams() };
     const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
@@ -4339,7 +4387,7 @@ var ChannelStore = class {
   }
   correct({ login }, slot, earliest = -1) {
     const { stored } = slot;
-    const { user, known } = this.userItem ? this.authorOf(login) : stored;
+    const { user, known } = this.authors.item ? this.authors.authorOf(login) : stored;
     if (user === stored.user && known === stored.known && stored.time >= earliest) return;
     slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
     slot.change(slot.stored);
@@ -4360,46 +4408,28 @@ var ChannelStore = class {
   channelClosed() {
     this.tabs.close();
   }
-  isOfLaterUser({ user }) {
-    return this.replaced !== null && user === this.laterUser;
-  }
-  loginOf(stored) {
-    return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
-  }
-  authorOf(login) {
-    return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
-  }
   identified() {
-    if (!this.ready || !this.userItem) return;
-    if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
+    if (!this.ready || !this.authors.item) return;
+    this.authors.save();
     for (const [message, slot] of this.slots) this.correct(message, slot);
-  }
-  saveUser(login, userItem) {
-    const { key, store } = userItem;
-    const { user } = this.authorOf(login);
-    if (user !== this.lastUser) userItem.save(user);
-    this.lastUser = user;
-    if (labelOf(login) === void 0 || storesOfLogins.get(login)?.has(key)) return;
-    void userItem.load().then((last) => {
-      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? /* @__PURE__ */ new Map()).set(key, store));
-    });
   }
   rewind() {
     this.cursorUsed = false;
   }
   restoreCursor() {
     const { connection, cursor, readers: [reader] } = this.owner;
-    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
-    if (!this.ready) return this.keyScan.began !== null && !(reader?.stored && this.cursorItems.length > 0);
+    const needsCursor = reader?.stored && this.cursorItems.length > 0;
+    if (!this.ready) return this.keyScan.began !== null && !needsCursor;
+    const stored = needsCursor && !this.cursorUsed ? this.cursor : null;
     if (stored && !connection.isOpen) return false;
-    const verdict = stored && this.identity.compare(this.loginOf(stored));
+    const verdict = stored && connection.identity.compare(this.authors.loginOf(stored));
     if (verdict === "undecided") {
       connection.probe();
       return false;
     }
     this.cursorUsed = true;
     if (!stored || !cursor || verdict !== "same") return true;
-    this.owner.login = this.identity.current;
+    this.owner.login = connection.identity.current;
     if (cursor.connections.length === 0) cursor.connections = stored.connections;
     if (!reader.started) {
       cursor.position = stored.cursor;
@@ -4412,9 +4442,10 @@ var ChannelStore = class {
     const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
     const positions = storing.map((reader) => reader.cursor);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
-    const next = { ...this.authorOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
-    const hasHistory = next.cursor !== null || next.connections.length > 0;
-    const isSame = next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections;
+    const { connections } = cursor;
+    const next = { ...this.authors.authorOf(login), cursor: cursor.earliest(positions), connections };
+    const hasHistory = next.cursor !== null || connections.length > 0;
+    const isSame = next.cursor === this.cursor?.cursor && connections === this.cursor.connections;
     if (hasHistory ? isSame : !this.cursor) return;
     this.cursor = hasHistory ? next : null;
     this.cursorItems[0].save(this.cursor);
@@ -4422,7 +4453,7 @@ var ChannelStore = class {
     this.sharedCursor = null;
   }
 };
-var loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
+var loadAll = (sources, listed) => Promise.all(sources.map((source) => source.load(listed)));
 var timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
 function isStoredCursor(value) {
   const { cursor, connections } = Object(value);

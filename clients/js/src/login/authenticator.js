@@ -189,10 +189,8 @@ export class Authenticator {
    */
   async refresh() {
     const isRenewed = await this.renew();
-    if (!isRenewed) return false;
-
-    await this.owner.pushToken();
-    return true;
+    if (isRenewed) await this.owner.pushToken();
+    return isRenewed;
   }
 
   /**
@@ -222,8 +220,7 @@ export class Authenticator {
     for (let tries = 1; owner.isOpen; tries++) {
       // Another caller may have got a token during the pause.
       const hasNewToken = token.text !== old && token.isUsable;
-      const isRenewed = hasNewToken || (await token.renew());
-      if (isRenewed) {
+      if (hasNewToken || (await token.renew())) {
         this.obtainedAt = now();
         return true;
       }

@@ -1,5 +1,5 @@
 import { Admission } from "./admission.js";
-import { Logins, isBlank, isNamed, labelOf } from "./logins.js";
+import { Logins, isBlank, isNamed, labelOf, storedGuest } from "./logins.js";
 
 /** @import { Authenticator, Tokens } from "./authenticator.js" */
 /** @import { FallbackUserCheck } from "./fallback-check.js" */
@@ -116,6 +116,15 @@ export class IdentityState {
   }
 
   /**
+   * The latest token, if the application has passed getToken.
+   * @protected
+   * @returns {import("./token.js").Token | undefined}
+   */
+  get token() {
+    return this.authenticator?.token;
+  }
+
+  /**
    * compare reports whether a login has the current user. A message may be sent only with the verdict "same".
    * @type {(login: Login) => Verdict}
    */
@@ -128,7 +137,18 @@ export class IdentityState {
    * @type {(login: Login) => boolean}
    */
   mayShow(login) {
-    return this.logins.mayShow(login);
+    // A disconnect may have been a logout.
+    if (this.logins.isOver) return false;
+
+    const { current } = this;
+    const verdict = this.compare(login);
+    if (verdict !== "undecided") return verdict === "same";
+
+    // If only an edge could decide and none is reachable, the message counts as the user's. Otherwise a page that
+    // starts offline could never show its stored messages.
+    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
+    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
   }
 
   /**
@@ -226,6 +246,6 @@ export class IdentityState {
   handshakeParams() {
     const { expected } = this.logins;
     const user = expected !== null && { _skein_user: expected };
-    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.authenticator?.token.moveParams() };
+    return { _skein_wait: "1", _skein_identify: "1", ...user, ...this.token?.moveParams() };
   }
 }

@@ -52,7 +52,8 @@ export class Identity extends IdentityState {
       throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
     }
 
-    logins.expect(user);
+    logins.expected = user;
+    logins.learn({ appName: user, knownUser: user });
     this.fallbackCheck = new FallbackUserCheck(user);
   }
 
@@ -65,9 +66,9 @@ export class Identity extends IdentityState {
   useTokens(getToken, options) {
     this.authenticator = new Authenticator(this.owner, getToken, options, {
       isLoggedIn: () => this.logins.isActive,
-      onToken: (token, mayBeOfAnotherLogin) => {
+      onToken: (token, mayBeOther) => {
         this.learnFrom(token);
-        if (mayBeOfAnotherLogin && this.owner.isOpen) this.reconnectIfTokenDiffers();
+        if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
       onLoggedOut: () => this.loggedOutByBackend(options.report),
     });
@@ -136,7 +137,7 @@ export class Identity extends IdentityState {
    */
   prepare() {
     this.askApp();
-    if (this.authenticator) return this.authenticator.token.prepare();
+    if (this.token) return this.token.prepare();
 
     this.credentials = this.owner.wire.credentials();
     this.learnFrom(this.credentials);
@@ -185,17 +186,17 @@ export class Identity extends IdentityState {
    */
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
-    const namesUser = topic === "phoenix" && event === userEvent;
-    if (this.hasFirstFrame && !namesUser) return;
 
-    const greeting = namesUser ? Object(payload) : null;
+    // A greeting is the frame in which an edge names the user. An older edge sends none.
+    const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
+    if (this.hasFirstFrame && !greeting) return;
     if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
     this.hasFirstFrame = true;
-    this.edgeNamesUsers = namesUser;
+    this.edgeNamesUsers = greeting !== null;
 
     // An edge that names nobody has not checked the expected user either, so the client must judge its own tokens.
-    if (fallbackCheck && !namesUser) {
-      const tokens = [credentials, this.authenticator?.currentToken ?? ""];
+    if (fallbackCheck && !greeting) {
+      const tokens = [credentials, this.token?.text ?? ""];
       fallbackCheck.warn(owner.report);
       if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
     }
@@ -206,7 +207,7 @@ export class Identity extends IdentityState {
 
     // The login of an expected user has nothing left to learn.
     if (!fallbackCheck) this.greeted(credentials, greeting);
-    else if (namesUser) fallbackCheck.confirm(credentials);
+    else if (greeting) fallbackCheck.confirm(credentials);
     owner.identified();
   }
 
@@ -240,7 +241,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   reconnectIfTokenDiffers() {
-    const token = this.authenticator?.currentToken;
+    const token = this.token?.text;
     if (!this.edgeNamesUsers || !token) return;
 
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
@@ -261,7 +262,7 @@ export class Identity extends IdentityState {
   pageLeft() {
     // A login without a name keeps its token, because a new token could not be recognized as the same user's.
     if (isNamed(this.current)) this.authenticator?.forget();
-    this.authenticator?.token.recheckLoginLater();
+    this.token?.recheckLoginLater();
   }
 
   /**
@@ -277,7 +278,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   policyViolated() {
-    this.authenticator?.token.renewBeforeNextUse();
+    this.token?.renewBeforeNextUse();
   }
 
   /**
@@ -285,7 +286,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   edgeIsBusy() {
-    this.authenticator?.token.keepForNextUse();
+    this.token?.keepForNextUse();
   }
 
   /**
@@ -293,7 +294,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   extraAttemptFailed() {
-    this.authenticator?.token.keepForNextUse();
+    this.token?.keepForNextUse();
   }
 
   /**
@@ -301,7 +302,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   connectionLost() {
-    this.authenticator?.token.recheckLoginLater();
+    this.token?.recheckLoginLater();
   }
 
   /**
@@ -309,7 +310,7 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   connectionMoved() {
-    this.authenticator?.token.moved();
+    this.token?.moved();
   }
 
   /**
@@ -345,7 +346,7 @@ export class Identity extends IdentityState {
       facts.isGuest = !user;
 
       // A mount that admits guests takes an expired token for none, so with tokens an empty name proves nothing.
-      if (user || !this.authenticator) facts.knownUser = String(user);
+      if (user || !this.token) facts.knownUser = String(user);
     }
     this.logins.learn(facts);
   }
@@ -356,10 +357,11 @@ export class Identity extends IdentityState {
    * @returns {void}
    */
   askApp() {
-    const facts = this.logins.newAppName();
-    if (!facts) return;
+    const { logins } = this;
+    const name = logins.connectName ?? (logins.getUser && String(logins.getUser() ?? ""));
+    if (name === null || name === this.current.lastAppName || logins.expected !== null) return;
 
-    const isOtherUser = this.logins.learn(facts);
+    const isOtherUser = logins.learn({ appName: name, lastAppName: name });
     if (isOtherUser) {
       this.authenticator?.forget();
       this.reconnect();
@@ -424,17 +426,17 @@ export class Identity extends IdentityState {
    * @type {(reason: string) => void}
    */
   handleRefusal(reason) {
-    const { admission, authenticator } = this;
+    const { admission, token } = this;
 
     // A token that has worked before may only be outdated. The application then hears nothing until a new one fails.
-    const mayBeOutdated = authenticator && admission.admitted === this.credentials;
+    const mayBeOutdated = token && admission.admitted === this.credentials;
 
     if (reason === anotherUser) {
       admission.loseLogin();
-      authenticator?.forget();
+      this.authenticator?.forget();
     } else {
       admission.revoke();
-      authenticator?.token.renewBeforeNextUse();
+      token?.renewBeforeNextUse();
     }
     if (!mayBeOutdated) admission.refuse(reason, this.owner.report);
   }

@@ -60,7 +60,7 @@ export const storedGuest = { knownUser: "", isGuest: true };
  */
 export class Logins {
   constructor() {
-    /** @type {Login} */
+    /** @type {Facts} */
     this.current = {};
     /**
      * The option expectedUser, or null.
@@ -87,16 +87,10 @@ export class Logins {
     this.getUser = null;
   }
 
-  /** @type {(user: string) => void} */
-  expect(user) {
-    this.expected = user;
-    this.learn({ appName: user, knownUser: user });
-  }
-
   /** @returns {void} */
   begin() {
     if (this.isOver) {
-      Object.assign(this.current, { isFollowed: true });
+      this.current.isFollowed = true;
       this.current = {};
     }
     this.isActive = true;
@@ -107,17 +101,6 @@ export class Logins {
   end() {
     if (this.isActive && this.expected === null) this.isOver = true;
     this.isActive = false;
-  }
-
-  /**
-   * newAppName returns the application's name of the user as facts for learn, or null if the name is no news.
-   * @returns {Login | null}
-   */
-  newAppName() {
-    const name = this.connectName ?? (this.getUser && String(this.getUser() ?? ""));
-    if (name === null || name === this.current.lastAppName || this.expected !== null) return null;
-
-    return { appName: name, lastAppName: name };
   }
 
   /**
@@ -137,7 +120,7 @@ export class Logins {
    * @returns {void}
    */
   replace() {
-    Object.assign(this.current, { isReplaced: true });
+    this.current.isReplaced = true;
     this.current = { lastAppName: this.current.lastAppName };
   }
 
@@ -183,25 +166,6 @@ export class Logins {
 
     // Failing a message, which the application learns of, does less harm than sending it as somebody else.
     return "other";
-  }
-
-  /**
-   * mayShow reports whether the application may see an unsent message of a login.
-   * @type {(login: Login) => boolean}
-   */
-  mayShow(login) {
-    // A disconnect may have been a logout.
-    if (this.isOver) return false;
-
-    const { current } = this;
-    const verdict = this.compare(login);
-    if (verdict !== "undecided") return verdict === "same";
-
-    // If only an edge could decide and none is reachable, the message counts as the user's. Otherwise a page that
-    // starts offline could never show its stored messages.
-    const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
-    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
   }
 }
 

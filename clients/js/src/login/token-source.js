@@ -30,7 +30,6 @@ export class TokenSource {
 
     this.getToken = getToken;
     this.options = options;
-    this.usual = options.usual;
     this.timeLimit = new TimeLimit(longestRequest);
     /**
      * It aborts the latest request for the URL.
@@ -44,13 +43,13 @@ export class TokenSource {
    * @returns {Promise<string>}
    */
   async request() {
-    const { caller, onLoggedOut, onRequest, report } = this.options;
+    const { caller, onLoggedOut, onRequest, report, usual } = this.options;
     const controller = this.url ? new AbortController() : null;
     this.controller = controller;
     onRequest?.();
 
     try {
-      const text = await this.timeLimit.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const text = await this.timeLimit.within(usual(), `${caller}: getToken`, this.ask(controller?.signal));
       const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
       if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
       return token;

@@ -33,7 +33,8 @@ export function claimsOf(token) {
 export class Token {
   /**
    * @param {import("./token-source.js").TokenSource} source
-   * @param {(text: string, mayBeOfAnotherLogin: boolean) => void} [onNew] gets each new token, and may call forget
+   * @param {(text: string, mayBeOther: boolean) => void} [onNew] It gets each new token, and may call forget.
+   *   mayBeOther is true if another user may have logged in since the previous token.
    */
   constructor(source, onNew) {
     this.source = source;
@@ -108,7 +109,7 @@ export class Token {
     if (!this.source.url) return;
 
     this.loginNeedsCheck = true;
-    this.renewBeforeNextUse();
+    this.isRenewalDue = true;
   }
 
   /**
@@ -151,7 +152,7 @@ export class Token {
     // With a valid token, the connection waits only for the usual time, unless the token expires meanwhile. The
     // request itself continues, because its time limit can be longer.
     const renewal = this.renew();
-    const waitBriefly = () => within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    const waitBriefly = () => within(this.source.options.usual(), "", renewal).catch(() => this.expired && renewal);
     const renewed = this.expired ? renewal : waitBriefly();
     return (await renewed) || !this.expired;
   }
@@ -190,10 +191,10 @@ export class Token {
 
       // The token proves that a login was valid when the request began, though perhaps that of another user.
       if (this.movedAt !== null) this.movedAt = Math.max(this.movedAt, began);
-      const mayBeOfAnotherLogin = this.loginNeedsCheck;
+      const mayBeOther = this.loginNeedsCheck;
       this.loginNeedsCheck = false;
 
-      this.onNew?.(text, mayBeOfAnotherLogin);
+      this.onNew?.(text, mayBeOther);
       return this.text === text; // onNew may have called forget
     });
     this.renewal = renewal;

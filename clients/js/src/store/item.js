@@ -1,5 +1,5 @@
 import { isPromise, reportIfSlow } from "../base/callback.js";
-import { currentVisit, lockWritesOf } from "./locks.js";
+import { lockWritesOf, visit } from "./locks.js";
 
 /** @import { Store } from "../../index.js" */
 
@@ -35,7 +35,8 @@ export function writesOf(store, start = "") {
  */
 function watchWrite(report, write) {
   const burst = bursts.get(report) ?? [];
-  if (burst.push(write) > 1) return;
+  burst.push(write);
+  if (burst.length > 1) return;
   bursts.set(report, burst);
   void Promise.resolve().then(() => {
     bursts.delete(report);
@@ -69,7 +70,11 @@ export class Item {
     this.store = store;
     this.key = key;
     this.report = report;
-    this.next = /** @type {(() => unknown) | null} */ (null);
+    /**
+     * The planned task that is waiting for its turn, or null.
+     * @type {(() => unknown) | null}
+     */
+    this.next = null;
   }
 
   /**
@@ -88,15 +93,26 @@ export class Item {
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
-    const visit = currentVisit();
+
+    // If the page has been in the browser's cache during the read, other tabs may have written meanwhile.
+    const before = visit;
     const text = await result;
-    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
+    if (visit !== before) return this.read();
     try {
       return parseStored(this.key, text ?? "null");
     } catch (error) {
       this.report(error);
       return null;
     }
+  }
+
+  /**
+   * readList returns the valid entries of a list. Any other value counts as an empty list.
+   * @type {(isValid: (entry: any) => boolean) => Promise<any[]>}
+   */
+  async readList(isValid) {
+    const list = await this.read();
+    return Array.isArray(list) ? list.filter(isValid) : [];
   }
 
   /**
@@ -110,6 +126,14 @@ export class Item {
     const written = Promise.resolve(result);
     watchWrite(report, written);
     await written;
+  }
+
+  /**
+   * writeList removes the item if the list is empty.
+   * @type {(list: unknown[]) => Promise<void>}
+   */
+  writeList(list) {
+    return this.write(list.length > 0 ? list : null);
   }
 
   /**
@@ -157,9 +181,14 @@ export class Item {
     const { store, key } = this;
     const tasks = latestTasks.get(store) ?? new Map();
     const result = tasks.get(key)?.then(task) ?? task();
-    const end = () => tasks.get(key) === turn && tasks.delete(key);
+
+    // The key is free again when this task ends, unless a later task has lined up behind it.
+    const end = () => {
+      if (tasks.get(key) === turn) tasks.delete(key);
+    };
     const turn = result.then(end, end);
-    latestTasks.set(store, tasks.set(key, turn));
+    tasks.set(key, turn);
+    latestTasks.set(store, tasks);
     return result;
   }
 }

@@ -28,6 +28,9 @@ export const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, 
  */
 export const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
 
+/** @type {(entry: any) => boolean} */
+const isRun = (entry) => typeof entry?.[0] === "string" && entry[1] > 0;
+
 /** @type {(run: Runs[0]) => string[]} */
 const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
 
@@ -57,7 +60,11 @@ export class KeyIndex {
      * @type {Runs}
      */
     this.added = [];
-    this.nextChange = /** @type {Promise<void> | null} */ (null);
+    /**
+     * The end of that change, or null if none is waiting.
+     * @type {Promise<void> | null}
+     */
+    this.nextChange = null;
     /** Whether the index may have a run to remove. */
     this.indexed = false;
     /**
@@ -80,19 +87,14 @@ export class KeyIndex {
    * @type {(start: string, after?: unknown) => Promise<string[]>}
    */
   async read(start, after) {
-    const [latest] = await Promise.all([this.runsIn(this.latest), after]); // before a new message replaces that run
-    const indexed = await this.runsIn(this.index);
+    // The item latest is read at once, before a new message replaces its entries.
+    const [latest] = await Promise.all([this.latest.readList(isRun), after]);
+    const indexed = await this.index.readList(isRun);
     const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
     if (missing.length > 0) this.record(missing).catch(this.report);
     const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
     this.indexed ||= runs.length > 0;
     return runs.flatMap(keysOfRun);
-  }
-
-  /** @type {(item: Item) => Promise<Runs>} */
-  async runsIn(item) {
-    const runs = await item.read();
-    return Array.isArray(runs) ? runs.filter((run) => typeof run?.[0] === "string" && run[1] > 0) : [];
   }
 
   /**
@@ -101,17 +103,23 @@ export class KeyIndex {
    */
   async add(run, number, write) {
     const { keyScan, store, unindexed } = this;
-    const [key, length] = [keyOf(run, number), number - (number % step) + step];
-    const isNew = number % step === 0 && !listerOf(store);
+    const key = keyOf(run, number);
+    const length = number - (number % step) + step;
     const entry = `${run} ${length}`;
-    // Another tab can remove an entry at any time. Where a scan finds the message, the index only saves time.
-    const needsIndex = !listerOf(store) || (!keyScan?.listsKeys && entry !== this.entry);
+
+    // Another tab can remove an entry at any time, so a store without a list of keys needs it with each message. Where
+    // a scan is known to find the message, the index only saves time, and the next check is early enough.
+    const canList = listerOf(store);
+    const needsIndex = !canList || (!keyScan?.listsKeys && entry !== this.entry);
+    const needsLatest = !canList && number % step === 0;
     this.recent.set(key, [run, length]);
     this.checksLeft = checks;
     this.planCheck();
     keyScan?.expect(key);
-    // This comes first, so that the page can end after either write. The index must not depend on its success.
-    const announced = isNew ? this.writeLatest(run, length) : null;
+
+    // The item latest comes first, so that the page can end after either write. The index must not depend on its
+    // success, so its error is reported last, unless the message fails too.
+    const announced = needsLatest ? this.writeLatest(run, length) : null;
     announced?.catch(() => {}); // reported below, unless the message fails too
     try {
       await write();
@@ -122,7 +130,7 @@ export class KeyIndex {
       this.recent.delete(key);
       throw error;
     } finally {
-      if (isNew && unindexed.get(run) === length) unindexed.delete(run);
+      if (needsLatest && unindexed.get(run) === length) unindexed.delete(run);
     }
   }
 
@@ -133,7 +141,8 @@ export class KeyIndex {
   planCheck() {
     this.timer ??= setTimeout(() => {
       this.timer = undefined;
-      this.check(--this.checksLeft === 0);
+      this.checksLeft--;
+      this.check(this.checksLeft === 0);
     }, checkInterval * (0.5 + Math.random()));
   }
 
@@ -163,10 +172,11 @@ export class KeyIndex {
   record(runs) {
     this.added.push(...runs);
     this.indexed = true;
-    return (this.nextChange ??= this.change(async (lengths) => {
+    this.nextChange ??= this.change(async (lengths) => {
       this.nextChange = null;
       for (const [run, length] of this.added.splice(0)) lengths.set(run, Math.max(length, lengths.get(run) ?? 0));
-    }));
+    });
+    return this.nextChange;
   }
 
   /**
@@ -186,10 +196,11 @@ export class KeyIndex {
     };
     const removeEmpty = () => this.change(async (lengths) => {
       for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
-      const runs = await this.runsIn(latest);
+
+      const runs = await latest.readList(isRun);
       const empty = await Promise.all(runs.map(isEmpty));
       const rest = runs.filter((_, i) => !empty[i]);
-      if (rest.length < runs.length) await latest.write(rest.length > 0 ? rest : null);
+      if (rest.length < runs.length) await latest.writeList(rest);
       this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
     });
     this.check(true);
@@ -204,14 +215,14 @@ export class KeyIndex {
   change(edit) {
     const { index } = this;
     return index.run(() => withLock(index, async () => {
-      const before = await this.runsIn(index).catch((error) => {
+      const before = await index.readList(isRun).catch((error) => {
         this.nextChange = null;
         throw error;
       });
       const lengths = new Map(before);
       await edit(lengths);
       const after = [...lengths];
-      if (JSON.stringify(after) !== JSON.stringify(before)) await index.write(after.length > 0 ? after : null);
+      if (JSON.stringify(after) !== JSON.stringify(before)) await index.writeList(after);
     }));
   }
 }

@@ -13,9 +13,11 @@ const longestSendDelay = 500; // milliseconds for which messages wait for a scan
 /** @type {(store: Store) => (() => Iterable<unknown> | Promise<Iterable<unknown>>) | undefined} */
 export function listerOf(store) {
   const { getAllKeys, keys, key } = Object(store);
-  const byPosition = () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
-  const method = [getAllKeys, keys].find((method) => typeof method === "function");
-  return method?.bind(store) ?? (typeof key === "function" ? byPosition : undefined);
+  const method = [getAllKeys, keys].find((each) => typeof each === "function");
+  if (method) return method.bind(store);
+
+  if (typeof key !== "function") return;
+  return () => Array.from({ length: Object(store).length }, (_, i) => key.call(store, i));
 }
 
 /** @type {WeakMap<Connection, WeakMap<Store, KeyScan>>} */
@@ -64,8 +66,11 @@ export class KeyScan {
     this.readTime = 0;
     /** Whether the store lists its keys quickly, as localStorage does. For other stores, a scan shows it. */
     this.isFast = typeof Object(store).length === "number";
-    /** After a slow scan, the next one waits for another connection, and until this time. */
-    this.slow = { opens: -1, until: 0 };
+
+    /** The connection that has had its scan, as a value of connection.opens. A fast scan resets it to -1. */
+    this.opens = -1;
+    /** When the pause after a slow scan ends. */
+    this.notBefore = 0;
     /**
      * When the running scan began, or null.
      * @type {number | null}
@@ -122,30 +127,45 @@ export class KeyScan {
    * @returns {Promise<void>}
    */
   async update() {
-    const { connection, slow } = this;
-    const isDue = this.ended ? this.began !== null && now() - this.began >= usualTimeLimit : now() >= slow.until;
-    if (isDue && slow.opens !== connection.opens && listerOf(this.store)) {
-      [slow.opens, this.began] = [connection.opens, null];
-      const wanted = this.waitForJoinsToStop();
-      /** @type {Promise<void>} */
-      const ended = wanted.then((yes) => (yes ? this.list() : undefined)).catch(this.report).then(() => {
-        if (this.ended !== ended) return;
-        const time = now() - (this.began ?? now());
-        if (this.began !== null) this.isFast = time < slowScan;
-        [slow.opens, slow.until] = time < slowScan ? [-1, 0] : [connection.opens, now() + pauseFactor * time];
-        [this.began, this.ended] = [null, null];
-      });
-      this.ended = ended;
-      this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {});
-    }
+    // A scan that hangs must not prevent those of later connections.
+    const isStuck = this.began !== null && now() - this.began >= usualTimeLimit;
+    const isDue = this.ended ? isStuck : now() >= this.notBefore;
+    if (isDue && this.opens !== this.connection.opens && listerOf(this.store)) this.plan();
     await this.ended;
   }
 
   /**
-   * waitForJoinsToStop waits until joins have stopped arriving, and is false if the client has closed.
+   * plan sets up the next scan, and what follows from its duration.
+   * @returns {void}
+   */
+  plan() {
+    this.opens = this.connection.opens;
+    this.began = null;
+
+    const wanted = this.waitForQuiet();
+    /** @type {Promise<void>} */
+    const ended = wanted.then((isWanted) => (isWanted ? this.list() : undefined)).catch(this.report).then(() => {
+      if (this.ended !== ended) return; // this scan was stuck, and another has replaced it
+
+      const time = now() - (this.began ?? now());
+      const isFast = time < slowScan;
+      if (this.began !== null) this.isFast = isFast;
+      this.opens = isFast ? -1 : this.connection.opens;
+      this.notBefore = isFast ? 0 : now() + pauseFactor * time;
+
+      this.began = null;
+      this.ended = null;
+    });
+    this.ended = ended;
+    this.overdue = wanted.then(() => within(longestSendDelay, "", ended)).catch(() => {});
+  }
+
+  /**
+   * waitForQuiet waits for a period without a new join, unless the store is fast or hurry is called. It returns false
+   * if the client has closed meanwhile, so that no scan is needed.
    * @returns {Promise<boolean>}
    */
-  async waitForJoinsToStop() {
+  async waitForQuiet() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
     for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {

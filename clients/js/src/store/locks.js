@@ -8,16 +8,11 @@ import { usualTimeLimit, tooSlow } from "../base/callback.js";
 /** @type {WeakSet<Store>} */
 const locked = new WeakSet();
 /**
- * It aborts when the page is left.
+ * A visit lasts from the time that the page is shown until it is left, which aborts this controller. A page
+ * that returns from the browser's cache has lost its locks, and gets a new one.
  * @type {AbortController | null}
  */
-let visit = null;
-
-/**
- * currentVisit returns a value that changes when the page returns from the browser's cache, without its locks.
- * @returns {unknown}
- */
-export const currentVisit = () => visit;
+export let visit = null;
 
 /**
  * A store needs locks if it is asynchronous.
@@ -29,7 +24,9 @@ export function lockWritesOf(store) {
   if (visit) return;
   visit = new AbortController();
   addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
-  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
+  addEventListener("pageshow", ({ persisted }) => {
+    if (persisted) visit = new AbortController();
+  });
 }
 
 /**
@@ -48,7 +45,8 @@ export async function withLock({ store, key, report }, task) {
   let result;
   const run = () => {
     clearTimeout(timer);
-    return (result ??= task());
+    result ??= task();
+    return result;
   };
   // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
   return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);

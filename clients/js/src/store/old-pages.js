@@ -4,7 +4,12 @@ import { withLock } from "./locks.js";
 /** @import { Author } from "../login/stored-author.js" */
 /** @import { Slot, StoredMessage } from "./store.js" */
 
-const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
+/**
+ * An Edit changes the author of the message with a push key, or removes the message if next is null.
+ * @typedef {{ page: string, key: string, next: Author | null, replied?: boolean }} Edit
+ */
+
+const pageLength = 16; // messages in a page; only the single list of 0.4.0 can be longer
 const maxPages = 100_000; // a longer range is damaged
 
 /**
@@ -42,23 +47,21 @@ export class OldPages {
      * @type {Map<string, Set<string>>}
      */
     this.pages = new Map();
-    this.edits = /** @type {Set<{ page: string, key: string, next: Author | null, replied?: boolean }>} */ (new Set());
+    /**
+     * The edits that have yet to reach the store.
+     * @type {Set<Edit>}
+     */
+    this.edits = new Set();
     /** Whether the store may have keys to remove. */
     this.exists = false;
-  }
-
-  /** @type {(page: string) => Promise<StoredMessage[]>} */
-  async readPage(page) {
-    const list = await this.item(page).read();
-    return Array.isArray(list) ? list.filter(Boolean) : [];
   }
 
   /** @returns {Promise<[string, StoredMessage[]][]>} */
   async readPages() {
     const { first, end } = Object(await this.item("pages").read());
-    const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
-    const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
-    return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
+    const isValid = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages;
+    const pages = ["unsent", ...Array.from({ length: isValid ? end - first : 0 }, (_, i) => `page:${first + i}`)];
+    return Promise.all(pages.map(async (page) => [page, await this.item(page).readList(Boolean)]));
   }
 
   /**
@@ -80,15 +83,15 @@ export class OldPages {
       stored: { ...stored, time: -1 },
       change: (next, replied) => {
         this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
-        // A long page is rewritten only when a part of it has replies. A duplicate of these does no harm.
-        if (!replied || --left < this.edits.size * pageLength) this.save();
+
+        // Rewriting a long page after each reply would be slow, so replies are saved in batches. If the tab closes
+        // before that, it only causes duplicates, which the push keys reveal.
+        if (replied) left--;
+        if (replied && left >= this.edits.size * pageLength) return;
+
+        this.head.plan(() => withLock(this.head, () => this.applyEdits()));
       },
     }));
-  }
-
-  /** @returns {void} */
-  save() {
-    if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
   }
 
   /**
@@ -96,17 +99,21 @@ export class OldPages {
    * @returns {Promise<void>}
    */
   async applyEdits() {
-    for (const page of new Set([...this.edits].map(({ page }) => page))) {
-      const list = await this.readPage(page);
+    for (const page of new Set([...this.edits].map((edit) => edit.page))) {
+      const list = await this.item(page).readList(Boolean);
       const edits = [...this.edits].filter((edit) => edit.page === page);
       // A tab with an old client is adding to this page, and a write could erase its next message.
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
       for (const { key, next } of edits) {
         const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
-        if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
+        if (i < 0) continue;
+
+        if (next) list[i] = { ...list[i], ...next };
+        else list.splice(i, 1);
       }
-      await this.item(page).write(list.length > 0 ? list : null);
+
+      await this.item(page).writeList(list);
       for (const edit of edits) this.edits.delete(edit);
     }
   }
@@ -124,7 +131,8 @@ export class OldPages {
       await this.item("pages").write(null);
       await topics.run(() => withLock(topics, async () => {
         const others = await oldTopics(topics);
-        if (others.delete(this.topic)) await topics.write(others.size > 0 ? [...others] : null);
+        const wasListed = others.delete(this.topic);
+        if (wasListed) await topics.writeList([...others]);
       }));
       this.exists = false;
     }));

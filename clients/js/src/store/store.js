@@ -1,8 +1,8 @@
 import { fromBase64, toBase64 } from "../base/base64.js";
 import { callListener, guarded, within } from "../base/callback.js";
 import { SendError, checkedMessage, outgoing } from "../channel/message.js";
-import { labelOf } from "../login/logins.js";
-import { authorOfLogin, loginOfAuthor, nobody } from "../login/stored-author.js";
+import { nobody } from "../login/stored-author.js";
+import { Authors } from "./authors.js";
 import { Item } from "./item.js";
 import { keyScanOf } from "./key-scan.js";
 import { OldPages } from "./old-pages.js";
@@ -10,32 +10,28 @@ import { StoredMessages } from "./stored-messages.js";
 import { Tabs } from "./tabs.js";
 
 /** @import { Outgoing } from "../channel/message.js" */
-/** @import { Login } from "../login/logins.js" */
-/** @import { Author, StoredUser } from "../login/stored-author.js" */
+/** @import { Author } from "../login/stored-author.js" */
 
 /**
+ * A StoredCursor has a position in the history of a topic, and the connections whose own messages a replay leaves out.
  * @typedef {Author & { cursor: string | null, connections: string[] }} StoredCursor
+ *
  * @typedef {{ key: string, event: string, payload?: unknown, bytes?: string, params?: object }} StoredContent
  * @typedef {Author & StoredContent & { time: number }} StoredMessage
  *
- * @typedef {object} Slot the place of a message in the store
+ * @typedef {object} Slot A slot is the place of a message in the store.
  * @property {string} id
  * @property {StoredMessage} stored
- * @property {(next: StoredMessage | null, replied?: boolean) => void} change null removes the message
+ * @property {(next: StoredMessage | null, replied?: boolean) => void} change It rewrites the message, or removes it
+ *   with null. replied is true if the message leaves because it has its reply.
  *
  * @typedef {object} StoreOptions
  * @property {(error: unknown) => void} report
  * @property {string} [prefix]
  * @property {boolean} [cursor]
- * @property {(message: import("../../index.js").RestoredMessage) => void} [onOrphan] gets each failed message of
- *   nobody, without its payload
+ * @property {(message: import("../../index.js").RestoredMessage) => void} [onOrphan] It gets each failed message
+ *   whose user nobody can tell, without its payload.
  */
-
-/**
- * For each login, the stores that have had it as their last user, by the key of that item.
- * @type {WeakMap<Login, Map<string, object>>}
- */
-const storesOfLogins = new WeakMap();
 
 /**
  * prefixOfUser returns the beginning of the keys that only this user has.
@@ -51,29 +47,44 @@ export class ChannelStore {
    * @param {StoreOptions} options
    */
   constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
+    const { identity } = owner.connection;
     this.owner = owner;
-    this.identity = owner.connection.identity;
     this.report = report;
     this.onOrphan = onOrphan;
-    const expected = this.identity.expectedUser;
-    const { topic } = owner.wire;
-    // A client with an expected user also reads the keys that all users of other clients share.
+
+    // A client with an expected user writes that user's keys. It also reads the keys that other clients share.
+    const expected = identity.expectedUser;
     const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
+    const { topic } = owner.wire;
     this.keyScan = keyScanOf(owner.connection, store, report);
-    this.messageSets = prefixes.map((start, i) => {
-      return new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan);
-    });
-    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, this.identity));
+    /** The messages under each prefix. New messages go to the first set. */
+    this.messageSets = prefixes.map((start, i) =>
+      new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan));
+    const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, identity));
     this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
+
+    /** Its item has the store's last user. With an expected user that item is null, because the keys name the user. */
+    this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
-    this.userItem = expected === null ? new Item(store, `${prefix}:user`, report) : null;
     /**
      * The item that all users share, if it has this user's cursor. The first write removes it.
      * @type {Item | null}
      */
     this.sharedCursor = null;
-    this.slots = /** @type {Map<Outgoing, Slot>} */ (new Map());
+    /**
+     * The cursor that was last read or written.
+     * @type {StoredCursor | null}
+     */
+    this.cursor = null;
+    /** Whether a join has had its chance to begin at the stored cursor. */
+    this.cursorUsed = false;
+
+    /**
+     * The slot of each message in the queue.
+     * @type {Map<Outgoing, Slot>}
+     */
+    this.slots = new Map();
     /**
      * The ids of the slots that the latest read has found.
      * @type {Set<string>}
@@ -83,40 +94,27 @@ export class ChannelStore {
     this.time = 0;
     /** Whether the first read has ended. */
     this.ready = false;
-    this.reading = /** @type {Promise<void> | null} */ (null);
+    /**
+     * The running read, or null.
+     * @type {Promise<void> | null}
+     */
+    this.reading = null;
     /** The number of tasks for which the queue waits, because they can find earlier or cancelled messages. */
-    this.blockingTasks = 0;
+    this.blockers = 0;
     /** Whether the client has closed, so that messages stay in the store although they leave the queue. */
     this.closed = false;
     /** Whether the messages that are being read are unwanted. */
     this.discarded = false;
     /** The messages from before this time that only a scan finds are unwanted too. */
     this.discardTime = -Infinity;
-    /**
-     * The store's last user, who stands in until the user is known, as after a start without a network.
-     * @type {StoredUser}
-     */
-    this.lastUser = false;
-    /**
-     * The login of this page, if another tab has given the store a later user.
-     * @type {Login | null}
-     */
-    this.replaced = null;
-    /**
-     * That later user, whose messages then stay untouched.
-     * @type {string | undefined}
-     */
-    this.laterUser = undefined;
-    this.cursor = /** @type {StoredCursor | null} */ (null);
-    this.cursorUsed = false;
     this.loading = this.read(() => this.load());
-    void this.blockSendingDuring(this.search());
+    void this.blockDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
   }
 
   /** @returns {boolean} */
   get blocksSending() {
-    return this.blockingTasks > 0;
+    return this.blockers > 0;
   }
 
   /**
@@ -124,7 +122,8 @@ export class ChannelStore {
    * @returns {boolean}
    */
   get mayAdd() {
-    return !this.userItem && this.blockingTasks > 0 && (this.reading !== null || !this.keyScan.hurry);
+    const isScanWaiting = !this.reading && this.keyScan.hurry;
+    return !this.authors.item && this.blocksSending && !isScanWaiting;
   }
 
   /**
@@ -137,18 +136,17 @@ export class ChannelStore {
 
   /** @returns {Promise<void>} */
   async load() {
-    const { cursorItems, identity, sources, userItem } = this;
-    const login = identity.current;
-    const wasLast = userItem && storesOfLogins.get(login)?.get(userItem.key) === userItem.store;
-    const reads = /** @type {const} */ ([userItem?.load(), loadAll(sources), loadAll(cursorItems)]);
-    const [user, lists, cursors = []] = (await this.inTime(Promise.all(reads))) ?? [];
-    const found = lists?.flat() ?? [];
-    this.lastUser = typeof user === "string" || user === null ? user : false;
-    if (wasLast && login === identity.current && typeof user === "string" && user !== labelOf(login)) {
-      [this.replaced, this.laterUser] = [login, user];
-    }
-    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => this.identity.mayTake(stored)) ?? null;
+    const { authors, cursorItems } = this;
+    const { savedLogin } = authors;
+    const reads = Promise.all([authors.item?.load(), loadAll(this.sources), loadAll(cursorItems)]);
+    const [user, lists = [], cursors = []] = (await this.inTime(reads)) ?? [];
+    authors.loaded(user, savedLogin);
+
+    this.cursor ??= cursors.filter(isStoredCursor).find((stored) => authors.identity.mayTake(stored)) ?? null;
     if (this.cursor === cursors[1]) this.sharedCursor = cursorItems[1];
+
+    // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
+    const found = lists.flat();
     // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
     const next = timeAfter(found);
     for (const [message, slot] of this.slots) this.correct(message, slot, next);
@@ -162,8 +160,12 @@ export class ChannelStore {
    * @returns {void}
    */
   reload() {
-    if (!this.reading) void this.read(async () => this.adopt((await this.inTime(loadAll(this.sources)))?.flat()));
-    void this.blockSendingDuring(this.search());
+    const task = async () => {
+      const lists = await this.inTime(loadAll(this.sources));
+      this.adopt(lists?.flat());
+    };
+    if (!this.reading) void this.read(task);
+    void this.blockDuring(this.search());
   }
 
   /**
@@ -174,7 +176,7 @@ export class ChannelStore {
     await this.reading;
     if (this.isOver) return;
     const { keyScan } = this;
-    const listed = keyScan.update().then(() => void this.blockSendingDuring(this.readListed()));
+    const listed = keyScan.update().then(() => void this.blockDuring(this.readListed()));
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
@@ -186,7 +188,8 @@ export class ChannelStore {
     while (this.reading) await this.reading;
     if (listed.every((key) => this.seen.has(key))) return;
     await this.read(async () => {
-      const found = (await this.inTime(Promise.all(this.sources.map((source) => source.load(listed)))))?.flat();
+      const lists = await this.inTime(loadAll(this.sources, listed));
+      const found = lists?.flat();
       const next = timeAfter(found ?? []);
       // The messages of this page follow them. Other tabs may be reading those, so their stored times stay.
       for (const slot of this.slots.values()) {
@@ -204,15 +207,18 @@ export class ChannelStore {
     const reading = task().finally(() => (this.reading = null));
     this.reading = reading;
     this.keyScan.follow(reading);
-    void this.blockSendingDuring(reading);
+    void this.blockDuring(reading);
     return reading;
   }
 
-  /** @type {(task: Promise<void>) => Promise<void>} */
-  async blockSendingDuring(task) {
-    this.blockingTasks++;
+  /**
+   * blockDuring keeps the queue from sending until a task has ended, and then lets the channel continue.
+   * @type {(task: Promise<void>) => Promise<void>}
+   */
+  async blockDuring(task) {
+    this.blockers++;
     await task.catch(this.report);
-    this.blockingTasks--;
+    this.blockers--;
     if (!this.owner.ended) this.owner.restored();
   }
 
@@ -237,22 +243,24 @@ export class ChannelStore {
    * @type {(found?: Slot[], discardTime?: number) => void}
    */
   adopt(found, discardTime = -Infinity) {
-    const { owner, seen, slots } = this;
-    const news = (found ?? []).filter(({ id, stored }) => !seen.has(id) && !this.isOfLaterUser(stored));
-    const own = news.filter(({ stored }) => this.identity.mayTake(stored));
+    const { authors, owner, seen: seenBefore, slots } = this;
+    const news = (found ?? []).filter(({ id, stored }) => !seenBefore.has(id) && !authors.isOfLaterUser(stored));
+    const own = news.filter(({ stored }) => authors.identity.mayTake(stored));
     /** @type {(slot: Slot) => boolean} */
     const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
     for (const slot of own) if (!isWanted(slot)) slot.change(null);
     if (owner.ended) return this.tidy();
     if (found) this.seen = new Set(found.map(({ id }) => id));
     for (const [message, { id }] of slots) {
-      // Another tab has sent or cancelled it. If the app waits for its reply, only a duplicate can get that.
-      if (seen.has(id) && !this.seen.has(id) && !message.announced) owner.outbox.remove(message, { replied: true });
+      const hasVanished = seenBefore.has(id) && !this.seen.has(id);
+      if (hasVanished && !message.announced) owner.outbox.remove(message, { replied: true });
     }
     const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
     owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
     if (slots.size === 0) this.tidy();
-    if (news.some(({ stored }) => stored.known === undefined && !this.identity.mayTake(stored))) {
+
+    // No edge has named the author of these messages, so they could also be this user's. The application should know.
+    if (news.some(({ stored }) => stored.known === undefined && !authors.identity.mayTake(stored))) {
       const text = `"${owner.wire.topic}" has stored messages that may be another user's, so they are not sent`;
       this.report(new Error(text));
     }
@@ -267,9 +275,12 @@ export class ChannelStore {
       slot.change(null);
       return [];
     }
-    const message = outgoing(content, this.loginOf(slot.stored));
+
+    const message = outgoing(content, this.authors.loginOf(slot.stored));
     this.slots.set(message, slot);
-    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
+    message.reply.promise.catch((error) => {
+      if (!message.announced) this.failedUnseen(message, error);
+    });
     return [message];
   }
 
@@ -290,7 +301,8 @@ export class ChannelStore {
    * @returns {void}
    */
   discard() {
-    [this.discarded, this.discardTime] = [true, Math.max(Date.now(), this.time)];
+    this.discarded = true;
+    this.discardTime = Math.max(Date.now(), this.time);
     this.keyScan.hurry?.();
     for (const message of this.slots.keys()) this.tellCancelled(message);
   }
@@ -327,7 +339,8 @@ export class ChannelStore {
     // Messages of the same time are sorted by their keys, which have an order only within a run.
     this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
-    const sender = this.userItem ? this.authorOf(login) : { user: null, params: this.joinParams() };
+    // The keys of an expected user name the author already. Such a client joins by itself, so it needs the parameters.
+    const sender = this.authors.item ? this.authors.authorOf(login) : { user: null, params: this.joinParams() };
     const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
@@ -349,7 +362,7 @@ export class ChannelStore {
    */
   correct({ login }, slot, earliest = -1) {
     const { stored } = slot;
-    const { user, known } = this.userItem ? this.authorOf(login) : stored;
+    const { user, known } = this.authors.item ? this.authors.authorOf(login) : stored;
     if (user === stored.user && known === stored.known && stored.time >= earliest) return;
     slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
     slot.change(slot.stored);
@@ -382,42 +395,12 @@ export class ChannelStore {
     this.tabs.close();
   }
 
-  /** @type {(stored: Author) => boolean} */
-  isOfLaterUser({ user }) {
-    return this.replaced !== null && user === this.laterUser;
-  }
-
-  /** @type {(stored: Author) => Login} */
-  loginOf(stored) {
-    return (this.userItem && loginOfAuthor(stored)) ?? this.identity.current;
-  }
-
-  /**
-   * authorOf lets the store's last user stand in for a blank login, but not after a disconnect, which may be a logout.
-   * @type {(login: Login) => Author}
-   */
-  authorOf(login) {
-    return authorOfLogin(login) ?? { user: login !== nobody && this.identity.isFirstLogin ? this.lastUser : false };
-  }
-
   /** @returns {void} */
   identified() {
-    if (!this.ready || !this.userItem) return;
-    if (this.identity.current !== this.replaced) this.saveUser(this.identity.current, this.userItem);
-    for (const [message, slot] of this.slots) this.correct(message, slot);
-  }
+    if (!this.ready || !this.authors.item) return;
 
-  /** @type {(login: Login, userItem: Item) => void} */
-  saveUser(login, userItem) {
-    const { key, store } = userItem;
-    const { user } = this.authorOf(login);
-    if (user !== this.lastUser) userItem.save(user);
-    this.lastUser = user;
-    if (labelOf(login) === undefined || storesOfLogins.get(login)?.has(key)) return;
-    // The write can fail, so only a read shows that the store has the user.
-    void userItem.load().then((last) => {
-      if (last === user) storesOfLogins.set(login, (storesOfLogins.get(login) ?? new Map()).set(key, store));
-    });
+    this.authors.save();
+    for (const [message, slot] of this.slots) this.correct(message, slot);
   }
 
   /**
@@ -434,18 +417,23 @@ export class ChannelStore {
    */
   restoreCursor() {
     const { connection, cursor, readers: [reader] } = this.owner;
-    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
-    // The reads of this channel may be waiting behind a scan, so the join waits only if it needs the cursor.
-    if (!this.ready) return this.keyScan.began !== null && !(reader?.stored && this.cursorItems.length > 0);
+
+    // During a scan, the first read can take long. A join then waits for it only if it needs the cursor.
+    const needsCursor = reader?.stored && this.cursorItems.length > 0;
+    if (!this.ready) return this.keyScan.began !== null && !needsCursor;
+
+    const stored = needsCursor && !this.cursorUsed ? this.cursor : null;
     if (stored && !connection.isOpen) return false;
-    const verdict = stored && this.identity.compare(this.loginOf(stored));
+
+    const verdict = stored && connection.identity.compare(this.authors.loginOf(stored));
     if (verdict === "undecided") {
       connection.probe(); // the first frame decides, and an older edge sends none by itself
       return false;
     }
     this.cursorUsed = true;
     if (!stored || !cursor || verdict !== "same") return true;
-    this.owner.login = this.identity.current;
+
+    this.owner.login = connection.identity.current;
     if (cursor.connections.length === 0) cursor.connections = stored.connections;
     if (!reader.started) {
       cursor.position = stored.cursor;
@@ -463,9 +451,12 @@ export class ChannelStore {
     const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
     const positions = storing.map((reader) => reader.cursor);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;
-    const next = { ...this.authorOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
-    const hasHistory = next.cursor !== null || next.connections.length > 0;
-    const isSame = next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections;
+
+    // A topic without a history has no cursor, so its item is removed.
+    const { connections } = cursor;
+    const next = { ...this.authors.authorOf(login), cursor: cursor.earliest(positions), connections };
+    const hasHistory = next.cursor !== null || connections.length > 0;
+    const isSame = next.cursor === this.cursor?.cursor && connections === this.cursor.connections;
     if (hasHistory ? isSame : !this.cursor) return;
     this.cursor = hasHistory ? next : null;
     this.cursorItems[0].save(this.cursor);
@@ -474,8 +465,8 @@ export class ChannelStore {
   }
 }
 
-/** @type {<T>(sources: { load(): Promise<T> }[]) => Promise<T[]>} */
-const loadAll = (sources) => Promise.all(sources.map((source) => source.load()));
+/** @type {<T>(sources: { load(listed?: string[]): Promise<T> }[], listed?: string[]) => Promise<T[]>} */
+const loadAll = (sources, listed) => Promise.all(sources.map((source) => source.load(listed)));
 
 /** @type {(slots: Slot[]) => number} */
 const timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);

@@ -89,7 +89,7 @@ export class StoredMessages {
    */
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
-    if (typeof multiGet !== "function" || keys.length < 2) return undefined;
+    if (typeof multiGet !== "function" || keys.length < 2) return;
     try {
       const texts = new Map(await multiGet.call(this.store, keys));
       // A wrapper can change keys or values, and still inherit this method from the store below it.
@@ -98,7 +98,6 @@ export class StoredMessages {
     } catch (error) {
       this.report(error);
     }
-    return undefined;
   }
 
   /** @type {(key: string) => Promise<Text>} */
@@ -118,7 +117,7 @@ export class StoredMessages {
     /** @type {(text: Text) => StoredMessage | undefined} */
     const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
     const stored = decode(text);
-    if (!stored) return undefined;
+    if (!stored) return;
     const verify = async () => {
       const current = await this.read(key);
       if (!current || contentOf(decode(current)) === contentOf(stored)) return;
@@ -135,8 +134,10 @@ export class StoredMessages {
     const text = await this.read(key);
     if (text === null || text === undefined) return null;
     const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
-    if (!stored) this.change(key, null);
-    return stored ? { id: key, stored, change: (next) => this.change(key, next) } : null;
+    if (stored) return { id: key, stored, change: (next) => this.change(key, next) };
+
+    this.change(key, null);
+    return null;
   }
 
   /**
@@ -147,9 +148,15 @@ export class StoredMessages {
    */
   add(stored, ready) {
     if (this.isFull) this.tidy();
-    const [run, number] = [this.writer + this.run.toString(36), this.length++];
+    const run = this.writer + this.run.toString(36);
+    const number = this.length++;
     const item = new Item(this.store, keyOf(run, number), this.report);
-    let latest = /** @type {StoredMessage | null} */ (stored);
+
+    /**
+     * The message with all changes so far, or null once it has been removed.
+     * @type {StoredMessage | null}
+     */
+    let latest = stored;
     const written = this.attempt(item, async () => {
       // Until the store's last user is read, a message may have no author, and another tab would remove it.
       if (latest?.user === false) await ready;
@@ -163,8 +170,11 @@ export class StoredMessages {
     const change = (next, replied) => {
       latest = next;
       if (!next) this.keyIndex.recent.delete(item.key);
-      // The page may end before a cancellation has its turn. The removal in turn repeats this one, and reports errors.
-      if (!next && !replied && item.isBusy) item.write(null).catch(() => {});
+
+      // The page may end before a cancellation has its turn, so the key is also removed at once. The removal in turn
+      // repeats that, and reports any error.
+      const isCancelled = !next && !replied;
+      if (isCancelled && item.isBusy) item.write(null).catch(() => {});
       this.change(item.key, next);
     };
     return { slot: { id: item.key, stored, change }, written };
@@ -211,7 +221,8 @@ export class StoredMessages {
    * @returns {void}
    */
   tidy() {
-    if (this.length > 0) [this.run, this.length] = [this.run + 1, 0];
+    if (this.length > 0) this.run++;
+    this.length = 0;
     this.keyIndex.tidy(this.start);
   }
 }
@@ -249,11 +260,20 @@ function decodeMessage(name, text, owner) {
  */
 export async function storedTopics(store, prefix, report, listed) {
   const keyIndex = new KeyIndex(store, prefix, report);
-  const latest = /** @type {Map<string, { topic: string, time: number, params?: object }>} */ (new Map()); // by run
-  const keys = [...(await keyIndex.read(keyIndex.start)), ...listed.filter((key) => key.startsWith(keyIndex.start))];
-  for (const key of [...new Set(keys)].sort().reverse()) {
-    const [run, topic] = [key.slice(0, -2), topicOf(keyIndex.start, key)];
-    if (!topic || (latest.get(run)?.time ?? -1) >= 0) continue;
+  const { start } = keyIndex;
+  const indexed = await keyIndex.read(start);
+  const keys = new Set([...indexed, ...listed.filter((key) => key.startsWith(start))]);
+
+  /**
+   * The latest message of each run. Its time is -1 while the run has shown no valid message.
+   * @type {Map<string, { topic: string, time: number, params?: object }>}
+   */
+  const latest = new Map();
+  for (const key of [...keys].sort().reverse()) {
+    const run = key.slice(0, -2);
+    const topic = topicOf(start, key);
+    const hasLatest = (latest.get(run)?.time ?? -1) >= 0;
+    if (!topic || hasLatest) continue;
     const text = (await store.getItem(key)) ?? "";
     // The channel of the topic reports a damaged message, and removes what is left of an empty run.
     latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
