@@ -13,7 +13,7 @@ import { Token } from "./token.js";
  * LoginLink is what an Authenticator needs of its Identity.
  * @typedef {object} LoginLink
  * @property {() => boolean} isLoggedIn
- * @property {(token: string, mayBeOfAnotherLogin: boolean) => void} onToken
+ * @property {(token: string, mayBeOther: boolean) => void} onToken
  * @property {() => void} onLoggedOut
  */
 

@@ -190,6 +190,7 @@ export class Identity extends IdentityState {
     // A greeting is the frame in which an edge names the user. An older edge sends none.
     const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
     if (this.hasFirstFrame && !greeting) return;
+
     if (!this.hasFirstFrame) this.authenticator?.admitted({ checkLogin: greeting?.check_login === true });
     this.hasFirstFrame = true;
     this.edgeNamesUsers = greeting !== null;
@@ -352,7 +353,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * askApp asks the application for its user, and ends the connection if that is another one.
+   * askApp asks the application for the name of its user, and ends the connection if that is another user. A name
+   * that has not changed is no news, and an expected user needs none.
    * @private
    * @returns {void}
    */

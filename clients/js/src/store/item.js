@@ -4,12 +4,12 @@ import { lockWritesOf, visit } from "./locks.js";
 /** @import { Store } from "../../index.js" */
 
 /**
- * The latest task for each key that has one.
+ * For each key with unfinished tasks, the end of the latest one. That promise never rejects.
  * @type {WeakMap<Store, Map<string, Promise<unknown>>>}
  */
 const latestTasks = new WeakMap();
 /**
- * The writes that have just begun.
+ * The writes that have begun since the last microtask, by the function that reports their errors.
  * @type {WeakMap<(error: unknown) => void, Promise<unknown>[]>}
  */
 const bursts = new WeakMap();
@@ -30,13 +30,14 @@ export function writesOf(store, start = "") {
 }
 
 /**
- * watchWrite reports a slow burst only once.
+ * watchWrite reports a write that is slow. The writes of one burst share a timer, so the application gets one error.
  * @type {(report: (error: unknown) => void, write: Promise<unknown>) => void}
  */
 function watchWrite(report, write) {
   const burst = bursts.get(report) ?? [];
   burst.push(write);
   if (burst.length > 1) return;
+
   bursts.set(report, burst);
   void Promise.resolve().then(() => {
     bursts.delete(report);
@@ -48,7 +49,7 @@ function watchWrite(report, write) {
 export const damaged = (key) => new Error(`the stored value "${key}" is damaged`);
 
 /**
- * The error of JSON.parse would quote the text, which can have a token.
+ * parseStored throws an error of its own, because that of JSON.parse would quote the text, which can have a token.
  * @type {(key: string, text: string) => any}
  */
 export function parseStored(key, text) {
@@ -59,7 +60,15 @@ export function parseStored(key, text) {
   }
 }
 
-/** Item is one JSON value of a store. */
+/**
+ * Item is one JSON value of a store. The store may be asynchronous, and need not keep the order of calls. So the tasks
+ * for one key take turns, even if they come from different Items:
+ *
+ *   read, write   call the store at once. They are the steps of a task, as are readList and writeList.
+ *   run, inTurn   run a task after the earlier ones for the key.
+ *   plan          does so too, but a later task of this Item replaces one that is still waiting.
+ *   load, save    read and write in turn.
+ */
 export class Item {
   /**
    * @param {Store} store
@@ -98,6 +107,7 @@ export class Item {
     const before = visit;
     const text = await result;
     if (visit !== before) return this.read();
+
     try {
       return parseStored(this.key, text ?? "null");
     } catch (error) {
@@ -116,13 +126,14 @@ export class Item {
   }
 
   /**
-   * A value of null removes the item.
+   * write stores a value, or removes the item if the value is null.
    * @type {(value: unknown) => Promise<void>}
    */
   async write(value) {
     const { key, report, store } = this;
     const result = value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value));
     if (!isPromise(result)) return;
+
     const written = Promise.resolve(result);
     watchWrite(report, written);
     await written;
@@ -166,7 +177,7 @@ export class Item {
   }
 
   /**
-   * inTurn is like run, but never begins at once, and reports errors.
+   * inTurn is like run, but never begins the task at once, and reports its error instead of rejecting.
    * @type {<T>(task: () => Promise<T>) => Promise<T | void>}
    */
   inTurn(task) {
@@ -174,7 +185,7 @@ export class Item {
   }
 
   /**
-   * run runs a task after the earlier ones of all channels for this key.
+   * run runs a task after the earlier ones of all channels for this key, or at once if there are none.
    * @type {<T>(task: () => Promise<T>) => Promise<T>}
    */
   run(task) {

@@ -4,14 +4,15 @@ import { withLock } from "./locks.js";
 
 /** @import { Store } from "../../index.js" */
 /**
- * A run is the common beginning of keys that a writer numbers.
+ * A run is a series of keys that one writer numbers from 0. Its name is their common beginning. An entry of the index
+ * has that name, and the number of keys to read.
  * @typedef {[run: string, length: number][]} Runs
  */
 
-export const runLength = 36 ** 2;
+export const runLength = 36 ** 2; // the number of a key has two digits in base 36
 const step = 8; // the index lists a few keys in advance, so that most messages do not change it
-const checks = 3; // of the index, after the latest message
-const checkInterval = 500; // milliseconds, on average
+const checks = 3; // how often the index is checked after the latest message
+const checkInterval = 500; // milliseconds between these checks, on average
 
 /**
  * The runs of all channels that are on their way to an index.
@@ -23,7 +24,7 @@ const unindexedRuns = new WeakMap();
 export const keyOf = (run, number) => `${run}:${number.toString(36).padStart(2, "0")}`;
 
 /**
- * A topic can contain any character.
+ * topicOf returns the topic in a key of the form TOPIC:RUN:NN after start. A topic can contain any character.
  * @type {(start: string, key: string) => string | undefined}
  */
 export const topicOf = (start, key) => /^([^]+):[0-9a-z]{10,}:[0-9a-z]{2}$/.exec(key.slice(start.length))?.[1];
@@ -35,8 +36,14 @@ const isRun = (entry) => typeof entry?.[0] === "string" && entry[1] > 0;
 const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLength) }, (_, n) => keyOf(run, n));
 
 /**
- * KeyIndex keeps an index of the keys of stored messages, which is the only value that several tabs change. They can
- * erase each other's entries, and a page can end before its entry is written, so a KeyScan looks for further keys.
+ * KeyIndex lists the keys of stored messages, because some stores cannot list their keys, and others do it slowly.
+ *
+ * The index is the only value that several tabs change, so it can be wrong in both directions. A key without a value
+ * does no harm, and tidy removes its entry. A missing key could lose a message. It has two causes, with these remedies:
+ *
+ *   - A page ends before its entry is written. So a store that cannot list its keys gets each new entry in the item
+ *     latest first, which needs no read and no lock. In any other store, a KeyScan finds the message.
+ *   - Two tabs erase each other's entries. So the index is checked a few times after each message, and repaired.
  */
 export class KeyIndex {
   /**
@@ -49,14 +56,18 @@ export class KeyIndex {
     this.keyScan = keyScan;
     this.store = store;
     this.report = report;
+
+    /** The beginning of the keys of all messages under the prefix. */
     this.start = `${prefix}:m:`;
     this.index = new Item(store, `${prefix}:runs`, report);
-    /** It has the newest runs, for a page that ends before it gets to the index. */
+    /** This item has the newest entries, for a page that ends before it gets to the index. */
     this.latest = new Item(store, `${prefix}:run`, report);
+    /** The entries of all channels that the item latest must keep, as lengths by the name of their run. */
     this.unindexed = unindexedRuns.get(store) ?? new Map();
     unindexedRuns.set(store, this.unindexed);
+
     /**
-     * The runs for the next change of the index.
+     * The entries that the next change adds to the index.
      * @type {Runs}
      */
     this.added = [];
@@ -67,12 +78,13 @@ export class KeyIndex {
     this.nextChange = null;
     /** Whether the index may have a run to remove. */
     this.indexed = false;
+
     /**
-     * The entries that new messages need, by their keys.
+     * The entries that the checks look for, by the keys of their messages.
      * @type {Map<string, Runs[0]>}
      */
     this.recent = new Map();
-    /** The entry of the latest stored message. */
+    /** The entry of the latest stored message, as a text. */
     this.entry = "";
     this.checksLeft = 0;
     /**
@@ -83,22 +95,26 @@ export class KeyIndex {
   }
 
   /**
-   * read returns the indexed keys with a given beginning. Some of them have no value.
+   * read returns the indexed keys with a given beginning. Some of them have no value. It reads the index only
+   * after the promise in after has resolved.
    * @type {(start: string, after?: unknown) => Promise<string[]>}
    */
   async read(start, after) {
     // The item latest is read at once, before a new message replaces its entries.
     const [latest] = await Promise.all([this.latest.readList(isRun), after]);
     const indexed = await this.index.readList(isRun);
+
+    // An earlier page has ended before these entries reached the index.
     const missing = latest.filter(([run, length]) => length > (new Map(indexed).get(run) ?? 0));
     if (missing.length > 0) this.record(missing).catch(this.report);
+
     const runs = [...indexed, ...missing].filter(([run]) => run.startsWith(start));
     this.indexed ||= runs.length > 0;
     return runs.flatMap(keysOfRun);
   }
 
   /**
-   * add writes a key, and ends when other pages find it. Short-lived messages need not reach the index.
+   * add stores a message by calling write, and resolves when other pages can find its key.
    * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
    */
   async add(run, number, write) {
@@ -112,6 +128,7 @@ export class KeyIndex {
     const canList = listerOf(store);
     const needsIndex = !canList || (!keyScan?.listsKeys && entry !== this.entry);
     const needsLatest = !canList && number % step === 0;
+
     this.recent.set(key, [run, length]);
     this.checksLeft = checks;
     this.planCheck();
@@ -120,7 +137,8 @@ export class KeyIndex {
     // The item latest comes first, so that the page can end after either write. The index must not depend on its
     // success, so its error is reported last, unless the message fails too.
     const announced = needsLatest ? this.writeLatest(run, length) : null;
-    announced?.catch(() => {}); // reported below, unless the message fails too
+    announced?.catch(() => {});
+
     try {
       await write();
       if (needsIndex) await this.record([[run, length]]);
@@ -135,7 +153,8 @@ export class KeyIndex {
   }
 
   /**
-   * The time is random, because tabs that write at the same moment erase each other's entries.
+   * planCheck starts the timer of the next check. Its time is random, because tabs that write at the same moment erase
+   * each other's entries.
    * @returns {void}
    */
   planCheck() {
@@ -153,13 +172,15 @@ export class KeyIndex {
   check(isLast) {
     if (this.recent.size > 0) this.record([...this.recent.values()]).catch(this.report);
     if (!isLast) return this.planCheck();
+
     this.recent.clear();
     clearTimeout(this.timer);
     this.timer = undefined;
   }
 
   /**
-   * writeLatest keeps the runs of other topics that the index lacks.
+   * writeLatest writes an entry to the item latest. All topics share that item, so it also writes their entries that
+   * have yet to reach the index.
    * @type {(run: string, length: number) => Promise<void>}
    */
   writeLatest(run, length) {
@@ -168,7 +189,10 @@ export class KeyIndex {
     return this.latest.write(runs.filter(([name]) => name.startsWith(this.start)));
   }
 
-  /** @type {(runs: Runs) => Promise<void>} */
+  /**
+   * record adds entries to the index. All calls share one change until that change has read the index.
+   * @type {(runs: Runs) => Promise<void>}
+   */
   record(runs) {
     this.added.push(...runs);
     this.indexed = true;
@@ -185,6 +209,7 @@ export class KeyIndex {
    */
   tidy(start) {
     const { latest, store } = this;
+
     /** @type {(keys: string[]) => Promise<boolean>} */
     const hasAny = async (keys) => (await Promise.all(keys.map((key) => store.getItem(key)))).some(Boolean);
     /** @type {(run: Runs[0]) => Promise<boolean>} */
@@ -194,6 +219,7 @@ export class KeyIndex {
       // Messages leave in their order, so the last keys of a run usually decide.
       return !(await hasAny(keys.slice(-step))) && !(await hasAny(keys.slice(0, -step)));
     };
+
     const removeEmpty = () => this.change(async (lengths) => {
       for (const run of lengths) if (await isEmpty(run)) lengths.delete(run[0]);
 
@@ -201,9 +227,15 @@ export class KeyIndex {
       const empty = await Promise.all(runs.map(isEmpty));
       const rest = runs.filter((_, i) => !empty[i]);
       if (rest.length < runs.length) await latest.writeList(rest);
+
+      // A run of this topic remains, or is on its way to the index.
       this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
     });
+
+    // The checks end now, because a later one would add the removed runs again.
     this.check(true);
+
+    // A run is empty only after the pending removals of its messages.
     const removals = writesOf(store, start);
     latest.plan(async () => {
       await removals;
@@ -211,16 +243,21 @@ export class KeyIndex {
     });
   }
 
-  /** @type {(edit: (lengths: Map<string, number>) => Promise<void>) => Promise<void>} */
+  /**
+   * change reads the index, lets edit change the lengths of its runs, and writes any difference, all under a lock.
+   * @type {(edit: (lengths: Map<string, number>) => Promise<void>) => Promise<void>}
+   */
   change(edit) {
     const { index } = this;
     return index.run(() => withLock(index, async () => {
       const before = await index.readList(isRun).catch((error) => {
-        this.nextChange = null;
+        this.nextChange = null; // edit will not run, so the next call of record must try again
         throw error;
       });
+
       const lengths = new Map(before);
       await edit(lengths);
+
       const after = [...lengths];
       if (JSON.stringify(after) !== JSON.stringify(before)) await index.writeList(after);
     }));

@@ -4,13 +4,17 @@ import { now } from "../base/clock.js";
 /** @import { Store } from "../../index.js" */
 /** @import { Connection } from "../connection/connection.js" */
 
-const slowScan = 100; // milliseconds from which a connection has only one scan
+const slowScan = 100; // milliseconds from which a scan counts as slow
 const pauseFactor = 100; // the pause after a slow scan, as a multiple of its time
 const quietPeriod = 1000; // milliseconds without a join before a scan that may be slow
-const maxQuietWaits = 5; // such periods
+const maxQuietWaits = 5; // the number of such periods after which a scan begins anyway
 const longestSendDelay = 500; // milliseconds for which messages wait for a scan, to follow those that it finds
 
-/** @type {(store: Store) => (() => Iterable<unknown> | Promise<Iterable<unknown>>) | undefined} */
+/**
+ * listerOf returns a function that lists the keys of a store, if the store has a way to do so: getAllKeys as in
+ * AsyncStorage, keys as in localForage, or key and length as in localStorage.
+ * @type {(store: Store) => (() => Iterable<unknown> | Promise<Iterable<unknown>>) | undefined}
+ */
 export function listerOf(store) {
   const { getAllKeys, keys, key } = Object(store);
   const method = [getAllKeys, keys].find((each) => typeof each === "function");
@@ -39,6 +43,12 @@ export function keyScanOf(connection, store, report) {
  * KeyScan finds the messages that the index lacks, by listing all keys of a store. That can take seconds, because the
  * store may hold the app's cache too, and many stores serve no other call meanwhile. So the channels of a connection
  * share it, and it lets joins go first unless a message waits.
+ *
+ *   idle      ended is null. update plans a scan if one is due.
+ *   planned   ended is set, and began is null. The scan waits for joins to stop, and for the running reads.
+ *   running   began is set. The store is listing its keys.
+ *
+ * A connection has at most one slow scan, and a long pause follows it. Fast scans can repeat at any time.
  */
 export class KeyScan {
   /**
@@ -50,11 +60,13 @@ export class KeyScan {
     this.connection = connection;
     this.store = store;
     this.report = report;
+
     /**
      * The keys of the latest scan, until a channel takes them.
      * @type {string[]}
      */
     this.keys = [];
+
     /**
      * The running reads of channels.
      * @type {Set<Promise<unknown>>}
@@ -84,14 +96,15 @@ export class KeyScan {
     /** It resolves when that scan has ended, or messages have waited long enough. */
     this.overdue = Promise.resolve();
     /**
-     * It ends the wait for the joins to stop.
+     * It ends the wait for the joins to stop. It is null unless a scan is in that wait.
      * @type {(() => void) | null}
      */
     this.hurry = null;
-    /** The key of the latest message. */
+
+    /** The key of the latest message that this page has stored. */
     this.sample = "";
     /**
-     * Whether a scan has had such a key.
+     * Whether a scan has listed such a key, which proves that scans find messages. It is undefined until one has tried.
      * @type {boolean | undefined}
      */
     this.listsKeys = undefined;
@@ -131,6 +144,7 @@ export class KeyScan {
     const isStuck = this.began !== null && now() - this.began >= usualTimeLimit;
     const isDue = this.ended ? isStuck : now() >= this.notBefore;
     if (isDue && this.opens !== this.connection.opens && listerOf(this.store)) this.plan();
+
     await this.ended;
   }
 
@@ -168,29 +182,39 @@ export class KeyScan {
   async waitForQuiet() {
     const { connection } = this;
     if (this.isFast || this.readTime === 0) return true;
+
     for (let round = 0, joins = -1; round < maxQuietWaits && joins !== this.joins; round++) {
       joins = this.joins;
       const hurried = new Promise((resolve) => (this.hurry = () => resolve(true)));
       const isUrgent = await within(quietPeriod, "", hurried).catch(() => false);
       this.hurry = null;
+
       if (isUrgent) break;
       if (connection.channels.size === 0 && !connection.isOpen) return false;
     }
     return true;
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * list is the scan itself. It keeps only the keys that can be those of messages.
+   * @returns {Promise<void>}
+   */
   async list() {
     while (this.reads.size > 0) await Promise.all(this.reads);
+
     const { report, sample, store } = this;
     this.began = now();
     if (sample) this.listsKeys ??= false;
+
     const all = await reportIfSlow(report, "listing the store's keys", Promise.resolve(listerOf(store)?.()));
     this.keys = Array.from(all ?? [], String).filter((key) => key.includes(":m:"));
     if (this.keys.includes(sample)) this.listsKeys = true;
   }
 
-  /** @type {(isWanted: (key: string) => boolean) => string[]} */
+  /**
+   * take returns the wanted keys of the latest scan, and forgets them.
+   * @type {(isWanted: (key: string) => boolean) => string[]}
+   */
   take(isWanted) {
     const taken = this.keys.filter(isWanted);
     this.keys = this.keys.filter((key) => !isWanted(key));

@@ -10,10 +10,10 @@ import { withLock } from "./locks.js";
  */
 
 const pageLength = 16; // messages in a page; only the single list of 0.4.0 can be longer
-const maxPages = 100_000; // a longer range is damaged
+const maxPages = 100_000; // a range with more pages counts as damaged
 
 /**
- * oldTopics reads the topics that 0.6.0 lists.
+ * oldTopics reads the item in which 0.6.0 lists the topics with messages, each with the parameters of its join.
  * @type {(item: Item) => Promise<Map<string, import("../../phoenix.js").Params>>}
  */
 export async function oldTopics(item) {
@@ -25,6 +25,10 @@ export async function oldTopics(item) {
 /**
  * OldPages reads the lists in which 0.4.0 to 0.6.0 have stored the messages of a topic. Each message stays there until
  * it has its reply: a copy would need room, and a tab with an old client could no longer cancel it.
+ *
+ * Each list is called a page here. The page "unsent" has the oldest messages, and the item "pages" has the range of
+ * the numbered pages that follow it. This class never adds a message. It collects edits, and applies them to a fresh
+ * copy of their page under a lock, because a tab with an old client may be changing that page too.
  */
 export class OldPages {
   /**
@@ -37,11 +41,13 @@ export class OldPages {
   constructor(store, prefix, topic, report, identity) {
     this.topic = topic;
     this.identity = identity;
+
     /** @type {(name: string) => Item} */
     this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, report);
-    /** This is page 0. Its lock, which 0.6.0 takes too, covers all pages. */
+    /** This is the first page. Its lock, which 0.6.0 takes too, covers all pages. */
     this.head = this.item("unsent");
     this.topics = new Item(store, `${prefix}:topics`, report);
+
     /**
      * The push keys that each page had at the load.
      * @type {Map<string, Set<string>>}
@@ -56,7 +62,10 @@ export class OldPages {
     this.exists = false;
   }
 
-  /** @returns {Promise<[string, StoredMessage[]][]>} */
+  /**
+   * readPages returns the name and the messages of each page, in order.
+   * @returns {Promise<[string, StoredMessage[]][]>}
+   */
   async readPages() {
     const { first, end } = Object(await this.item("pages").read());
     const isValid = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages;
@@ -75,7 +84,10 @@ export class OldPages {
     return pages.flatMap(([page, list]) => this.slotsOf(page, list));
   }
 
-  /** @type {(page: string, list: StoredMessage[]) => Slot[]} */
+  /**
+   * slotsOf gives all messages the time -1, so that they precede those of later releases.
+   * @type {(page: string, list: StoredMessage[]) => Slot[]}
+   */
   slotsOf(page, list) {
     let left = list.length;
     return list.map((stored) => ({
@@ -95,16 +107,19 @@ export class OldPages {
   }
 
   /**
-   * After an error, the next save repeats the work.
+   * applyEdits rewrites each page that has edits. After an error, the next call repeats the work.
    * @returns {Promise<void>}
    */
   async applyEdits() {
     for (const page of new Set([...this.edits].map((edit) => edit.page))) {
       const list = await this.item(page).readList(Boolean);
       const edits = [...this.edits].filter((edit) => edit.page === page);
-      // A tab with an old client is adding to this page, and a write could erase its next message.
+
+      // If a tab with an old client is adding to this page, a write could erase its next message. The removal of
+      // messages that have their replies is not worth that risk.
       const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
       if (isInUse && edits.every(({ replied }) => replied)) continue;
+
       for (const { key, next } of edits) {
         const i = list.findIndex((stored) => stored.key === key && this.identity.mayTake(stored));
         if (i < 0) continue;
@@ -119,15 +134,17 @@ export class OldPages {
   }
 
   /**
-   * tidy removes the remaining keys if no message is left.
+   * tidy applies the edits. If no message is left then, it removes the range of pages, and the topic from its list.
    * @returns {void}
    */
   tidy() {
     const { head, topics } = this;
     if (!this.exists) return;
+
     void head.inTurn(() => withLock(head, async () => {
       await this.applyEdits();
       if ((await this.readPages()).some(([, list]) => list.length > 0)) return;
+
       await this.item("pages").write(null);
       await topics.run(() => withLock(topics, async () => {
         const others = await oldTopics(topics);

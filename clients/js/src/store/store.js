@@ -39,7 +39,24 @@ import { Tabs } from "./tabs.js";
  */
 export const prefixOfUser = (prefix, user) => `${prefix}:@${encodeURIComponent(user)}`;
 
-/** ChannelStore gives a channel the unsent messages and the cursor of an earlier page. */
+/**
+ * ChannelStore stores the unsent messages of a channel, and gives the channel those of earlier pages and other tabs.
+ * It also stores the channel's cursor, so that the next page gets what it has missed. Authors decides whose data it is.
+ *
+ * It finds stored messages in three steps, and adopt queues the result of each:
+ *
+ *   load     The first read gets the last user, the cursor, and the messages that the index lists. Then ready is true.
+ *   search   The index can lack messages, so a scan lists all keys of the store, and readListed reads the new ones.
+ *   reload   With an expected user, each new connection reads the messages again, and repeats the search.
+ *
+ * These rules always hold:
+ *
+ *   - At most one read runs at a time. It is in reading.
+ *   - The queue sends nothing during a read, because the read can find messages that must go first. It waits for a
+ *     slow scan only briefly.
+ *   - Messages are sent in the order of their times. A new message follows the restored ones, whatever the clock says.
+ *   - A join begins at the stored cursor only once, and only if that cursor is the current user's.
+ */
 export class ChannelStore {
   /**
    * @param {import("../channel/channel.js").ChannelState} owner
@@ -56,19 +73,23 @@ export class ChannelStore {
     const expected = identity.expectedUser;
     const prefixes = expected === null ? [prefix] : [prefixOfUser(prefix, expected), prefix];
     const { topic } = owner.wire;
+
     this.keyScan = keyScanOf(owner.connection, store, report);
     /** The messages under each prefix. New messages go to the first set. */
     this.messageSets = prefixes.map((start, i) =>
       new StoredMessages(store, start, topic, report, i === 0 ? expected : null, this.keyScan));
     const oldPages = prefixes.map((start) => new OldPages(store, start, topic, report, identity));
+    /** All places that can have messages. The lists of old releases come first, because their messages are older. */
     this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
 
     /** Its item has the store's last user. With an expected user that item is null, because the keys name the user. */
     this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
+
+    /** The cursor under each prefix. Only the first item is written. The list is empty if no cursor is stored. */
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
     /**
-     * The item that all users share, if it has this user's cursor. The first write removes it.
+     * The item that other clients share, if it has this user's cursor. The first write removes it.
      * @type {Item | null}
      */
     this.sharedCursor = null;
@@ -86,12 +107,13 @@ export class ChannelStore {
      */
     this.slots = new Map();
     /**
-     * The ids of the slots that the latest read has found.
+     * The ids of the slots that the latest read has found. A read finds only the messages of other writers.
      * @type {Set<string>}
      */
     this.seen = new Set();
     /** The time of the latest message. It never goes back. */
     this.time = 0;
+
     /** Whether the first read has ended. */
     this.ready = false;
     /**
@@ -101,12 +123,15 @@ export class ChannelStore {
     this.reading = null;
     /** The number of tasks for which the queue waits, because they can find earlier or cancelled messages. */
     this.blockers = 0;
+
     /** Whether the client has closed, so that messages stay in the store although they leave the queue. */
     this.closed = false;
-    /** Whether the messages that are being read are unwanted. */
+    /** Whether the application has discarded the messages during the running read, which then removes its finds. */
     this.discarded = false;
-    /** The messages from before this time that only a scan finds are unwanted too. */
+    /** When the application last discarded the messages. Older ones that a scan finds later are removed too. */
     this.discardTime = -Infinity;
+
+    /** The end of the first read. */
     this.loading = this.read(() => this.load());
     void this.blockDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
@@ -118,7 +143,9 @@ export class ChannelStore {
   }
 
   /**
-   * Whether the channel must stay open for the messages that are being read.
+   * Whether the channel must stay open for the messages that are being read. That applies only to a client with an
+   * expected user, which opens channels just for their stored messages. It does not stay for a scan that has yet to
+   * begin.
    * @returns {boolean}
    */
   get mayAdd() {
@@ -127,14 +154,17 @@ export class ChannelStore {
   }
 
   /**
-   * Whether further messages would neither be sent nor discarded.
+   * Whether a search is pointless, because the channel has ended and has nothing to discard.
    * @returns {boolean}
    */
   get isOver() {
     return this.owner.ended && this.discardTime < 0;
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * load is the first read. If the store fails, the channel continues as if it were empty.
+   * @returns {Promise<void>}
+   */
   async load() {
     const { authors, cursorItems } = this;
     const { savedLogin } = authors;
@@ -147,10 +177,10 @@ export class ChannelStore {
 
     // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
     const found = lists.flat();
-    // The messages that were added meanwhile follow the stored ones, even if the clock has been set back.
     const next = timeAfter(found);
     for (const [message, slot] of this.slots) this.correct(message, slot, next);
     this.time = Math.max(this.time, next);
+
     this.ready = true;
     this.adopt(found);
   }
@@ -169,39 +199,54 @@ export class ChannelStore {
   }
 
   /**
-   * search looks for messages that the index lacks. With a slow scan, it resolves earlier.
+   * search looks for messages that the index lacks. The queue is blocked until it resolves.
    * @returns {Promise<void>}
    */
   async search() {
     await this.reading;
     if (this.isOver) return;
+
     const { keyScan } = this;
     const listed = keyScan.update().then(() => void this.blockDuring(this.readListed()));
+
+    // A scan usually lets joins go first, but not while messages wait to be sent or discarded.
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
+
+    // While a scan is under way, the wait for it has a limit. Its finds are read later all the same.
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * readListed reads the messages again if the latest scan has listed keys of this topic that no read has found.
+   * @returns {Promise<void>}
+   */
   async readListed() {
     if (this.isOver) return;
+
     const listed = this.keyScan.take((key) => this.messageSets.some((messages) => messages.isOfOthers(key)));
     while (this.reading) await this.reading;
     if (listed.every((key) => this.seen.has(key))) return;
+
     await this.read(async () => {
       const lists = await this.inTime(loadAll(this.sources, listed));
       const found = lists?.flat();
+
+      // The messages of this page follow the found ones. Other tabs may be reading them, so their stored times stay.
       const next = timeAfter(found ?? []);
-      // The messages of this page follow them. Other tabs may be reading those, so their stored times stay.
       for (const slot of this.slots.values()) {
         if (!this.seen.has(slot.id)) slot.stored = { ...slot.stored, time: Math.max(slot.stored.time, next) };
       }
       this.time = Math.max(this.time, next);
+
       if (this.isOver) this.keyScan.keys.push(...listed); // for the next channel of the topic
       this.adopt(found, this.discardTime);
     });
   }
 
-  /** @type {(task: () => Promise<void>) => Promise<void>} */
+  /**
+   * read runs a task as the one running read. The queue and the next scan wait for it.
+   * @type {(task: () => Promise<void>) => Promise<void>}
+   */
   read(task) {
     this.discarded = false;
     const reading = task().finally(() => (this.reading = null));
@@ -223,7 +268,8 @@ export class ChannelStore {
   }
 
   /**
-   * inTime waits for as long as reads succeed. After a timeout, the unread messages stay in the store.
+   * inTime waits for a read for as long as the store keeps returning values. After an error or a timeout, which it
+   * reports, it returns nothing, and the unread messages stay in the store.
    * @type {<T>(read: Promise<T>) => Promise<T | void>}
    */
   async inTime(read) {
@@ -239,22 +285,29 @@ export class ChannelStore {
   }
 
   /**
-   * adopt queues the messages that a read has found, but removes those up to discardTime.
+   * adopt brings the queue up to date with the result of a read, which is undefined if the read has failed. Found
+   * messages up to discardTime are removed instead.
    * @type {(found?: Slot[], discardTime?: number) => void}
    */
   adopt(found, discardTime = -Infinity) {
     const { authors, owner, seen: seenBefore, slots } = this;
     const news = (found ?? []).filter(({ id, stored }) => !seenBefore.has(id) && !authors.isOfLaterUser(stored));
     const own = news.filter(({ stored }) => authors.identity.mayTake(stored));
+
+    // Discarded messages leave the store even if the channel has ended.
     /** @type {(slot: Slot) => boolean} */
     const isWanted = ({ stored }) => !this.discarded && stored.time > discardTime;
     for (const slot of own) if (!isWanted(slot)) slot.change(null);
     if (owner.ended) return this.tidy();
+
+    // Another tab has sent or cancelled a message that has vanished. If the application waits for its reply, the
+    // message stays in the queue, because only a duplicate can get that reply.
     if (found) this.seen = new Set(found.map(({ id }) => id));
     for (const [message, { id }] of slots) {
       const hasVanished = seenBefore.has(id) && !this.seen.has(id);
       if (hasVanished && !message.announced) owner.outbox.remove(message, { replied: true });
     }
+
     const messages = own.filter(isWanted).flatMap((slot) => this.restore(slot));
     owner.outbox.merge(messages, (message) => slots.get(message)?.stored.time ?? 0);
     if (slots.size === 0) this.tidy();
@@ -266,7 +319,10 @@ export class ChannelStore {
     }
   }
 
-  /** @type {(slot: Slot) => Outgoing[]} */
+  /**
+   * restore returns the message in a slot as a list of one. It removes a message that is invalid, and returns none.
+   * @type {(slot: Slot) => Outgoing[]}
+   */
   restore(slot) {
     const { key, event, payload, bytes } = slot.stored;
     const decode = () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
@@ -285,7 +341,8 @@ export class ChannelStore {
   }
 
   /**
-   * failedUnseen reports the end of a stored message for which nobody waits.
+   * failedUnseen reports the failure of a stored message that the application has never seen. The report reveals no
+   * payload of an unknown user, and not even the event of another user.
    * @type {(message: Outgoing, error: SendError) => void}
    */
   failedUnseen({ login, event, key, reply }, error) {
@@ -322,32 +379,43 @@ export class ChannelStore {
     if (slot && this.seen.has(slot.id)) this.tabs.tell({ id: slot.id, sent: true, response });
   }
 
-  /** @type {(ending: import("../channel/persistence.js").Ending) => void} */
+  /**
+   * endedElsewhere handles the news that another tab has sent or cancelled a message.
+   * @type {(ending: import("../channel/persistence.js").Ending) => void}
+   */
   endedElsewhere(ending) {
-    if (this.reading) this.seen.add(ending.id); // the read may have found it
+    if (this.reading) this.seen.add(ending.id); // the read may have found it, and must not queue it
+
     for (const [message, { id }] of this.slots) {
       if (id !== ending.id) continue;
-      if (ending.sent) this.slots.delete(message); // the sender removes it
+      if (ending.sent) this.slots.delete(message); // the tab that has sent it removes it from the store
       return this.owner.outbox.endedElsewhere(message, ending);
     }
   }
 
-  /** @type {(message: Outgoing) => void} */
+  /**
+   * add stores a new message of the queue.
+   * @type {(message: Outgoing) => void}
+   */
   add(message) {
     const { event, key, login, payload, stored } = message;
     const [messages] = this.messageSets;
-    // Messages of the same time are sorted by their keys, which have an order only within a run.
+
+    // Messages of the same time are sorted by their keys, which have an order only within a run of keys. So the first
+    // message of the next run needs a later time.
     this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
+
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
     // The keys of an expected user name the author already. Such a client joins by itself, so it needs the parameters.
     const sender = this.authors.item ? this.authors.authorOf(login) : { user: null, params: this.joinParams() };
+
     const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
     this.slots.set(message, slot);
     written.then(stored.resolve, stored.reject);
   }
 
   /**
-   * joinParams returns what a page without a screen of the topic needs to join it.
+   * joinParams returns what a page without a screen of the topic needs to join it. Tokens are never stored.
    * @returns {object | undefined}
    */
   joinParams() {
@@ -364,6 +432,7 @@ export class ChannelStore {
     const { stored } = slot;
     const { user, known } = this.authors.item ? this.authors.authorOf(login) : stored;
     if (user === stored.user && known === stored.known && stored.time >= earliest) return;
+
     slot.stored = { ...stored, user, known, time: Math.max(stored.time, earliest) };
     slot.change(slot.stored);
   }
@@ -371,12 +440,16 @@ export class ChannelStore {
   /** @type {(message: Outgoing, replied: boolean) => void} */
   remove(message, replied) {
     if (this.closed) return;
+
     this.slots.get(message)?.change(null, replied);
     this.slots.delete(message);
     if (this.slots.size === 0) this.tidy();
   }
 
-  /** @returns {void} */
+  /**
+   * tidy removes the entries of the index and the old lists that no longer have messages.
+   * @returns {void}
+   */
   tidy() {
     for (const source of this.sources) source.tidy();
   }
@@ -395,7 +468,10 @@ export class ChannelStore {
     this.tabs.close();
   }
 
-  /** @returns {void} */
+  /**
+   * identified stores the news about the user, as the store's last user and in each message.
+   * @returns {void}
+   */
   identified() {
     if (!this.ready || !this.authors.item) return;
 
@@ -412,7 +488,8 @@ export class ChannelStore {
   }
 
   /**
-   * restoreCursor gives the stored cursor to the first reader, and reports whether the channel can join.
+   * restoreCursor gives the stored cursor to the first reader. It returns false if the join must wait, because the
+   * cursor has yet to be read, or the client cannot tell yet whether it is the current user's.
    * @returns {boolean}
    */
   restoreCursor() {
@@ -430,10 +507,13 @@ export class ChannelStore {
       connection.probe(); // the first frame decides, and an older edge sends none by itself
       return false;
     }
+
     this.cursorUsed = true;
     if (!stored || !cursor || verdict !== "same") return true;
 
     this.owner.login = connection.identity.current;
+
+    // What this page has received itself is newer than the stored cursor, and stays.
     if (cursor.connections.length === 0) cursor.connections = stored.connections;
     if (!reader.started) {
       cursor.position = stored.cursor;
@@ -443,7 +523,8 @@ export class ChannelStore {
   }
 
   /**
-   * saveCursor writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js.
+   * saveCursor stores the cursor of the slowest reader. The item writes it in a later microtask, so after the
+   * listeners of phoenix.js have had the message.
    * @returns {void}
    */
   saveCursor() {
@@ -457,7 +538,8 @@ export class ChannelStore {
     const next = { ...this.authors.authorOf(login), cursor: cursor.earliest(positions), connections };
     const hasHistory = next.cursor !== null || connections.length > 0;
     const isSame = next.cursor === this.cursor?.cursor && connections === this.cursor.connections;
-    if (hasHistory ? isSame : !this.cursor) return;
+    if (hasHistory ? isSame : !this.cursor) return; // the store is up to date
+
     this.cursor = hasHistory ? next : null;
     this.cursorItems[0].save(this.cursor);
     this.sharedCursor?.save(null);
@@ -468,7 +550,10 @@ export class ChannelStore {
 /** @type {<T>(sources: { load(listed?: string[]): Promise<T> }[], listed?: string[]) => Promise<T[]>} */
 const loadAll = (sources, listed) => Promise.all(sources.map((source) => source.load(listed)));
 
-/** @type {(slots: Slot[]) => number} */
+/**
+ * timeAfter returns the earliest time that is later than those of all slots.
+ * @type {(slots: Slot[]) => number}
+ */
 const timeAfter = (slots) => slots.reduce((time, { stored }) => Math.max(time, stored.time + 1), 0);
 
 /** @type {(value: unknown) => value is StoredCursor} */

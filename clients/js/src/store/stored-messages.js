@@ -12,8 +12,13 @@ import { KeyIndex, keyOf, runLength, topicOf } from "./key-index.js";
 
 /**
  * StoredMessages keeps each unsent message of a topic under a key of its own, so tabs cannot erase each other's
- * messages.
- * docs/decisions/stored-formats.md describes the keys and their values.
+ * messages. docs/decisions/stored-formats.md describes the keys and their values.
+ *
+ * Each object is a writer with a random name. It numbers its keys in runs, which KeyIndex lists. These rules hold:
+ *
+ *   - A writer uses no key twice, and only it creates its keys. Any tab may correct or remove a message.
+ *   - load returns only the messages of other writers, because the queue has this writer's already.
+ *   - A write that fails is reported, and gets one more attempt after another write has succeeded.
  */
 export class StoredMessages {
   /**
@@ -21,7 +26,7 @@ export class StoredMessages {
    * @param {string} prefix
    * @param {string} topic
    * @param {(error: unknown) => void} report
-   * @param {string | null} user of all messages, if the prefix names one
+   * @param {string | null} user The user of all messages, if the prefix names one.
    * @param {import("./key-scan.js").KeyScan} [keyScan]
    */
   constructor(store, prefix, topic, report, user, keyScan) {
@@ -30,17 +35,22 @@ export class StoredMessages {
     this.topic = topic;
     this.report = report;
     this.keyIndex = new KeyIndex(store, prefix, report, keyScan);
+
+    /** The beginning of the keys of all messages in the topic. */
     this.start = `${this.keyIndex.start}${topic}:`;
     /** The beginning of the keys that this object creates. */
     this.writer = this.start + randomKey().slice(-9);
+    /** The number of the current run. */
     this.run = 0;
     /** The number of messages in the current run. */
     this.length = 0;
+
     /**
-     * The keys of the latest load.
+     * The keys that the latest load has found. The next load reads them again, even if the index lacks them.
      * @type {string[]}
      */
     this.found = [];
+    /** The number of values that the store has returned. It shows that a long load is making progress. */
     this.reads = 0;
     /**
      * The writes to retry, by their key.
@@ -67,32 +77,38 @@ export class StoredMessages {
   }
 
   /**
-   * load returns the messages of other writers, each writer's in order.
+   * load returns the messages of other writers, each writer's in order. listed has further keys from a scan.
    * @type {(listed?: string[]) => Promise<Slot[]>}
    */
   async load(listed = []) {
     const { keyIndex, start, store } = this;
     const indexed = await keyIndex.read(start, writesOf(store, start)); // an earlier channel may still be writing
     const keys = [...new Set([...this.found, ...indexed, ...listed])].filter((key) => this.isOfOthers(key));
-    // The latest comes first. Otherwise a tab that writes meanwhile could show a message without the one before it.
+
+    // The latest key is read first. Otherwise the load could find a message of a tab that is writing, but miss the one
+    // before it.
     keys.sort().reverse();
     const texts = await this.readTogether(keys);
     const all = await Promise.all(keys.map((key) => this.bulkSlot(key, texts?.get(key)) ?? this.readSlot(key)));
+
     const slots = all.filter((slot) => slot !== null).reverse();
     this.found = slots.map(({ id }) => id);
     return slots;
   }
 
   /**
-   * readTogether returns nothing unless multiGet works.
+   * readTogether reads keys in one call, if the store has a method multiGet that works. Otherwise it returns nothing.
    * @type {(keys: string[]) => Promise<Map<string, Text> | undefined>}
    */
   async readTogether(keys) {
     const { multiGet } = Object(this.store);
     if (typeof multiGet !== "function" || keys.length < 2) return;
+
     try {
       const texts = new Map(await multiGet.call(this.store, keys));
-      // A wrapper can change keys or values, and still inherit this method from the store below it.
+
+      // A wrapper can change keys or values, and still inherit this method from the store below it. So getItem must
+      // confirm a sample.
       const sample = keys.find((key) => texts.get(key));
       if (sample && texts.get(sample) === (await this.read(sample))) return texts;
     } catch (error) {
@@ -104,13 +120,15 @@ export class StoredMessages {
   async read(key) {
     const text = await this.store.getItem(key);
     this.reads++;
-    // Such a message would be removed as damaged.
+
+    // If a store parses its values, each message would be taken for damaged, and removed.
     if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
     return text;
   }
 
   /**
-   * Only getItem can show that a message is damaged.
+   * bulkSlot makes a slot of a text from multiGet. That method is not trusted to destroy anything: if the text seems
+   * damaged, the result is undefined, so that getItem decides. And before any change, getItem must confirm the message.
    * @type {(key: string, text: Text) => Slot | undefined}
    */
   bulkSlot(key, text) {
@@ -118,6 +136,7 @@ export class StoredMessages {
     const decode = (text) => guarded(() => {}, () => decodeMessage(key, text ?? "", this.user));
     const stored = decode(text);
     if (!stored) return;
+
     const verify = async () => {
       const current = await this.read(key);
       if (!current || contentOf(decode(current)) === contentOf(stored)) return;
@@ -133,6 +152,7 @@ export class StoredMessages {
   async readSlot(key) {
     const text = await this.read(key);
     if (text === null || text === undefined) return null;
+
     const stored = guarded(this.report, () => decodeMessage(key, text, this.user));
     if (stored) return { id: key, stored, change: (next) => this.change(key, next) };
 
@@ -143,7 +163,8 @@ export class StoredMessages {
   /**
    * add begins the write of a message before it returns, because the page may be about to end.
    * @param {StoredMessage} stored
-   * @param {Promise<unknown>} ready the result also covers the changes of the slot until then
+   * @param {Promise<unknown>} ready The end of the channel's first read, which can correct the message's author and
+   *   time. written resolves only when the store has those corrections too.
    * @returns {{ slot: Slot, written: Promise<void> }}
    */
   add(stored, ready) {
@@ -162,10 +183,12 @@ export class StoredMessages {
       if (latest?.user === false) await ready;
       const first = latest;
       if (!first) return;
+
       await this.keyIndex.add(run, number, () => item.write(encodeMessage(first)));
       await ready;
       if (latest && latest !== first) await item.write(encodeMessage(latest));
     });
+
     /** @type {Slot["change"]} */
     const change = (next, replied) => {
       latest = next;
@@ -193,7 +216,10 @@ export class StoredMessages {
     });
   }
 
-  /** @type {(item: Item, write: () => Promise<void>) => Promise<void>} */
+  /**
+   * attempt runs a write in its turn, and keeps it for a retry if it fails.
+   * @type {(item: Item, write: () => Promise<void>) => Promise<void>}
+   */
   attempt(item, write) {
     const result = item.run(write);
     result.then(() => this.retry(item.key), (error) => {
@@ -204,13 +230,15 @@ export class StoredMessages {
   }
 
   /**
-   * retry gives each failed write one more attempt, after another write has succeeded.
+   * retry gives each failed write one more attempt, after the write of another key has succeeded. It takes the oldest
+   * first, and stops at the first one that fails again.
    * @type {(written: string) => void}
    */
   retry(written) {
     this.failed.delete(written);
     const [oldest] = this.failed;
     if (!oldest) return;
+
     const [key, write] = oldest;
     this.failed.delete(key);
     new Item(this.store, key, this.report).run(write).then(() => this.retry(key), this.report);
@@ -228,7 +256,7 @@ export class StoredMessages {
 }
 
 /**
- * A list needs less of the store's quota than an object.
+ * encodeMessage returns a list without trailing nulls, which needs less of the store's quota than an object.
  * @type {(stored: StoredMessage) => unknown[]}
  */
 function encodeMessage({ time, key, event, payload, user, known, params, bytes }) {
@@ -243,7 +271,10 @@ function encodeMessage({ time, key, event, payload, user, known, params, bytes }
  */
 const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
 
-/** @type {(name: string, text: string, owner: string | null) => StoredMessage} */
+/**
+ * decodeMessage throws if the text is damaged. owner is the user whom the prefix of the key names, or null.
+ * @type {(name: string, text: string, owner: string | null) => StoredMessage}
+ */
 function decodeMessage(name, text, owner) {
   if (!/^\["[0-9a-z]{1,10}",/.test(text)) throw damaged(name);
   const [time, key, event, payload = null, user = null, known, params, bytes] = parseStored(name, text);
@@ -253,9 +284,9 @@ function decodeMessage(name, text, owner) {
 /**
  * storedTopics returns the topics of a user's messages, each with the parameters of its latest one.
  * @param {import("../../index.js").Store} store
- * @param {string} prefix of the user
+ * @param {string} prefix The beginning of that user's keys.
  * @param {(error: unknown) => void} report
- * @param {string[]} listed keys that the index may lack
+ * @param {string[]} listed Keys from a scan, which the index may lack.
  * @returns {Promise<Map<string, Params>>}
  */
 export async function storedTopics(store, prefix, report, listed) {
@@ -274,10 +305,13 @@ export async function storedTopics(store, prefix, report, listed) {
     const topic = topicOf(start, key);
     const hasLatest = (latest.get(run)?.time ?? -1) >= 0;
     if (!topic || hasLatest) continue;
+
+    // An empty or damaged run counts too, so that the topic's channel reports the damage and removes the rest.
     const text = (await store.getItem(key)) ?? "";
-    // The channel of the topic reports a damaged message, and removes what is left of an empty run.
     latest.set(run, { topic, time: -1, ...guarded(() => {}, () => decodeMessage(key, text, null)) });
   }
+
+  // Of several runs of a topic, the map keeps the last, which has the latest message.
   const runs = [...latest.values()].sort((a, b) => a.time - b.time);
   return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }

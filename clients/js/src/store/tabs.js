@@ -2,7 +2,10 @@ import { guarded } from "../base/callback.js";
 
 /** @import { Ending } from "../channel/persistence.js" */
 
-/** Tabs exchanges the endings of stored messages with the other tabs that have a topic open, and may hold a copy. */
+/**
+ * Tabs tells the other tabs of a topic when a stored message has been sent or cancelled, and hears the same from them,
+ * because each of them may have the message in its queue. Without a BroadcastChannel, and after close, it does nothing.
+ */
 export class Tabs {
   /**
    * @param {string} name
@@ -16,6 +19,7 @@ export class Tabs {
     } catch {
       return; // React Native and Safari before 15.4 lack it, and Firefox refuses it where storage is blocked
     }
+
     this.channel.onmessage = ({ data }) => onEnding(Object(data));
     Object(this.channel).unref?.(); // otherwise it keeps Node running
   }
