@@ -2,11 +2,15 @@
 // @ts-nocheck
 
 // src/base/clock.js
-var [wall, uptime, elapsed] = [Date.now(), 0, 0];
+var wall = Date.now();
+var uptime = 0;
+var elapsed = 0;
 function now() {
-  const [nextWall, nextUptime] = [Date.now(), Math.round(globalThis.performance?.now() ?? 0)];
+  const nextWall = Date.now();
+  const nextUptime = Math.round(globalThis.performance?.now() ?? 0);
   elapsed += nextWall >= wall ? nextWall - wall : nextUptime - uptime;
-  [wall, uptime] = [nextWall, nextUptime];
+  wall = nextWall;
+  uptime = nextUptime;
   return elapsed;
 }
 
@@ -180,8 +184,7 @@ function warnOfUnknown(caller, options) {
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
-    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
-    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
+    const advice = adviceFor(name.toLowerCase().replace(/[_-]/g, ""), known, "options");
     warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
   }
 }
@@ -195,9 +198,7 @@ function warnOfSimilarEvent(caller, event, expected) {
 function warnOfUnknownField(topic, sort, items) {
   const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
   if (items.length === 0 || items.some((item) => field in item)) return;
-  const known = Object.keys(items[0]);
-  const meant = likeliest(field.toLowerCase(), known);
-  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
+  const advice = adviceFor(field.toLowerCase(), Object.keys(items[0]), "fields");
   warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
 }
 function warnOfNoHistory(topic) {
@@ -209,6 +210,10 @@ function warnOnce(subject, text) {
   if (warnings.has(subject)) return;
   warnings.add(subject);
   console.warn(text);
+}
+function adviceFor(name, known, noun) {
+  const meant = likeliest(name, known);
+  return meant ? `did you mean "${meant}"?` : `the ${noun} are ${known.join(", ")}`;
 }
 function likeliest(name, known) {
   const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
@@ -416,7 +421,8 @@ var TimeLimit = class {
     return ++this.failures === worthReporting;
   }
   succeeded() {
-    [this.factor, this.failures] = [1, 0];
+    this.factor = 1;
+    this.failures = 0;
   }
   async within(usual, name, result) {
     const timers = [];
@@ -426,7 +432,9 @@ var TimeLimit = class {
         reject(tooSlow(name, limit));
       };
       timers.push(setTimeout(expire, this.limit(usual), this.limit(usual)));
-      this.shorten = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
+      this.shorten = () => {
+        if (timers.length === 1) timers.push(setTimeout(expire, usual, usual));
+      };
     });
     try {
       const value = await Promise.race([result, late]);
@@ -631,8 +639,7 @@ var Reader = class {
   }
   get mayProceed() {
     if (!this.placed || this.current || this.isUserUndecided()) return false;
-    const waitsForLoad = this.ordered && this.loaders.some(({ call }) => call);
-    return !waitsForLoad;
+    return !(this.ordered && this.loaders.some(({ call }) => call));
   }
   proceed() {
     while (this.mayProceed) {
@@ -730,6 +737,17 @@ function gapError(topic) {
 function soon(action) {
   void Promise.resolve().then(action);
 }
+function batched(action) {
+  let isPlanned = false;
+  return () => {
+    if (isPlanned) return;
+    isPlanned = true;
+    soon(() => {
+      isPlanned = false;
+      action();
+    });
+  };
+}
 
 // src/channel/screen.js
 var Screen = class {
@@ -773,18 +791,18 @@ var Screen = class {
       this.reader.started = true;
       if (channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
     }
-    this.unwatch = this.watchOutbox();
+    this.watchOutbox();
   }
   watchOutbox() {
     const { onRestore } = this.options;
-    return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
+    this.unwatch = onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
   }
   moveTo(topic) {
     this.unwatch?.();
     this.topic = topic;
     this.channel = topic.channel;
     this.reader.reopen();
-    this.unwatch = this.watchOutbox();
+    this.watchOutbox();
   }
   rejoin() {
     if (this.left) return;
@@ -940,10 +958,9 @@ var PresenceList = class {
       this.users.clear();
       this.apply([{ joins: payload }, ...this.early ?? []]);
       this.early = null;
-    } else if (event === "presence_diff" && this.early) {
-      this.early = [...this.early, payload].slice(-maxEarlyDiffs);
     } else if (event === "presence_diff") {
-      this.apply([payload]);
+      if (this.early) this.early = [...this.early, payload].slice(-maxEarlyDiffs);
+      else this.apply([payload]);
     } else if (event === "presence_count") {
       this.counted(Object(payload).count);
     }
@@ -982,7 +999,7 @@ var SharedTopic = class {
     this.sources = [];
     this.fresh = true;
     this.rejection = void 0;
-    this.planned = false;
+    this.reconcileSoon = batched(() => this.reconcile());
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
     this.presence = this.channel.presence = new PresenceList();
@@ -1077,13 +1094,8 @@ var SharedTopic = class {
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
-  reconcileSoon() {
-    if (!this.planned) soon(() => this.reconcile());
-    this.planned = true;
-  }
   reconcile() {
     const { channel, cursor, screens } = this;
-    this.planned = false;
     if (channel.ended) return;
     const isQueueEmpty = channel.outbox.queue.size === 0;
     if (isQueueEmpty && !channel.store?.mayAdd) {
@@ -1339,13 +1351,14 @@ var ListRefetchRules = class {
     this.largest = background ? Math.max(this.largest, count) : count;
     this.mayBeLimited = count === this.largest;
   }
-  counted(count) {
+  planRefill(count) {
     const missing = this.largest - count;
     if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
-    this.refetcher.plan(Math.min(refillSpread * this.largest / (10 * missing), longestRefillSpread));
+    const spread = refillSpread * this.largest / (10 * missing);
+    this.refetcher.plan(Math.min(spread, longestRefillSpread));
     return true;
   }
-  overruled() {
+  planVersionCheck() {
     const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
     this.versionCheckedAt = now();
@@ -1359,7 +1372,8 @@ function checkLoadOptions(caller, { load, refresh, headers, credentials, onError
   if (typeof load !== "function" && !urlIn(load)) {
     throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
   }
-  if (!(typeof (refresh ?? 1) === "number" && (refresh ?? 1) > 0)) {
+  const period = refresh ?? Infinity;
+  if (!(typeof period === "number" && period > 0)) {
     throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
   }
   if (!["object", "function"].includes(typeof (headers ?? {}))) {
@@ -1369,9 +1383,12 @@ function checkLoadOptions(caller, { load, refresh, headers, credentials, onError
     throw new TypeError(`${caller}: credentials must be "include", "omit" or "same-origin"`);
   }
   checkFunctions(caller, { onError });
-  if ((refresh ?? Infinity) < 100) {
+  if (period < 100) {
     warnOnce("refresh", `${caller}: refresh is in milliseconds, so ${refresh} causes many requests per second`);
   }
+}
+function reporterOf(connection, options) {
+  return (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
 }
 function changesOf(caller, argument) {
   if (urlIn(argument)) throw new TypeError(`${caller}: pass another URL as { load: url }`);
@@ -1417,16 +1434,18 @@ function numericOf(value) {
   if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return void 0;
   return value.includes(".") || Number.isSafeInteger(Number(value)) ? Number(value) : BigInt(value);
 }
+var isMissing = (value) => value === null || value === void 0;
 var ascending = (a, b) => a < b ? -1 : Number(a > b);
+var missingLast = (a, b) => Number(isMissing(a)) - Number(isMissing(b));
 function byId(a, b) {
   if (a.number !== void 0 && b.number !== void 0) return ascending(a.number, b.number) || ascending(a.id, b.id);
-  return Number(a.number === void 0) - Number(b.number === void 0) || ascending(a.id, b.id);
+  return missingLast(a.number, b.number) || ascending(a.id, b.id);
 }
 function byValue(a, b) {
-  const [lacksA, lacksB] = [a === null || a === void 0, b === null || b === void 0];
-  if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
-  const [x, y] = [numericOf(a), numericOf(b)];
-  return Number(x === void 0) - Number(y === void 0) || ascending(x ?? a, y ?? b);
+  if (isMissing(a) || isMissing(b)) return missingLast(a, b);
+  const numberA = numericOf(a);
+  const numberB = numericOf(b);
+  return missingLast(numberA, numberB) || ascending(numberA ?? a, numberB ?? b);
 }
 function orderOf(sort) {
   if (typeof sort === "function") return (a, b) => sort(a.item, b.item) - sort(b.item, a.item) || byId(a, b);
@@ -1439,7 +1458,8 @@ function merged(sorted, added, compare) {
   const result = [];
   let next = 0;
   for (const element of [...added].sort(compare)) {
-    let [low, high] = [next, sorted.length];
+    let low = next;
+    let high = sorted.length;
     while (low < high) {
       const middle = low + high >>> 1;
       if (compare(sorted[middle], element) < 0) low = middle + 1;
@@ -1584,7 +1604,9 @@ function isRefusal(error) {
 }
 var deniesData = (error) => [403, 404, 410].includes(Object(error).status);
 function refusalAfter(earlier, error) {
-  return deniesData(error) || isRefusal(error) && !deniesData(earlier) ? error : earlier;
+  if (deniesData(error)) return error;
+  if (deniesData(earlier)) return earlier;
+  return isRefusal(error) ? error : earlier;
 }
 
 // src/live/schedule.js
@@ -1639,9 +1661,9 @@ var LoadSchedule = class {
     if (this.isRequested) return -Infinity;
     const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
     if (this.failures === 0) return regular;
-    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
-    const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
-    const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
+    let due = this.retryAt;
+    if (this.wasRefused) due = Math.min(due, regular);
+    else if (this.hasChanges) due = Math.max(due, regular);
     return Math.max(due, this.notBefore);
   }
   outdatedAt(refresh) {
@@ -1688,9 +1710,12 @@ var LoadSchedule = class {
     const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
     this.wasRefused = isRefusal(error);
-    if (!this.wasRefused) this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
-    if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
-    this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+    if (!this.wasRefused) {
+      this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
+      if (this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
+    }
+    this.notBefore = time;
+    if (retryAfter > 0) this.notBefore += Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4);
     this.ended(time, duration);
   }
   get rest() {
@@ -1726,6 +1751,10 @@ var LoadSchedule = class {
     const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
+  get retryAt() {
+    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
+    return this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
+  }
   refreshAt(refresh) {
     return this.endedAt + refresh * (1 + this.random / 10);
   }
@@ -1741,8 +1770,9 @@ function withoutSingleStall(loads) {
 function slowdownAfter(loads) {
   let slowdown = 0;
   for (const load of loads) {
-    const wanted = pauseFor(load);
-    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * load.duration, longestRest);
+    const lowest = 0.8 * slowdown;
+    const highest = slowdown + restPerLoad * load.duration;
+    slowdown = Math.min(Math.max(pauseFor(load), lowest), highest, longestRest);
   }
   return slowdown;
 }
@@ -1762,6 +1792,15 @@ function rejectionOf(connection, channels) {
   if (!rejected) return null;
   return rejected.error?.reason ? rejected.error : "rejected";
 }
+function errorOf(cause) {
+  const fields = typeof cause === "object" ? Object(cause) : {};
+  const reason = describeThrown(fields.reason || fields.message || cause);
+  if (reason === fields.reason) return fields;
+  const error = { reason };
+  if (typeof fields.status === "number") error.status = fields.status;
+  if (reason !== cause) error.cause = cause;
+  return error;
+}
 var StatusReporter = class {
   constructor(subject) {
     this.subject = subject;
@@ -1769,38 +1808,36 @@ var StatusReporter = class {
     this.listeners = /* @__PURE__ */ new Set();
   }
   get status() {
-    if (!this.subject.hasLoaded()) return "loading";
+    if (!this.subject.hasLoaded) return "loading";
     return this.subject.cause() === null ? "current" : "stale";
   }
   get error() {
     const cause = this.subject.cause();
     if (cause === null) return null;
-    const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = describeThrown(fields.reason || fields.message || cause);
-    const own = { reason, ...typeof fields.status === "number" && { status: fields.status } };
-    const error = reason === fields.reason ? fields : { ...own, ...reason !== cause && { cause } };
-    const { status } = Object(this.subject.refusal() ?? error);
-    if (reason === this.latest?.reason && status === this.latest.status) return this.latest;
-    this.latest = status === error.status ? error : { ...error, status };
+    const error = errorOf(cause);
+    const { status } = Object(this.subject.refusal ?? error);
+    const isSame = error.reason === this.latest?.reason && status === this.latest.status;
+    if (!isSame) this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
   onChange(listener) {
     if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
     this.notifySoon();
-    return subscribe(this.listeners, { listener, seen: [] });
+    return subscribe(this.listeners, { listener, seen: {} });
   }
   notifySoon() {
-    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+    soon(() => this.notify({ statusOnly: true }));
   }
-  notify({ statusOnly }) {
-    const { data, report } = this.subject;
+  notify({ statusOnly } = {}) {
+    const { subject } = this;
     for (const entry of [...this.listeners]) {
       const { status, error } = this;
       if (!this.listeners.has(entry)) continue;
-      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
-      if (hasStatus && (statusOnly || Object.is(data(), entry.seen[2]))) continue;
-      entry.seen = [status, error, data()];
-      callListener(report, entry.listener);
+      const { seen } = entry;
+      const knowsStatus = status === seen.status && error === seen.error;
+      if (knowsStatus && (statusOnly || Object.is(subject.data, seen.data))) continue;
+      entry.seen = { status, error, data: subject.data };
+      callListener(subject.report, entry.listener);
     }
   }
   close() {
@@ -1821,7 +1858,7 @@ var Refetcher = class {
     this.schedule = new LoadSchedule();
     this.reloads = new Reloads();
     this.running = null;
-    this.failure = null;
+    this.error = null;
     this.loadsToCatchUp = 0;
     this.timeLimit = new TimeLimit(longestRefetch);
     this.duration = 0;
@@ -1829,11 +1866,9 @@ var Refetcher = class {
     this.timer = void 0;
     this.unwatch = null;
   }
-  get error() {
-    return this.failure;
-  }
   get lag() {
-    return this.loadsToCatchUp > 0 && !this.isCalm || now() >= this.staleAt() ? catchingUp : null;
+    const isRecovering = this.loadsToCatchUp > 0 && !this.isCalm;
+    return isRecovering || now() >= this.staleAt() ? catchingUp : null;
   }
   changed(delay) {
     const isFirst = !this.schedule.hasChanges;
@@ -1865,7 +1900,7 @@ var Refetcher = class {
     this.abort();
     this.schedule = new LoadSchedule();
     this.schedule.succeeded(now(), null);
-    this.failure = null;
+    this.error = null;
     this.loadsToCatchUp = 0;
   }
   update() {
@@ -1875,14 +1910,23 @@ var Refetcher = class {
     this.watch(permission !== "never");
     if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
-    if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+    if (!this.running && permission !== "never") {
+      const start = this.planStart(permission, time);
+      if (time >= start) void this.run();
+    }
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
       if (!this.running) this.reloads.loadEnded();
     }
-    const times = this.running ? [this.running.began + this.running.limit] : [];
-    if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
-    if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    this.setTimer(permission, time);
+  }
+  setTimer(permission, time) {
+    const times = [];
+    if (this.running) times.push(this.running.began + this.running.limit);
+    if (permission !== "never") {
+      if (!this.running) times.push(this.planStart(permission, time));
+      if (this.staleAt() > time) times.push(this.staleAt());
+    }
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
     const delay = Math.ceil(Math.min(...times) - time);
     clearTimeout(this.timer);
@@ -1892,7 +1936,7 @@ var Refetcher = class {
     const { running, schedule } = this;
     return !schedule.hasChanges && !running && now() >= schedule.calmAt;
   }
-  startAt(permission, time) {
+  planStart(permission, time) {
     if (pageIsHidden()) return Infinity;
     const due = this.schedule.dueAt(this.target.refresh());
     if (permission === "now" || due > time) return due;
@@ -1904,16 +1948,18 @@ var Refetcher = class {
     return Math.min(outdatedAt, this.running?.outdatedAt ?? Infinity) + toleratedLag;
   }
   watch(wanted) {
+    if (!wanted) {
+      this.unwatch?.();
+      this.unwatch = null;
+      return;
+    }
     const wake = () => {
       this.waitingSince = null;
       this.target.onChange();
     };
-    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {
+    this.unwatch ??= watchDevice({ wake, offline() {
     }, suspend() {
     } });
-    if (wanted) return;
-    this.unwatch?.();
-    this.unwatch = null;
   }
   async run() {
     const began = now();
@@ -1941,20 +1987,20 @@ var Refetcher = class {
   succeeded(running) {
     const time = now();
     const duration = durationOf(running, time);
-    this.running = this.failure = null;
+    this.running = this.error = null;
     this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
     this.schedule.succeeded(duration === null ? running.began : time, duration);
-    const lag = time - running.outdatedAt;
-    if (lag >= toleratedLag || lag >= promptLag && this.loadsToCatchUp > 0) this.loadsToCatchUp = promptLoads;
-    else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
+    const allowedLag = this.loadsToCatchUp > 0 ? promptLag : toleratedLag;
+    const wasLate = time - running.outdatedAt >= allowedLag;
+    this.loadsToCatchUp = wasLate ? promptLoads : Math.max(this.loadsToCatchUp - 1, 0);
     if (this.isCalm) this.loadsToCatchUp = 0;
   }
   failed(running, error) {
     const time = now();
     this.running = null;
-    this.failure = error;
+    this.error = error;
     this.reloads.loadEnded();
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);
@@ -1975,7 +2021,9 @@ var minGrowth = 1e4;
 var falseTexts = ["0", "f", "false"];
 function rowOf(item, source) {
   const { id, version = null, deleted } = Object(item);
-  if (!(typeof id === "string" && id !== "") && numericOf(id) === void 0) {
+  const number = numericOf(id);
+  const isText = typeof id === "string" && id !== "";
+  if (!isText && number === void 0) {
     throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
   }
   if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
@@ -1986,14 +2034,13 @@ function rowOf(item, source) {
   }
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
   const undated = isDeleted && version === null;
-  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
+  return { id: String(id), number, version: numericOf(version), item: isDeleted ? null : item, undated };
 }
 var Rows = class {
   constructor() {
     this.all = /* @__PURE__ */ new Map();
     this.capacity = minGrowth;
-    this.sorted = /** @type {Row[]} */
-    [];
+    this.sorted = [];
     this.added = /* @__PURE__ */ new Set();
     this.changed = false;
     this.count = 0;
@@ -2014,7 +2061,8 @@ var Rows = class {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
     this.changed ||= Boolean(row.item || known?.item);
-    this.count += Number(Boolean(row.item)) - Number(Boolean(known?.item));
+    if (row.item) this.count++;
+    if (known?.item) this.count--;
     if (known) {
       row.version ??= known.version;
       known.item = null;
@@ -2030,7 +2078,10 @@ var Rows = class {
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
-    [this.sorted, this.added, this.changed, this.count] = [[], /* @__PURE__ */ new Set(), true, 0];
+    this.sorted = [];
+    this.added = /* @__PURE__ */ new Set();
+    this.changed = true;
+    this.count = 0;
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
   }
@@ -2042,12 +2093,16 @@ var Rows = class {
     return changes;
   }
   restore(changes) {
-    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: void 0 } : row);
+    for (const row of changes) {
+      this.put(row.undated && this.all.has(row.id) ? { ...row, version: void 0 } : row);
+    }
   }
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
-    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
-    [this.added, this.changed] = [/* @__PURE__ */ new Set(), false];
+    if (anew) kept.sort(compare);
+    this.sorted = merged(kept, [...this.added], compare);
+    this.added = /* @__PURE__ */ new Set();
+    this.changed = false;
   }
 };
 function isOutdated({ version }, known) {
@@ -2094,8 +2149,7 @@ var LiveList = class {
     this.connection = connection;
     this.options = options;
     this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
-    this.items = /** @type {readonly any[]} */
-    [];
+    this.items = [];
     this.sortedBy = options.sort;
     this.loads = 0;
     this.hasLoaded = owner !== null;
@@ -2104,39 +2158,31 @@ var LiveList = class {
     this.owesLoad = false;
     this.interrupted = false;
     this.badMessage = null;
-    this.badSort = /** @type {unknown} */
-    null;
+    this.badSort = null;
     this.refusal = null;
     this.isHeldBack = false;
-    this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */
-    void 0;
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */
-    void 0;
+    this.holdTimer = void 0;
+    this.timer = void 0;
     this.delay = shortestDelay;
     this.notified = -Infinity;
-    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
-    this.reporter = new StatusReporter({
-      hasLoaded: () => this.hasLoaded,
-      cause: () => this.cause(),
-      refusal: () => this.refusal,
-      data: () => this.currentItems(),
-      report: this.report
-    });
+    this.report = reporterOf(connection, options);
+    this.reporter = new StatusReporter(this);
+    const refresh = () => options.refresh ?? Infinity;
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
-      refresh: () => options.refresh ?? Infinity,
-      mayLoad: () => this.mayLoadEarly || this.isLive && this.hasLoaded && this.channel.loaded ? "now" : "never",
-      load: (signal) => this.hasJoined ? this.refetch(signal) : this.loadEarly(signal),
+      refresh,
+      mayLoad: () => this.mayLoadEarly || this.mayLoadInBackground ? "now" : "never",
+      load: (signal) => this.hasJoined ? this.loadInBackground(signal) : this.loadEarly(signal),
       onChange: () => {
         connection.probeIfSlept();
         this.update();
       },
       report: this.report
     });
-    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
+    this.rules = new ListRefetchRules(this.refetcher, refresh);
     const { params, onRestore } = options;
     const onLoad = (signal) => {
-      const loading = this.load(signal);
+      const loading = this.loadInOrder(signal);
       loading.then(() => this.hasLoaded = true, () => {
       });
       return loading;
@@ -2151,7 +2197,6 @@ var LiveList = class {
     this.screen = screen;
     this.channel = channel;
     this.channelState = channel.state;
-    this.replayMark = () => screen.channel.replayMark;
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
@@ -2159,6 +2204,9 @@ var LiveList = class {
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
     if (options.loadEarly) this.refetcher.request();
+  }
+  get data() {
+    return this.currentItems();
   }
   get hasJoined() {
     return this.screen.reader.started;
@@ -2169,6 +2217,9 @@ var LiveList = class {
     const awaitsJoin = connector.state !== "closed" && ["waiting", "joining"].includes(this.channel.state);
     return isWanted && awaitsJoin && identity.mayShowEarlyData(identity.current);
   }
+  get mayLoadInBackground() {
+    return this.isLive && this.hasLoaded && this.channel.loaded;
+  }
   get isLive() {
     return this.channel.state === "joined" && this.connection.isOpen && !this.connection.heartbeats.awaitsProof;
   }
@@ -2178,7 +2229,7 @@ var LiveList = class {
     if (!isOpen) return connector.state === "connecting";
     return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
   }
-  async load(signal) {
+  async loadInOrder(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
     const number = ++this.loads;
@@ -2201,7 +2252,7 @@ var LiveList = class {
       this.notifyLater();
     };
   }
-  async refetch(signal) {
+  async loadInBackground(signal) {
     const { puts } = this.rows;
     const began = now();
     const rows = await this.fetchRows(signal);
@@ -2213,7 +2264,7 @@ var LiveList = class {
       this.rows.replace(rows);
       this.rules.loaded(this.rows.count, { background: true });
       this.rows.restore(changes);
-      if (hadMessages) this.rules.counted(this.rows.count);
+      if (hadMessages) this.rules.planRefill(this.rows.count);
       const text = comparableText(this.currentItems());
       if (text !== null && text === comparableText(before)) this.keepItems(before);
       this.notifyLater();
@@ -2237,13 +2288,15 @@ var LiveList = class {
   }
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
-    if (load !== void 0) checkLoadOptions("list.reload", { load }, "the items");
-    if (load !== void 0) this.options.load = load;
+    if (load !== void 0) {
+      checkLoadOptions("list.reload", { load }, "the items");
+      this.options.load = load;
+    }
     this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
-    return ended.then(() => this.reporter.notify({ statusOnly: false }));
+    return ended.then(() => this.reporter.notify());
   }
   settleReloads() {
     if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
@@ -2253,13 +2306,20 @@ var LiveList = class {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
     if (!row.item) row.deletedAt = now();
-    if (rows.isOverruled(row) && rules.overruled()) this.updateSoon();
+    if (rows.isOverruled(row)) {
+      const isPlanned = rules.planVersionCheck();
+      if (isPlanned) this.updateSoon();
+    }
     if (rows.isFull && !rows.all.has(row.id)) return;
-    const ambiguous = rows.isAmbiguous(row);
+    const isAmbiguous = rows.isAmbiguous(row);
     const { count } = rows;
-    if (!ambiguous) rows.put(row);
-    if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
-    if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
+    if (!isAmbiguous) rows.put(row);
+    const needsLoad = isAmbiguous || rows.isFull;
+    if (needsLoad && channel.loaded) channel.reload();
+    if (rows.count < count) {
+      const isPlanned = rules.planRefill(rows.count);
+      if (isPlanned) this.updateSoon();
+    }
     if (rows.changed) this.notifyLater();
   }
   watchHold(waiting) {
@@ -2270,7 +2330,8 @@ var LiveList = class {
       }, toleratedHold);
     } else if (this.holdTimer !== void 0) {
       clearTimeout(this.holdTimer);
-      [this.holdTimer, this.isHeldBack] = [void 0, false];
+      this.holdTimer = void 0;
+      this.isHeldBack = false;
       this.reporter.notifySoon();
     }
   }
@@ -2283,7 +2344,8 @@ var LiveList = class {
     }
   }
   currentItems() {
-    const { rows, options: { sort }, badSort, items } = this;
+    const { rows, badSort, items } = this;
+    const { sort } = this.options;
     const { changed } = rows;
     if (!changed && sort === this.sortedBy) return items;
     try {
@@ -2308,36 +2370,42 @@ var LiveList = class {
     const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
-      return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
+      const isFirstAttempt = !hasLoaded && !this.interrupted && connector.state !== "closed";
+      return isFirstAttempt ? null : notConnected;
     }
     if (heartbeats.awaitsProof) return notConnected;
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
-    if (heartbeats.repliedRef <= this.replayMark() || this.isHeldBack) return catchingUp;
+    if (this.screen.channel.isReplaying || this.isHeldBack) return catchingUp;
     this.currentItems();
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
   optionsChanged() {
     this.refetcher.update();
-    this.reporter.notify({ statusOnly: false });
+    this.reporter.notify();
   }
   updateSoon() {
-    void Promise.resolve().then(() => this.update());
+    soon(() => this.update());
   }
   update() {
-    const { channel, connection, channelState } = this;
+    const { channel, connection, channelState, screen } = this;
     const { state } = channel;
     this.followUser();
-    if (state === "joined") this.loginOfData = this.screen.channel.login;
+    if (state === "joined") this.loginOfData = screen.channel.login;
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     this.channelState = state;
     this.owesLoad ||= connection.identity.refusal === anotherUser;
     if (this.owesLoad && this.isLive) channel.reload();
-    const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
-    if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
-    if (state === "joined") connection.heartbeats.request(this.replayMark());
-    if (this.screen.left) for (const end of this.subscriptions) end();
-    const isLoadUnwanted = this.hasJoined ? state === "closed" || connection.identity.hasLostLogin : !this.mayLoadEarly;
+    if (state === "joined") {
+      const lacksHistory = channel.loaded && channel.cursor === null;
+      if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
+      connection.heartbeats.request(screen.channel.replayMark);
+    }
+    if (screen.left) {
+      for (const end of this.subscriptions) end();
+    }
+    const hasLostAccess = state === "closed" || connection.identity.hasLostLogin;
+    const isLoadUnwanted = this.hasJoined ? hasLostAccess : !this.mayLoadEarly;
     if (isLoadUnwanted) this.refetcher.abort();
     this.refetcher.update();
     this.settleReloads();
@@ -2349,17 +2417,21 @@ var LiveList = class {
     const mustForget = this.hasJoined ? identity.mustForget(loginOfData) : !identity.mayShowEarlyData(loginOfData);
     if (!mustForget) return;
     this.loginOfData = null;
-    [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
+    this.rows = new Rows();
+    this.items = [];
+    this.hasLoaded = false;
+    this.refusal = null;
     this.loads++;
     this.refetcher.reset();
     this.reporter.notifySoon();
   }
   notifyLater() {
     if (this.timer !== void 0) return;
-    this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
+    const isBurst = now() - this.notified < burstGap;
+    this.delay = isBurst ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
     this.timer = setTimeout(() => {
       this.timer = void 0;
-      this.reporter.notify({ statusOnly: false });
+      this.reporter.notify();
       this.notified = now();
     }, this.delay);
   }
@@ -2651,16 +2723,10 @@ var LiveQuery = class {
     this.wasConfirmed = false;
     this.owesLoad = false;
     this.wasInterrupted = false;
-    this.updateIsPlanned = false;
     this.hasLeft = false;
-    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
-    this.reporter = new StatusReporter({
-      hasLoaded: () => this.result !== null,
-      cause: () => this.cause(),
-      refusal: () => this.refusal,
-      data: () => this.data,
-      report: this.report
-    });
+    this.updateSoon = batched(() => this.update());
+    this.report = reporterOf(connection, options);
+    this.reporter = new StatusReporter(this);
     this.refetcher = new Refetcher({
       name: () => this.name,
       refresh: () => options.refresh ?? defaultRefresh,
@@ -2673,8 +2739,8 @@ var LiveQuery = class {
       }
     });
     this.subscriptions = [
-      subscribe(connection.connector.listeners, () => this.updateSoon()),
-      subscribe(connection.heartbeats.listeners, () => this.updateSoon()),
+      subscribe(connection.connector.listeners, this.updateSoon),
+      subscribe(connection.heartbeats.listeners, this.updateSoon),
       subscribe(connection.userListeners, () => this.followUser())
     ];
     this.setTopics(topics);
@@ -2683,6 +2749,9 @@ var LiveQuery = class {
   }
   get data() {
     return this.result?.data;
+  }
+  get hasLoaded() {
+    return this.result !== null;
   }
   get loginOfData() {
     return this.result?.login ?? null;
@@ -2696,7 +2765,7 @@ var LiveQuery = class {
     if (isConfirmed && hasAllReplies) return "settled";
     if (this.earlyLoad === "due") return "early";
     if (isConfirmed) return "joining";
-    return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
+    return !this.hasLoaded && this.wasInterrupted ? "unreachable" : "unconfirmed";
   }
   reload(argument) {
     this.change(argument);
@@ -2725,14 +2794,6 @@ var LiveQuery = class {
     for (const { channel } of this.joins.values()) channel.leave();
     this.refetcher.abort();
     this.refetcher.update();
-  }
-  updateSoon() {
-    if (this.updateIsPlanned) return;
-    this.updateIsPlanned = true;
-    void Promise.resolve().then(() => {
-      this.updateIsPlanned = false;
-      this.update();
-    });
   }
   get name() {
     return `load of "${[...this.joins.keys()]}"`;
@@ -2766,8 +2827,9 @@ var LiveQuery = class {
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
     channel.on(changeEvent, () => {
-      if (this.isReplaying(screen)) return this.invalidate();
-      if (this.refetcher.changed()) this.updateSoon();
+      if (screen.channel.isReplaying) return this.invalidate();
+      const needsUpdate = this.refetcher.changed();
+      if (needsUpdate) this.updateSoon();
     });
     this.watchAccess(channel);
     this.joins.set(topic, { screen, channel });
@@ -2784,9 +2846,6 @@ var LiveQuery = class {
       this.updateSoon();
     });
   }
-  isReplaying(screen) {
-    return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
-  }
   invalidate(delay) {
     this.invalidations++;
     this.refetcher.changed(delay);
@@ -2796,13 +2855,13 @@ var LiveQuery = class {
     this.invalidations++;
     this.refetcher.reset();
     this.earlyLoad = this.options.loadEarly ? "due" : "none";
-    if (this.result === null) this.refusal = null;
+    if (!this.hasLoaded) this.refusal = null;
   }
   followUser() {
     const { identity } = this.connection;
     const { result } = this;
     if (result && identity.mustForget(result.login)) this.result = null;
-    this.checkEarlyResult();
+    this.dropUnsafeEarlyResult();
     if (this.login !== identity.current) {
       this.login = identity.current;
       this.restart();
@@ -2810,7 +2869,7 @@ var LiveQuery = class {
     }
     this.updateSoon();
   }
-  checkEarlyResult() {
+  dropUnsafeEarlyResult() {
     const { connection, result } = this;
     if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
   }
@@ -2828,8 +2887,9 @@ var LiveQuery = class {
       this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
       if (isEarly) this.earlyLoad = "shown";
       this.repaired = invalidations;
-      const hasAccessAgain = this.refusal !== null;
-      if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
+      if (this.refusal !== null) {
+        for (const { screen } of this.joins.values()) screen.reopen();
+      }
       this.refusal = null;
     };
   }
@@ -2844,8 +2904,8 @@ var LiveQuery = class {
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
-    this.checkEarlyResult();
-    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
+    this.dropUnsafeEarlyResult();
+    this.wasInterrupted = !this.hasLoaded && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
       this.owesLoad = true;
@@ -2862,7 +2922,7 @@ var LiveQuery = class {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
     refetcher.update();
-    this.reporter.notify({ statusOnly: false });
+    this.reporter.notify();
   }
   cause() {
     const { channels, connection, refetcher, result } = this;
@@ -2871,12 +2931,13 @@ var LiveQuery = class {
     const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {
-      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
+      const isFirstAttempt = !result && !this.wasInterrupted && connection.connector.state !== "closed";
+      return isFirstAttempt ? null : notConnected;
     }
     if (!result) return null;
     const isOutdated2 = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
-      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+      return channel.state !== "joined" || !channel.loaded || screen.channel.isReplaying;
     });
     return isOutdated2 || isJoining ? catchingUp : refetcher.lag;
   }
@@ -4566,8 +4627,12 @@ var Heartbeats = class {
     this.proofAfterRef = -1;
     this.size = this.rounds = 0;
   }
-  sent(ref) {
+  send() {
+    const { wire } = this.owner;
+    const ref = wire.makeRef();
     this.sentRef = Number(ref);
+    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
   }
   requireProof() {
     this.proofAfterRef = this.sentRef;
@@ -4581,7 +4646,7 @@ var Heartbeats = class {
     this.size = 0;
     if (replayMayContinue) {
       this.rounds--;
-      this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
+      this.timer = setTimeout(() => this.owner.isOpen && this.send(), replayPause);
     } else {
       this.rounds = 0;
       this.repliedRef = Number(ref);
@@ -4592,7 +4657,7 @@ var Heartbeats = class {
     if (!this.owner.isOpen || this.repliedRef > mark) return;
     if (this.repliedRef < this.sentRef) return;
     this.rounds = maxRounds;
-    this.owner.sendHeartbeat();
+    this.send();
   }
   announce() {
     for (const listener of [...this.listeners]) guarded(this.owner.report, listener);
@@ -4634,10 +4699,10 @@ var ReadTimeout = class {
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
       this.checkRef = null;
     } else if (this.checkRef === null) {
-      this.checkRef = owner.sendHeartbeat();
+      this.checkRef = owner.heartbeats.send();
     } else if (this.checkRef === ref) {
       this.timeLimit.succeeded();
-      if (owner.wire.polls) owner.sendHeartbeat();
+      if (owner.wire.polls) owner.heartbeats.send();
     }
   }
 };
@@ -4812,13 +4877,7 @@ var Connection = class {
   checkConnection(limit) {
     this.expectReply(limit);
     this.readTimeout.cancelCheck();
-    this.sendHeartbeat();
-  }
-  sendHeartbeat() {
-    const ref = this.wire.makeRef();
-    this.heartbeats.sent(ref);
-    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
-    return ref;
+    this.heartbeats.send();
   }
   offline() {
     this.heartbeats.requireProof();
@@ -4830,8 +4889,7 @@ var Connection = class {
     else this.expectReply(usualTimeLimit);
   }
   probeIfSlept() {
-    const isSleepUnnoticed = this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof;
-    if (isSleepUnnoticed && !pageIsHidden()) this.probe();
+    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
   }
   suspend() {
     this.identity.pageLeft();
@@ -4842,7 +4900,6 @@ var Connection = class {
     this.wire.hangUp(closing);
   }
   closed({ code, reason = "" }) {
-    const { connector, identity } = this;
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
@@ -4850,14 +4907,14 @@ var Connection = class {
     if (this.isOpen) {
       if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
       const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
-      if (isPlanned) identity.connectionMoved();
-      else identity.connectionLost();
+      if (isPlanned) this.identity.connectionMoved();
+      else this.identity.connectionLost();
     }
-    if (connector.busy) {
-      identity.attemptEnded();
+    if (this.connector.busy) {
+      this.identity.attemptEnded();
       this.planNextAttempt();
     }
-    if (code === closeForbidden) identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason).reason ?? "rejected"));
   }
   planNextAttempt() {
     const { connector, identity, isOpen } = this;
@@ -4888,13 +4945,7 @@ var Connection = class {
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 };
-function parseRefusal(reason) {
-  try {
-    return JSON.parse(reason);
-  } catch {
-    return null;
-  }
-}
+var parseRefusal = (reason) => Object(jsonIn(reason));
 
 // src/channel/token-renewal.js
 var tokenExpired = "token expired";
@@ -5059,6 +5110,9 @@ var ChannelState = class {
   get isBehind() {
     return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
+  get isReplaying() {
+    return this.connection.heartbeats.repliedRef <= this.replayMark;
+  }
   get isPausing() {
     return this.wire.status === "waiting" && this.failures > 0 && this.renewal.freshToken !== "requested";
   }
@@ -5088,8 +5142,7 @@ var ChannelState = class {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    const isUserAllowed = this.connection.identity.mayJoin();
-    this.deferred = !isUserAllowed || this.store !== null && !this.store.restoreCursor();
+    this.deferred = !this.connection.identity.mayJoin() || this.store !== null && !this.store.restoreCursor();
     if (this.deferred) return false;
     void this.renewal.releaseJoin();
     return this.renewal.freshToken === "not needed";

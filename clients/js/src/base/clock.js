@@ -1,4 +1,7 @@
-let [wall, uptime, elapsed] = [Date.now(), 0, 0];
+// The readings of Date.now and performance.now at the latest call of now, and its result.
+let wall = Date.now();
+let uptime = 0;
+let elapsed = 0;
 
 /**
  * now returns milliseconds for durations. Unlike Date.now, it never goes back. Unlike performance.now,
@@ -6,8 +9,12 @@ let [wall, uptime, elapsed] = [Date.now(), 0, 0];
  * @returns {number}
  */
 export function now() {
-  const [nextWall, nextUptime] = [Date.now(), Math.round(globalThis.performance?.now() ?? 0)];
+  const nextWall = Date.now();
+  const nextUptime = Math.round(globalThis.performance?.now() ?? 0);
+
+  // The wall clock counts, unless somebody has set it back.
   elapsed += nextWall >= wall ? nextWall - wall : nextUptime - uptime;
-  [wall, uptime] = [nextWall, nextUptime];
+  wall = nextWall;
+  uptime = nextUptime;
   return elapsed;
 }

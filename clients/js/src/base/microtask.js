@@ -5,3 +5,20 @@
 export function soon(action) {
   void Promise.resolve().then(action);
 }
+
+/**
+ * batched returns a function that runs an action soon. All calls before the action begins share that one run.
+ * @type {(action: () => void) => () => void}
+ */
+export function batched(action) {
+  let isPlanned = false;
+  return () => {
+    if (isPlanned) return;
+
+    isPlanned = true;
+    soon(() => {
+      isPlanned = false;
+      action();
+    });
+  };
+}

@@ -52,8 +52,8 @@ export function warnOfUnknown(caller, options) {
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
-    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
-    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
+
+    const advice = adviceFor(name.toLowerCase().replace(/[_-]/g, ""), known, "options");
     warnOnce(`${caller} ${name}`, `${caller}: the unknown option "${name}" is ignored; ${advice}`);
   }
 }
@@ -77,9 +77,8 @@ export function warnOfSimilarEvent(caller, event, expected) {
 export function warnOfUnknownField(topic, sort, items) {
   const field = typeof sort === "string" ? sort.replace(/^-/, "") : "id";
   if (items.length === 0 || items.some((item) => field in item)) return;
-  const known = Object.keys(items[0]);
-  const meant = likeliest(field.toLowerCase(), known);
-  const advice = meant ? `did you mean "${meant}"?` : `the fields are ${known.join(", ")}`;
+
+  const advice = adviceFor(field.toLowerCase(), Object.keys(items[0]), "fields");
   warnOnce(`field ${field}`, `list "${topic}": no item has the field "${field}" of sort; ${advice}`);
 }
 
@@ -97,7 +96,19 @@ export function warnOnce(subject, text) {
   console.warn(text);
 }
 
-/** @type {(name: string, known: string[]) => string | undefined} */
+/**
+ * adviceFor suggests the known name that was probably meant, or lists all of them under a noun such as "options".
+ * @type {(name: string, known: string[], noun: string) => string}
+ */
+function adviceFor(name, known, noun) {
+  const meant = likeliest(name, known);
+  return meant ? `did you mean "${meant}"?` : `the ${noun} are ${known.join(", ")}`;
+}
+
+/**
+ * likeliest returns the known name that is spelled most like a name in lower case, or else one that it is a synonym of.
+ * @type {(name: string, known: string[]) => string | undefined}
+ */
 function likeliest(name, known) {
   const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
   candidates.sort((a, b) => a.edits - b.edits);

@@ -39,7 +39,8 @@ export class TimeLimit {
 
   /** @returns {void} */
   succeeded() {
-    [this.factor, this.failures] = [1, 0];
+    this.factor = 1;
+    this.failures = 0;
   }
 
   /**
@@ -61,7 +62,11 @@ export class TimeLimit {
         reject(tooSlow(name, limit));
       };
       timers.push(setTimeout(expire, this.limit(usual), this.limit(usual)));
-      this.shorten = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
+
+      // The list has a second timer after the first call of shorten, and is empty after the end.
+      this.shorten = () => {
+        if (timers.length === 1) timers.push(setTimeout(expire, usual, usual));
+      };
     });
     try {
       const value = await Promise.race([result, late]);

@@ -153,6 +153,14 @@ export class ChannelState {
   }
 
   /**
+   * Whether the edge may still be sending the messages that the channel has missed before its latest join.
+   * @returns {boolean}
+   */
+  get isReplaying() {
+    return this.connection.heartbeats.repliedRef <= this.replayMark;
+  }
+
+  /**
    * Whether a join has failed, and the next one has yet to begin.
    * @returns {boolean}
    */
@@ -222,8 +230,7 @@ export class ChannelState {
     this.outbox.interrupt();
 
     // The stored cursor belongs to a user, so it is restored only after the check of the user.
-    const isUserAllowed = this.connection.identity.mayJoin();
-    this.deferred = !isUserAllowed || (this.store !== null && !this.store.restoreCursor());
+    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
     if (this.deferred) return false;
 
     void this.renewal.releaseJoin();

@@ -52,10 +52,9 @@ export class PresenceList {
       this.users.clear();
       this.apply([{ joins: payload }, ...(this.early ?? [])]);
       this.early = null;
-    } else if (event === "presence_diff" && this.early) {
-      this.early = [...this.early, payload].slice(-maxEarlyDiffs);
     } else if (event === "presence_diff") {
-      this.apply([payload]);
+      if (this.early) this.early = [...this.early, payload].slice(-maxEarlyDiffs);
+      else this.apply([payload]);
     } else if (event === "presence_count") {
       this.counted(Object(payload).count);
     }

@@ -214,8 +214,8 @@ export class Reader {
   get mayProceed() {
     if (!this.placed || this.current || this.isUserUndecided()) return false;
 
-    const waitsForLoad = this.ordered && this.loaders.some(({ call }) => call);
-    return !waitsForLoad;
+    // In an ordered reader, messages also wait for a running load.
+    return !(this.ordered && this.loaders.some(({ call }) => call));
   }
 
   /**

@@ -122,7 +122,7 @@ export class Screen {
       if (channel.connection.identity.compare(earlier) !== "same") this.reader.forget();
     }
 
-    this.unwatch = this.watchOutbox();
+    this.watchOutbox();
   }
 
   /**
@@ -131,7 +131,7 @@ export class Screen {
    */
   watchOutbox() {
     const { onRestore } = this.options;
-    return onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
+    this.unwatch = onRestore && this.channel.outbox.watch(onRestore, this.report, { queued: !this.hook?.stock });
   }
 
   /**
@@ -144,7 +144,7 @@ export class Screen {
     this.topic = topic;
     this.channel = topic.channel;
     this.reader.reopen();
-    this.unwatch = this.watchOutbox();
+    this.watchOutbox();
   }
 
   /**

@@ -1,4 +1,4 @@
-import { soon } from "../base/microtask.js";
+import { batched } from "../base/microtask.js";
 import { worthReporting } from "../base/time-limit.js";
 import { Cursor } from "./cursor.js";
 import { PresenceList } from "./presence.js";
@@ -45,8 +45,11 @@ export class SharedTopic {
      * @type {unknown}
      */
     this.rejection = undefined;
-    /** Whether a call of reconcile is planned. */
-    this.planned = false;
+    /**
+     * This function waits for a microtask, so that the caller of join can add its listeners first. React runs all
+     * effects of a commit before that, including the second mount of Strict Mode, so they cause a single join.
+     */
+    this.reconcileSoon = batched(() => this.reconcile());
 
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
@@ -208,22 +211,11 @@ export class SharedTopic {
   }
 
   /**
-   * reconcileSoon waits for a microtask, so that the caller of join can add its listeners first. React runs all effects
-   * of a commit before that, including the second mount of Strict Mode, so they cause a single join.
-   * @returns {void}
-   */
-  reconcileSoon() {
-    if (!this.planned) soon(() => this.reconcile());
-    this.planned = true;
-  }
-
-  /**
    * reconcile brings the channel in line with its screens: it leaves, joins, or lets new screens begin to read.
    * @returns {void}
    */
   reconcile() {
     const { channel, cursor, screens } = this;
-    this.planned = false;
     if (channel.ended) return;
 
     const isQueueEmpty = channel.outbox.queue.size === 0;

@@ -2,6 +2,7 @@ import { backoff, isUsualPause } from "../base/backoff.js";
 import { guarded, usualTimeLimit, reporter } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { pageIsHidden } from "../base/device.js";
+import { jsonIn } from "../base/request.js";
 import { TimeLimit, longestRequest } from "../base/time-limit.js";
 import { Identity } from "../login/identity.js";
 import { Connector } from "./connector.js";
@@ -248,18 +249,7 @@ export class Connection {
   checkConnection(limit) {
     this.expectReply(limit);
     this.readTimeout.cancelCheck();
-    this.sendHeartbeat();
-  }
-
-  /**
-   * sendHeartbeat writes a heartbeat without a time limit, and returns its ref.
-   * @returns {string}
-   */
-  sendHeartbeat() {
-    const ref = this.wire.makeRef();
-    this.heartbeats.sent(ref);
-    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
-    return ref;
+    this.heartbeats.send();
   }
 
   /**
@@ -288,8 +278,7 @@ export class Connection {
    * @returns {void}
    */
   probeIfSlept() {
-    const isSleepUnnoticed = this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof;
-    if (isSleepUnnoticed && !pageIsHidden()) this.probe();
+    if (this.isOpen && this.hasSlept && !this.heartbeats.awaitsProof && !pageIsHidden()) this.probe();
   }
 
   /**
@@ -315,7 +304,6 @@ export class Connection {
    * @type {(closing: Closing) => void}
    */
   closed({ code, reason = "" }) {
-    const { connector, identity } = this;
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
@@ -326,17 +314,17 @@ export class Connection {
 
       // After a planned close, the token stays. A move that arrives after a sleep can be old, so it counts as a loss.
       const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
-      if (isPlanned) identity.connectionMoved();
-      else identity.connectionLost();
+      if (isPlanned) this.identity.connectionMoved();
+      else this.identity.connectionLost();
     }
 
-    if (connector.busy) {
-      identity.attemptEnded();
+    if (this.connector.busy) {
+      this.identity.attemptEnded();
       this.planNextAttempt();
     }
 
     // This comes last, because attemptEnded clears the refusal, and the application may react with disconnect.
-    if (code === closeForbidden) identity.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason).reason ?? "rejected"));
   }
 
   /**
@@ -398,13 +386,8 @@ export class Connection {
 }
 
 /**
- * parseRefusal reads the JSON in the reason of a close.
- * @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown } | null}
+ * parseRefusal reads the JSON in the reason of a close. If a proxy has changed the reason, the result has no fields,
+ * and the usual backoff applies.
+ * @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown }}
  */
-function parseRefusal(reason) {
-  try {
-    return JSON.parse(reason);
-  } catch {
-    return null; // a proxy has changed the reason, so the usual backoff applies
-  }
-}
+const parseRefusal = (reason) => Object(jsonIn(reason));

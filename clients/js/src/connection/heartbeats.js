@@ -60,9 +60,16 @@ export class Heartbeats {
     this.size = this.rounds = 0;
   }
 
-  /** @type {(ref: string) => void} */
-  sent(ref) {
+  /**
+   * send writes a heartbeat, and returns its ref. It sets no time limit for the reply.
+   * @returns {string}
+   */
+  send() {
+    const { wire } = this.owner;
+    const ref = wire.makeRef();
     this.sentRef = Number(ref);
+    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
   }
 
   /**
@@ -89,7 +96,7 @@ export class Heartbeats {
     this.size = 0;
     if (replayMayContinue) {
       this.rounds--;
-      this.timer = setTimeout(() => this.owner.isOpen && this.owner.sendHeartbeat(), replayPause);
+      this.timer = setTimeout(() => this.owner.isOpen && this.send(), replayPause);
     } else {
       this.rounds = 0;
       this.repliedRef = Number(ref);
@@ -107,7 +114,7 @@ export class Heartbeats {
     if (this.repliedRef < this.sentRef) return; // the listeners ask again after that reply
 
     this.rounds = maxRounds;
-    this.owner.sendHeartbeat();
+    this.send();
   }
 
   /** @returns {void} */

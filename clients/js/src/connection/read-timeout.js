@@ -86,10 +86,10 @@ export class ReadTimeout {
     if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
       this.checkRef = null;
     } else if (this.checkRef === null) {
-      this.checkRef = owner.sendHeartbeat();
+      this.checkRef = owner.heartbeats.send();
     } else if (this.checkRef === ref) {
       this.timeLimit.succeeded();
-      if (owner.wire.polls) owner.sendHeartbeat(); // its reply ends the poll that still has the longer limit
+      if (owner.wire.polls) owner.heartbeats.send(); // its reply ends the poll that still has the longer limit
     }
   }
 }

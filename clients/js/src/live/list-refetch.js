@@ -46,23 +46,25 @@ export class ListRefetchRules {
   }
 
   /**
-   * counted takes the number of items after a message. All pages of the topic lose an item at the same moment, so
-   * a small loss is spread over a longer time. The result says whether a load is needed.
+   * planRefill takes the number of items after a message, and returns whether it has planned a load. All pages of the
+   * topic lose an item at the same moment, so a small loss is spread over a longer time.
    * @type {(count: number) => boolean}
    */
-  counted(count) {
+  planRefill(count) {
     const missing = this.largest - count;
     if (this.refresh() === Infinity || !this.mayBeLimited || missing <= 0) return false;
-    this.refetcher.plan(Math.min((refillSpread * this.largest) / (10 * missing), longestRefillSpread));
+
+    const spread = (refillSpread * this.largest) / (10 * missing);
+    this.refetcher.plan(Math.min(spread, longestRefillSpread));
     return true;
   }
 
   /**
-   * overruled follows a message with a lower version. It is usually just late, but the version may really have gone
-   * down. A list with refresh finds out, at the cost of at most one more load in each period.
+   * planVersionCheck follows a message with a lower version, and returns whether it has planned a load. Such a message
+   * is usually just late, so the list checks at most once in each period of refresh.
    * @returns {boolean}
    */
-  overruled() {
+  planVersionCheck() {
     const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
     this.versionCheckedAt = now();

@@ -1,13 +1,14 @@
-import { callListener, describeThrown, guarded } from "../base/callback.js";
+import { describeThrown, guarded } from "../base/callback.js";
 import { now } from "../base/clock.js";
 import { returnableFromEffect } from "../base/effect.js";
+import { soon } from "../base/microtask.js";
 import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { anotherUser } from "../login/admission.js";
 import { checkStartOptions, claimInitialData } from "./initial-data.js";
 import { ListRefetchRules } from "./list-refetch.js";
-import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
+import { changesOf, checkLoadOptions, comparableText, reporterOf, runLoad } from "./load.js";
 import { byId, orderOf } from "./order.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
@@ -84,7 +85,12 @@ export class LiveList {
     this.connection = connection;
     this.options = options;
     this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
-    this.items = /** @type {readonly any[]} */ ([]);
+    /**
+     * The sorted items that the application has last read. currentItems brings them up to date.
+     * @type {readonly any[]}
+     */
+    this.items = [];
+    /** The option sort with which those items were sorted. */
     this.sortedBy = options.sort;
     this.loads = 0;
     this.hasLoaded = owner !== null;
@@ -103,7 +109,11 @@ export class LiveList {
      * @type {unknown}
      */
     this.badMessage = null;
-    this.badSort = /** @type {unknown} */ (null);
+    /**
+     * The error that the option sort has thrown, until a sort succeeds.
+     * @type {unknown}
+     */
+    this.badSort = null;
     /**
      * The error with which the route has refused, until a load succeeds.
      * @type {unknown}
@@ -111,40 +121,46 @@ export class LiveList {
     this.refusal = null;
     /** Whether a message has waited too long for a listener. */
     this.isHeldBack = false;
-    this.holdTimer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+    /**
+     * The timer that sets isHeldBack. It is undefined unless a message waits for a listener.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.holdTimer = undefined;
 
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+    /**
+     * The timer of notifyLater. It is undefined unless a change waits for it.
+     * @type {ReturnType<typeof setTimeout> | undefined}
+     */
+    this.timer = undefined;
+    /** The length of its latest wait. */
     this.delay = shortestDelay;
     this.notified = -Infinity;
 
-    /** @type {(error: unknown) => void} */
-    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
-    this.reporter = new StatusReporter({
-      hasLoaded: () => this.hasLoaded,
-      cause: () => this.cause(),
-      refusal: () => this.refusal,
-      data: () => this.currentItems(),
-      report: this.report,
-    });
+    this.report = reporterOf(connection, options);
+    /** @type {StatusReporter} */
+    this.reporter = new StatusReporter(this);
+
+    const refresh = () => options.refresh ?? Infinity;
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
-      refresh: () => options.refresh ?? Infinity,
-      mayLoad: () => (this.mayLoadEarly || (this.isLive && this.hasLoaded && this.channel.loaded) ? "now" : "never"),
-      load: (signal) => (this.hasJoined ? this.refetch(signal) : this.loadEarly(signal)),
+      refresh,
+      mayLoad: () => (this.mayLoadEarly || this.mayLoadInBackground ? "now" : "never"),
+      load: (signal) => (this.hasJoined ? this.loadInBackground(signal) : this.loadEarly(signal)),
       onChange: () => {
         connection.probeIfSlept();
         this.update();
       },
       report: this.report,
     });
-    this.rules = new ListRefetchRules(this.refetcher, () => options.refresh ?? Infinity);
+    this.rules = new ListRefetchRules(this.refetcher, refresh);
+
     const { params, onRestore } = options;
     /**
      * The channel learns of a success in the very next microtask.
      * @type {(signal: AbortSignal) => Promise<void>}
      */
     const onLoad = (signal) => {
-      const loading = this.load(signal);
+      const loading = this.loadInOrder(signal);
       loading.then(() => (this.hasLoaded = true), () => {});
       return loading;
     };
@@ -158,7 +174,7 @@ export class LiveList {
     this.screen = screen;
     this.channel = channel;
     this.channelState = channel.state;
-    this.replayMark = () => screen.channel.replayMark;
+
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
@@ -166,6 +182,14 @@ export class LiveList {
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
     if (options.loadEarly) this.refetcher.request();
+  }
+
+  /**
+   * The items, under the name that StatusReporter knows.
+   * @returns {readonly any[]}
+   */
+  get data() {
+    return this.currentItems();
   }
 
   /**
@@ -188,8 +212,16 @@ export class LiveList {
   }
 
   /**
-   * Whether the list may load. Otherwise the page can have missed another user's login, whose cookie a load would
-   * carry.
+   * Whether a refresh or a refill may run. It must not race with a load of the channel.
+   * @returns {boolean}
+   */
+  get mayLoadInBackground() {
+    return this.isLive && this.hasLoaded && this.channel.loaded;
+  }
+
+  /**
+   * Whether the channel is joined on a connection that is known to work. Otherwise the page can have missed another
+   * user's login, whose cookie a load would carry.
    * @returns {boolean}
    */
   get isLive() {
@@ -207,8 +239,11 @@ export class LiveList {
     return !heartbeats.awaitsProof && !this.screen.channel.isPausing;
   }
 
-  /** @type {(signal: AbortSignal) => Promise<void>} */
-  async load(signal) {
+  /**
+   * loadInOrder replaces all items. If the list is not live, it fails, and update asks for another load later.
+   * @type {(signal: AbortSignal) => Promise<void>}
+   */
+  async loadInOrder(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
     const number = ++this.loads;
@@ -239,10 +274,10 @@ export class LiveList {
   }
 
   /**
-   * refetch loads in the background.
+   * loadInBackground returns a function that shows its result, merged with the messages that have arrived meanwhile.
    * @type {(signal: AbortSignal) => Promise<() => void>}
    */
-  async refetch(signal) {
+  async loadInBackground(signal) {
     const { puts } = this.rows;
     const began = now();
     const rows = await this.fetchRows(signal);
@@ -254,7 +289,8 @@ export class LiveList {
       this.rows.replace(rows);
       this.rules.loaded(this.rows.count, { background: true });
       this.rows.restore(changes);
-      if (hadMessages) this.rules.counted(this.rows.count);
+      if (hadMessages) this.rules.planRefill(this.rows.count);
+
       const text = comparableText(this.currentItems());
       if (text !== null && text === comparableText(before)) this.keepItems(before);
       this.notifyLater();
@@ -287,8 +323,10 @@ export class LiveList {
   /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>} */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
-    if (load !== undefined) checkLoadOptions("list.reload", { load }, "the items");
-    if (load !== undefined) this.options.load = load;
+    if (load !== undefined) {
+      checkLoadOptions("list.reload", { load }, "the items");
+      this.options.load = load;
+    }
 
     this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
@@ -296,7 +334,7 @@ export class LiveList {
     this.updateSoon();
 
     // The listeners do not wait for further messages, because the caller expects the page to show the result.
-    return ended.then(() => this.reporter.notify({ statusOnly: false }));
+    return ended.then(() => this.reporter.notify());
   }
 
   /** @returns {void} */
@@ -310,13 +348,24 @@ export class LiveList {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
     if (!row.item) row.deletedAt = now();
-    if (rows.isOverruled(row) && rules.overruled()) this.updateSoon();
-    if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
-    const ambiguous = rows.isAmbiguous(row);
+
+    if (rows.isOverruled(row)) {
+      const isPlanned = rules.planVersionCheck();
+      if (isPlanned) this.updateSoon();
+    }
+    if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings the item
+
+    const isAmbiguous = rows.isAmbiguous(row);
     const { count } = rows;
-    if (!ambiguous) rows.put(row);
-    if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
-    if (rows.count < count && rules.counted(rows.count)) this.updateSoon();
+    if (!isAmbiguous) rows.put(row);
+
+    const needsLoad = isAmbiguous || rows.isFull;
+    if (needsLoad && channel.loaded) channel.reload();
+
+    if (rows.count < count) {
+      const isPlanned = rules.planRefill(rows.count);
+      if (isPlanned) this.updateSoon();
+    }
     if (rows.changed) this.notifyLater();
   }
 
@@ -332,7 +381,8 @@ export class LiveList {
       }, toleratedHold);
     } else if (this.holdTimer !== undefined) {
       clearTimeout(this.holdTimer);
-      [this.holdTimer, this.isHeldBack] = [undefined, false];
+      this.holdTimer = undefined;
+      this.isHeldBack = false;
       this.reporter.notifySoon();
     }
   }
@@ -355,7 +405,8 @@ export class LiveList {
    * @returns {readonly any[]}
    */
   currentItems() {
-    const { rows, options: { sort }, badSort, items } = this;
+    const { rows, badSort, items } = this;
+    const { sort } = this.options;
     const { changed } = rows;
     if (!changed && sort === this.sortedBy) return items;
     try {
@@ -386,12 +437,14 @@ export class LiveList {
     const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
     if (channel.state !== "joined" || !connection.isOpen) {
-      return hasLoaded || this.interrupted || connector.state === "closed" ? notConnected : null;
+      const isFirstAttempt = !hasLoaded && !this.interrupted && connector.state !== "closed";
+      return isFirstAttempt ? null : notConnected;
     }
     if (heartbeats.awaitsProof) return notConnected;
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
-    if (heartbeats.repliedRef <= this.replayMark() || this.isHeldBack) return catchingUp;
-    this.currentItems();
+    if (this.screen.channel.isReplaying || this.isHeldBack) return catchingUp;
+
+    this.currentItems(); // only a sort brings badSort up to date
     return this.badSort ?? this.refetcher.error ?? this.refetcher.lag;
   }
 
@@ -401,12 +454,12 @@ export class LiveList {
    */
   optionsChanged() {
     this.refetcher.update();
-    this.reporter.notify({ statusOnly: false });
+    this.reporter.notify();
   }
 
   /** @returns {void} */
   updateSoon() {
-    void Promise.resolve().then(() => this.update());
+    soon(() => this.update());
   }
 
   /**
@@ -414,21 +467,28 @@ export class LiveList {
    * @returns {void}
    */
   update() {
-    const { channel, connection, channelState } = this;
+    const { channel, connection, channelState, screen } = this;
     const { state } = channel;
     this.followUser();
-    if (state === "joined") this.loginOfData = this.screen.channel.login;
+    if (state === "joined") this.loginOfData = screen.channel.login;
 
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     this.channelState = state;
     this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
     if (this.owesLoad && this.isLive) channel.reload();
-    const lacksHistory = state === "joined" && channel.loaded && channel.cursor === null;
-    if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
-    if (state === "joined") connection.heartbeats.request(this.replayMark());
-    if (this.screen.left) for (const end of this.subscriptions) end();
-    const isLoadUnwanted = this.hasJoined ? state === "closed" || connection.identity.hasLostLogin : !this.mayLoadEarly;
+
+    if (state === "joined") {
+      const lacksHistory = channel.loaded && channel.cursor === null;
+      if (lacksHistory) guarded(this.report, () => warnOfNoHistory(channel.topic));
+      connection.heartbeats.request(screen.channel.replayMark); // its reply marks the end of the replay
+    }
+    if (screen.left) {
+      for (const end of this.subscriptions) end();
+    }
+
+    const hasLostAccess = state === "closed" || connection.identity.hasLostLogin;
+    const isLoadUnwanted = this.hasJoined ? hasLostAccess : !this.mayLoadEarly;
     if (isLoadUnwanted) this.refetcher.abort();
     this.refetcher.update();
     this.settleReloads();
@@ -447,8 +507,12 @@ export class LiveList {
     if (!mustForget) return;
 
     this.loginOfData = null;
-    [this.rows, this.items, this.hasLoaded, this.refusal] = [new Rows(), [], false, null];
-    this.loads++;
+    this.rows = new Rows();
+    this.items = [];
+    this.hasLoaded = false;
+    this.refusal = null;
+
+    this.loads++; // a running load is outdated
     this.refetcher.reset();
     this.reporter.notifySoon();
   }
@@ -456,10 +520,12 @@ export class LiveList {
   /** @returns {void} */
   notifyLater() {
     if (this.timer !== undefined) return;
-    this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
+
+    const isBurst = now() - this.notified < burstGap;
+    this.delay = isBurst ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
     this.timer = setTimeout(() => {
       this.timer = undefined;
-      this.reporter.notify({ statusOnly: false });
+      this.reporter.notify();
       this.notified = now();
     }, this.delay);
   }

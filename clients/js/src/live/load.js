@@ -1,6 +1,6 @@
 // The options load, refresh, headers and credentials, which queries and lists share.
 
-import { checkFunctions } from "../base/callback.js";
+import { callListener, checkFunctions } from "../base/callback.js";
 import { warnOfUnknown, warnOnce } from "../base/options.js";
 import { failure, requestFresh, urlIn } from "../base/request.js";
 
@@ -16,7 +16,9 @@ export function checkLoadOptions(caller, { load, refresh, headers, credentials, 
   if (typeof load !== "function" && !urlIn(load)) {
     throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
   }
-  if (!(typeof (refresh ?? 1) === "number" && (refresh ?? 1) > 0)) {
+
+  const period = refresh ?? Infinity;
+  if (!(typeof period === "number" && period > 0)) {
     throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
   }
   if (!["object", "function"].includes(typeof (headers ?? {}))) {
@@ -26,13 +28,24 @@ export function checkLoadOptions(caller, { load, refresh, headers, credentials, 
     throw new TypeError(`${caller}: credentials must be "include", "omit" or "same-origin"`);
   }
   checkFunctions(caller, { onError });
-  if ((refresh ?? Infinity) < 100) {
+
+  if (period < 100) {
     warnOnce("refresh", `${caller}: refresh is in milliseconds, so ${refresh} causes many requests per second`);
   }
 }
 
 /**
- * changesOf returns the argument of reload, which may also be the event of a click or the result of a promise.
+ * reporterOf returns the function that receives the errors of a query or a list. It looks for onError at each call,
+ * because the options of a hook follow its renders.
+ * @type {(connection: Connection, options: Pick<LoadOptions, "onError">) => (error: unknown) => void}
+ */
+export function reporterOf(connection, options) {
+  return (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+}
+
+/**
+ * changesOf returns the options in the argument of reload. Only a plain object has any, because an application can
+ * pass reload itself as a callback, which then gets the event of a click or the result of a promise.
  * @type {<T extends object>(caller: string, argument: T | undefined) => Partial<T>}
  */
 export function changesOf(caller, argument) {

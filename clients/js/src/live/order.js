@@ -12,16 +12,26 @@ export function numericOf(value) {
   return value.includes(".") || Number.isSafeInteger(Number(value)) ? Number(value) : BigInt(value);
 }
 
+/** @type {(value: unknown) => boolean} */
+const isMissing = (value) => value === null || value === undefined;
+
 /** @type {(a: any, b: any) => number} */
 const ascending = (a, b) => (a < b ? -1 : Number(a > b));
 
 /**
- * byId puts numbers before other ids.
+ * missingLast puts a value that is null or undefined after one that is not. Other pairs are a tie.
+ * @type {(a: unknown, b: unknown) => number}
+ */
+const missingLast = (a, b) => Number(isMissing(a)) - Number(isMissing(b));
+
+/**
+ * byId sorts the ids that are numbers by their values, and puts them before the other ids. The text decides a tie, as
+ * between "1" and "01".
  * @type {(a: import("./rows.js").Row, b: import("./rows.js").Row) => number}
  */
 export function byId(a, b) {
   if (a.number !== undefined && b.number !== undefined) return ascending(a.number, b.number) || ascending(a.id, b.id);
-  return Number(a.number === undefined) - Number(b.number === undefined) || ascending(a.id, b.id);
+  return missingLast(a.number, b.number) || ascending(a.id, b.id);
 }
 
 /**
@@ -29,10 +39,11 @@ export function byId(a, b) {
  * @type {(a: unknown, b: unknown) => number}
  */
 function byValue(a, b) {
-  const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
-  if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
-  const [x, y] = [numericOf(a), numericOf(b)];
-  return Number(x === undefined) - Number(y === undefined) || ascending(x ?? a, y ?? b);
+  if (isMissing(a) || isMissing(b)) return missingLast(a, b);
+
+  const numberA = numericOf(a);
+  const numberB = numericOf(b);
+  return missingLast(numberA, numberB) || ascending(numberA ?? a, numberB ?? b);
 }
 
 /** @type {(sort: import("../../index.js").ListOptions["sort"]) => typeof byId} */
@@ -53,7 +64,8 @@ export function merged(sorted, added, compare) {
   const result = [];
   let next = 0;
   for (const element of [...added].sort(compare)) {
-    let [low, high] = [next, sorted.length];
+    let low = next;
+    let high = sorted.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (compare(sorted[middle], element) < 0) low = middle + 1;

@@ -1,12 +1,12 @@
-import { callListener } from "../base/callback.js";
 import { returnableFromEffect } from "../base/effect.js";
+import { batched } from "../base/microtask.js";
 import { warnOfSimilarEvent } from "../base/options.js";
 import { failure, jsonIn } from "../base/request.js";
 import { checkJSON } from "../channel/message.js";
 import { isTemporary } from "../channel/outbox.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { claimInitialData } from "./initial-data.js";
-import { changesOf, checkLoadOptions, comparableText, runLoad } from "./load.js";
+import { changesOf, checkLoadOptions, comparableText, reporterOf, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
@@ -146,23 +146,17 @@ export class LiveQuery {
      */
     this.wasInterrupted = false;
     /** @private */
-    this.updateIsPlanned = false;
-    /** @private */
     this.hasLeft = false;
 
-    /**
-     * @private
-     * @type {(error: unknown) => void}
-     */
-    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    /** This function lets the events of one task, such as the two mounts of React's Strict Mode, cause one load. */
+    this.updateSoon = batched(() => this.update());
     /** @readonly */
-    this.reporter = new StatusReporter({
-      hasLoaded: () => this.result !== null,
-      cause: () => this.cause(),
-      refusal: () => this.refusal,
-      data: () => this.data,
-      report: this.report,
-    });
+    this.report = reporterOf(connection, options);
+    /**
+     * @readonly
+     * @type {StatusReporter}
+     */
+    this.reporter = new StatusReporter(this);
     /** @private */
     this.refetcher = new Refetcher({
       name: () => this.name,
@@ -177,8 +171,8 @@ export class LiveQuery {
     });
     /** @private */
     this.subscriptions = [
-      subscribe(connection.connector.listeners, () => this.updateSoon()),
-      subscribe(connection.heartbeats.listeners, () => this.updateSoon()),
+      subscribe(connection.connector.listeners, this.updateSoon),
+      subscribe(connection.heartbeats.listeners, this.updateSoon),
       subscribe(connection.userListeners, () => this.followUser()),
     ];
     this.setTopics(topics);
@@ -189,6 +183,11 @@ export class LiveQuery {
   /** @returns {unknown} */
   get data() {
     return this.result?.data;
+  }
+
+  /** @returns {boolean} */
+  get hasLoaded() {
+    return this.result !== null;
   }
 
   /** @returns {Login | null} */
@@ -210,7 +209,7 @@ export class LiveQuery {
     if (isConfirmed && hasAllReplies) return "settled";
     if (this.earlyLoad === "due") return "early";
     if (isConfirmed) return "joining";
-    return this.result === null && this.wasInterrupted ? "unreachable" : "unconfirmed";
+    return !this.hasLoaded && this.wasInterrupted ? "unreachable" : "unconfirmed";
   }
 
   /** @type {(argument?: api.QueryChanges) => Promise<void>} */
@@ -251,19 +250,6 @@ export class LiveQuery {
     for (const { channel } of this.joins.values()) channel.leave();
     this.refetcher.abort();
     this.refetcher.update();
-  }
-
-  /**
-   * updateSoon lets the events of one task, such as the two mounts of React's Strict Mode, cause a single load.
-   * @returns {void}
-   */
-  updateSoon() {
-    if (this.updateIsPlanned) return;
-    this.updateIsPlanned = true;
-    void Promise.resolve().then(() => {
-      this.updateIsPlanned = false;
-      this.update();
-    });
   }
 
   /**
@@ -331,9 +317,11 @@ export class LiveQuery {
     const channel = handleOf(screen);
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
     channel.on(changeEvent, () => {
-      // A change that a reconnect replays can be hours old.
-      if (this.isReplaying(screen)) return this.invalidate();
-      if (this.refetcher.changed()) this.updateSoon();
+      // A change that a reconnect replays can be hours old, so the data is stale at once.
+      if (screen.channel.isReplaying) return this.invalidate();
+
+      const needsUpdate = this.refetcher.changed();
+      if (needsUpdate) this.updateSoon();
     });
     this.watchAccess(channel);
     this.joins.set(topic, { screen, channel });
@@ -362,14 +350,7 @@ export class LiveQuery {
   }
 
   /**
-   * @private
-   * @type {(screen: Screen) => boolean}
-   */
-  isReplaying(screen) {
-    return this.connection.heartbeats.repliedRef <= screen.channel.replayMark;
-  }
-
-  /**
+   * invalidate makes the result stale at once, and asks for a load, which the delay postpones.
    * @private
    * @type {(delay?: number) => void}
    */
@@ -388,7 +369,7 @@ export class LiveQuery {
     this.invalidations++;
     this.refetcher.reset();
     this.earlyLoad = this.options.loadEarly ? "due" : "none";
-    if (this.result === null) this.refusal = null;
+    if (!this.hasLoaded) this.refusal = null;
   }
 
   /**
@@ -400,7 +381,8 @@ export class LiveQuery {
     const { identity } = this.connection;
     const { result } = this;
     if (result && identity.mustForget(result.login)) this.result = null;
-    this.checkEarlyResult();
+    this.dropUnsafeEarlyResult();
+
     if (this.login !== identity.current) {
       this.login = identity.current;
       this.restart();
@@ -410,10 +392,11 @@ export class LiveQuery {
   }
 
   /**
+   * dropUnsafeEarlyResult drops a result from before the first join once it may be another user's.
    * @private
    * @returns {void}
    */
-  checkEarlyResult() {
+  dropUnsafeEarlyResult() {
     const { connection, result } = this;
     if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
   }
@@ -437,8 +420,11 @@ export class LiveQuery {
       this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
       if (isEarly) this.earlyLoad = "shown";
       this.repaired = invalidations;
-      const hasAccessAgain = this.refusal !== null;
-      if (hasAccessAgain) for (const { screen } of this.joins.values()) screen.reopen();
+
+      // The route has ended its refusal, so the edge may accept the closed topics again too.
+      if (this.refusal !== null) {
+        for (const { screen } of this.joins.values()) screen.reopen();
+      }
       this.refusal = null;
     };
   }
@@ -464,8 +450,9 @@ export class LiveQuery {
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
-    this.checkEarlyResult();
-    this.wasInterrupted = this.result === null && (this.wasInterrupted || connector.state === "waiting");
+    this.dropUnsafeEarlyResult();
+
+    this.wasInterrupted = !this.hasLoaded && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
     if (this.hasOtherLogin) {
       this.owesLoad = true;
@@ -483,7 +470,7 @@ export class LiveQuery {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
     refetcher.update();
-    this.reporter.notify({ statusOnly: false });
+    this.reporter.notify();
   }
 
   /**
@@ -498,12 +485,13 @@ export class LiveQuery {
     const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {
-      return result || this.wasInterrupted || connection.connector.state === "closed" ? notConnected : null;
+      const isFirstAttempt = !result && !this.wasInterrupted && connection.connector.state !== "closed";
+      return isFirstAttempt ? null : notConnected;
     }
     if (!result) return null;
     const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
-      return channel.state !== "joined" || !channel.loaded || this.isReplaying(screen);
+      return channel.state !== "joined" || !channel.loaded || screen.channel.isReplaying;
     });
     return isOutdated || isJoining ? catchingUp : refetcher.lag;
   }

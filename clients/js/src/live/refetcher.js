@@ -49,11 +49,10 @@ export class Refetcher {
      */
     this.running = null;
     /**
-     * The error of the latest load, until one succeeds.
-     * @private
+     * The error of the latest load until one succeeds, or null.
      * @type {unknown}
      */
-    this.failure = null;
+    this.error = null;
     /**
      * How many more loads must be prompt before the page stops being stale.
      * @private
@@ -89,19 +88,12 @@ export class Refetcher {
   }
 
   /**
-   * The error of the latest load, or null.
-   * @returns {unknown}
-   */
-  get error() {
-    return this.failure;
-  }
-
-  /**
    * The reason "catching up" if the page has needed a load for too long, or null.
    * @returns {string | null}
    */
   get lag() {
-    return (this.loadsToCatchUp > 0 && !this.isCalm) || now() >= this.staleAt() ? catchingUp : null;
+    const isRecovering = this.loadsToCatchUp > 0 && !this.isCalm;
+    return isRecovering || now() >= this.staleAt() ? catchingUp : null;
   }
 
   /**
@@ -167,7 +159,7 @@ export class Refetcher {
     this.abort();
     this.schedule = new LoadSchedule();
     this.schedule.succeeded(now(), null);
-    this.failure = null;
+    this.error = null;
     this.loadsToCatchUp = 0;
   }
 
@@ -182,16 +174,32 @@ export class Refetcher {
     this.watch(permission !== "never");
     if (permission !== "soon") this.waitingSince = null;
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
-    if (!this.running && permission !== "never" && time >= this.startAt(permission, time)) void this.run();
+
+    if (!this.running && permission !== "never") {
+      const start = this.planStart(permission, time);
+      if (time >= start) void this.run();
+    }
 
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
       if (!this.running) this.reloads.loadEnded(); // it was aborted
     }
 
-    const times = this.running ? [this.running.began + this.running.limit] : [];
-    if (!this.running && permission !== "never") times.push(this.startAt(permission, time));
-    if (permission !== "never" && this.staleAt() > time) times.push(this.staleAt());
+    this.setTimer(permission, time);
+  }
+
+  /**
+   * setTimer plans an update for the next moment at which a load begins or times out, or at which lag changes.
+   * @private
+   * @type {(permission: "now" | "soon" | "never", time: number) => void}
+   */
+  setTimer(permission, time) {
+    const times = [];
+    if (this.running) times.push(this.running.began + this.running.limit);
+    if (permission !== "never") {
+      if (!this.running) times.push(this.planStart(permission, time));
+      if (this.staleAt() > time) times.push(this.staleAt());
+    }
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
     const delay = Math.ceil(Math.min(...times) - time);
     clearTimeout(this.timer); // a function of the page may have called update meanwhile
@@ -209,10 +217,11 @@ export class Refetcher {
   }
 
   /**
+   * planStart returns when the next load may begin. If a load is due but may only begin "soon", it starts that wait.
    * @private
    * @type {(permission: "now" | "soon", time: number) => number}
    */
-  startAt(permission, time) {
+  planStart(permission, time) {
     if (pageIsHidden()) return Infinity;
     const due = this.schedule.dueAt(this.target.refresh());
     if (permission === "now" || due > time) return due;
@@ -234,14 +243,17 @@ export class Refetcher {
    * @type {(wanted: boolean) => void}
    */
   watch(wanted) {
+    if (!wanted) {
+      this.unwatch?.();
+      this.unwatch = null;
+      return;
+    }
+
     const wake = () => {
       this.waitingSince = null; // the connection gets a new chance to show who is logged in
       this.target.onChange();
     };
-    if (wanted) this.unwatch ??= watchDevice({ wake, offline() {}, suspend() {} });
-    if (wanted) return;
-    this.unwatch?.();
-    this.unwatch = null;
+    this.unwatch ??= watchDevice({ wake, offline() {}, suspend() {} });
   }
 
   /**
@@ -279,15 +291,17 @@ export class Refetcher {
   succeeded(running) {
     const time = now();
     const duration = durationOf(running, time);
-    this.running = this.failure = null;
+    this.running = this.error = null;
     this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
     // The result of a load that has spanned a sleep is as old as its beginning.
     this.schedule.succeeded(duration === null ? running.began : time, duration);
-    const lag = time - running.outdatedAt;
-    if (lag >= toleratedLag || (lag >= promptLag && this.loadsToCatchUp > 0)) this.loadsToCatchUp = promptLoads;
-    else this.loadsToCatchUp = Math.max(this.loadsToCatchUp - 1, 0);
+
+    // A page that has fallen behind must meet a stricter limit, so that its status does not flicker.
+    const allowedLag = this.loadsToCatchUp > 0 ? promptLag : toleratedLag;
+    const wasLate = time - running.outdatedAt >= allowedLag;
+    this.loadsToCatchUp = wasLate ? promptLoads : Math.max(this.loadsToCatchUp - 1, 0);
     if (this.isCalm) this.loadsToCatchUp = 0;
   }
 
@@ -298,7 +312,7 @@ export class Refetcher {
   failed(running, error) {
     const time = now();
     this.running = null;
-    this.failure = error;
+    this.error = error;
     this.reloads.loadEnded();
     this.schedule.failed(time, durationOf(running, time), error);
     this.target.report(error);

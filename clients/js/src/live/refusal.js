@@ -18,5 +18,7 @@ const deniesData = (error) => [403, 404, 410].includes(Object(error).status);
  * @type {(earlier: unknown, error: unknown) => unknown}
  */
 export function refusalAfter(earlier, error) {
-  return deniesData(error) || (isRefusal(error) && !deniesData(earlier)) ? error : earlier;
+  if (deniesData(error)) return error;
+  if (deniesData(earlier)) return earlier;
+  return isRefusal(error) ? error : earlier;
 }

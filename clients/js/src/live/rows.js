@@ -27,7 +27,9 @@ const falseTexts = ["0", "f", "false"];
  */
 export function rowOf(item, source) {
   const { id, version = null, deleted } = Object(item);
-  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
+  const number = numericOf(id);
+  const isText = typeof id === "string" && id !== "";
+  if (!isText && number === undefined) {
     throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
   }
   if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
@@ -38,7 +40,7 @@ export function rowOf(item, source) {
   }
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
   const undated = isDeleted && version === null;
-  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
+  return { id: String(id), number, version: numericOf(version), item: isDeleted ? null : item, undated };
 }
 
 /** Rows are the items of a list, and its deletions, which keep a late message from bringing an item back. */
@@ -50,7 +52,11 @@ export class Rows {
      */
     this.all = new Map();
     this.capacity = minGrowth;
-    this.sorted = /** @type {Row[]} */ ([]);
+    /**
+     * The result of the latest sort.
+     * @type {Row[]}
+     */
+    this.sorted = [];
     /**
      * The rows that were added since the latest sort.
      * @type {Set<Row>}
@@ -95,7 +101,9 @@ export class Rows {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
     this.changed ||= Boolean(row.item || known?.item);
-    this.count += Number(Boolean(row.item)) - Number(Boolean(known?.item));
+    if (row.item) this.count++;
+    if (known?.item) this.count--;
+
     if (known) {
       row.version ??= known.version;
       known.item = null;
@@ -118,7 +126,11 @@ export class Rows {
     // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
-    [this.sorted, this.added, this.changed, this.count] = [[], new Set(), true, 0];
+    this.sorted = [];
+    this.added = new Set();
+    this.changed = true;
+    this.count = 0;
+
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
   }
@@ -141,7 +153,10 @@ export class Rows {
    * @type {(changes: Row[]) => void}
    */
   restore(changes) {
-    for (const row of changes) this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
+    for (const row of changes) {
+      // An undated deletion has only inherited its version. It drops that version, so that it wins against the load.
+      this.put(row.undated && this.all.has(row.id) ? { ...row, version: undefined } : row);
+    }
   }
 
   /**
@@ -150,8 +165,11 @@ export class Rows {
    */
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
-    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
-    [this.added, this.changed] = [new Set(), false];
+    if (anew) kept.sort(compare);
+
+    this.sorted = merged(kept, [...this.added], compare);
+    this.added = new Set();
+    this.changed = false;
   }
 }
 

@@ -159,10 +159,12 @@ export class LoadSchedule {
     if (this.isRequested) return -Infinity;
     const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
     if (this.failures === 0) return regular;
-    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
-    const retry = this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
-    // A change can end a refusal, as when the missing row is created. It cannot repair a failing app.
-    const due = this.wasRefused ? Math.min(retry, regular) : Math.max(retry, this.hasChanges ? regular : retry);
+
+    // A change can end a refusal, as when the missing row is created, so it can hasten the retry. It cannot repair a
+    // failing app, so there the later time counts.
+    let due = this.retryAt;
+    if (this.wasRefused) due = Math.min(due, regular);
+    else if (this.hasChanges) due = Math.max(due, regular);
     return Math.max(due, this.notBefore);
   }
 
@@ -248,10 +250,15 @@ export class LoadSchedule {
     const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
     this.wasRefused = isRefusal(error);
-    if (!this.wasRefused) this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
-    // Failures in a row count once, so that an outage does not slow the page down after its end.
-    if (!this.wasRefused && this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
-    this.notBefore = retryAfter > 0 ? time + Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4) : time;
+
+    if (!this.wasRefused) {
+      this.wasOutage = this.failures > 1 || (duration ?? 0) > shortestRest;
+      // Failures in a row count once, so that an outage does not slow the page down after its end.
+      if (this.failures === 1) this.penalty = Math.min(2 * this.penalty + shortestRest, longestRest);
+    }
+
+    this.notBefore = time;
+    if (retryAfter > 0) this.notBefore += Math.min(retryAfter, longestRetryAfter) * (1 + this.random / 4);
     this.ended(time, duration);
   }
 
@@ -331,6 +338,17 @@ export class LoadSchedule {
   }
 
   /**
+   * The end of the pause after a failed load. It doubles with each failure in a row.
+   * @private
+   * @returns {number}
+   */
+  get retryAt() {
+    const longest = this.wasRefused ? longestRetryAfterRefusal : longestRetry;
+    return this.endedAt + Math.min(500 * 2 ** this.failures, longest) * (0.5 + this.random / 2);
+  }
+
+  /**
+   * refreshAt returns the time of the next refresh. It is up to 10% late, so that the pages drift apart.
    * @private
    * @type {(refresh: number) => number}
    */
@@ -362,9 +380,10 @@ function withoutSingleStall(loads) {
 function slowdownAfter(loads) {
   let slowdown = 0;
   for (const load of loads) {
-    const wanted = pauseFor(load);
-    // The pause moves there in steps, so that the pages do not swing together.
-    slowdown = Math.min(Math.max(wanted, 0.8 * slowdown), slowdown + restPerLoad * load.duration, longestRest);
+    // The pause moves in limited steps towards the one that the load asks for, so that the pages do not swing together.
+    const lowest = 0.8 * slowdown;
+    const highest = slowdown + restPerLoad * load.duration;
+    slowdown = Math.min(Math.max(pauseFor(load), lowest), highest, longestRest);
   }
   return slowdown;
 }

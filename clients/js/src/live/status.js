@@ -1,6 +1,7 @@
 // What queries and lists tell a page about their state.
 
 import { callListener, describeThrown } from "../base/callback.js";
+import { soon } from "../base/microtask.js";
 import { subscribe } from "../channel/screen.js";
 
 /** @import * as api from "../../index.js" */
@@ -22,7 +23,29 @@ export function rejectionOf(connection, channels) {
   return rejected.error?.reason ? rejected.error : "rejected";
 }
 
-/** StatusReporter turns the cause of a problem into status and error, and calls the listeners of onChange. */
+/**
+ * errorOf turns a cause into the error that a page sees, which always has a text in the field reason. The cause can be
+ * a text, an error of the edge, or anything that a load has thrown.
+ * @type {(cause: unknown) => api.ListError}
+ */
+function errorOf(cause) {
+  const fields = typeof cause === "object" ? Object(cause) : {};
+  const reason = describeThrown(fields.reason || fields.message || cause);
+  if (reason === fields.reason) return fields; // it has the right form already
+
+  /** @type {{ reason: string, status?: number, cause?: unknown }} */
+  const error = { reason };
+  if (typeof fields.status === "number") error.status = fields.status;
+  if (reason !== cause) error.cause = cause;
+  return error;
+}
+
+/**
+ * StatusReporter gives a query or a list its status and its error, and calls the listeners of onChange. It derives
+ * both from the subject at each read, so they cannot be out of date.
+ *
+ * The status is "loading" until there is data. After that, it is "stale" while there is a cause, and else "current".
+ */
 export class StatusReporter {
   /**
    * @param {object} subject
@@ -51,7 +74,7 @@ export class StatusReporter {
 
   /** @returns {api.ListStatus} */
   get status() {
-    if (!this.subject.hasLoaded()) return "loading";
+    if (!this.subject.hasLoaded) return "loading";
     return this.subject.cause() === null ? "current" : "stale";
   }
 
@@ -59,13 +82,13 @@ export class StatusReporter {
   get error() {
     const cause = this.subject.cause();
     if (cause === null) return null;
-    const fields = typeof cause === "object" ? Object(cause) : {};
-    const reason = describeThrown(fields.reason || fields.message || cause);
-    const own = { reason, ...(typeof fields.status === "number" && { status: fields.status }) };
-    const error = reason === fields.reason ? fields : { ...own, ...(reason !== cause && { cause }) };
-    const { status } = Object(this.subject.refusal() ?? error);
-    if (reason === this.latest?.reason && status === this.latest.status) return this.latest;
-    this.latest = status === error.status ? error : { ...error, status };
+
+    // A page hides its data when it sees the status of a refusal, so that status stays through later problems.
+    const error = errorOf(cause);
+    const { status } = Object(this.subject.refusal ?? error);
+
+    const isSame = error.reason === this.latest?.reason && status === this.latest.status;
+    if (!isSame) this.latest = status === error.status ? error : { ...error, status };
     return this.latest;
   }
 
@@ -73,7 +96,7 @@ export class StatusReporter {
   onChange(listener) {
     if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
     this.notifySoon();
-    return subscribe(this.listeners, { listener, seen: [] });
+    return subscribe(this.listeners, { listener, seen: {} });
   }
 
   /**
@@ -81,22 +104,26 @@ export class StatusReporter {
    * @returns {void}
    */
   notifySoon() {
-    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+    soon(() => this.notify({ statusOnly: true }));
   }
 
   /**
-   * notify calls the listeners that have yet to see something.
-   * @type {(options: { statusOnly: boolean }) => void}
+   * notify calls each listener that has yet to see the status, the error or the data. With statusOnly, new data alone
+   * causes no call.
+   * @type {(options?: { statusOnly?: boolean }) => void}
    */
-  notify({ statusOnly }) {
-    const { data, report } = this.subject;
+  notify({ statusOnly } = {}) {
+    const { subject } = this;
     for (const entry of [...this.listeners]) {
       const { status, error } = this;
-      if (!this.listeners.has(entry)) continue;
-      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
-      if (hasStatus && (statusOnly || Object.is(data(), entry.seen[2]))) continue;
-      entry.seen = [status, error, data()];
-      callListener(report, entry.listener);
+      if (!this.listeners.has(entry)) continue; // an earlier listener has removed it
+
+      const { seen } = entry;
+      const knowsStatus = status === seen.status && error === seen.error;
+      if (knowsStatus && (statusOnly || Object.is(subject.data, seen.data))) continue;
+
+      entry.seen = { status, error, data: subject.data };
+      callListener(subject.report, entry.listener);
     }
   }
 
