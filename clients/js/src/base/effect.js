@@ -4,10 +4,11 @@
  * @type {(promise: Promise<void>) => Promise<void>}
  */
 export function returnableFromEffect(promise) {
+  // The function inherits from Promise so that instanceof works, and therefore needs its own apply, bind and call.
   const { apply, bind, call } = Function.prototype;
   const cleanup = Object.setPrototypeOf(Object.assign(() => promise, { apply, bind, call }), Promise.prototype);
 
   for (const name of /** @type {const} */ (["then", "catch", "finally"])) cleanup[name] = promise[name].bind(promise);
-  cleanup.isSkeinReload = true; // for isPromise
+  cleanup.isSkeinReload = true; // isPromise reads this, so that no channel waits for a reload
   return cleanup;
 }

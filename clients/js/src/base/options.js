@@ -1,10 +1,14 @@
-// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
+// Warnings about likely mistakes in an application's options. Plain JavaScript has no type check, and a mistyped
+// expectedUser would silently turn a protection off.
 
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
 const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", "initialData", "loadEarly"];
 const ofList = ["event", "sort", ...ofQuery, "onRestore"];
 
-/** @type {Record<string, string[]>} */
+/**
+ * The options of each public function.
+ * @type {Record<string, string[]>}
+ */
 const optionNames = {
   SkeinClient: [
     "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
@@ -36,19 +40,27 @@ const synonyms = [
   [/initial|fallback/, "initialData"], [/eager|immediate/, "loadEarly"],
 ];
 
-/** @type {(params: import("../../index.js").Params | undefined) => import("../../phoenix.js").Params} */
+/**
+ * currentParams returns a copy of the option params, which is an object or a function that returns one.
+ * @type {(params: import("../../index.js").Params | undefined) => import("../../phoenix.js").Params}
+ */
 export const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
 
-/** @type {Set<string>} */
+/**
+ * The subjects of the warnings that were printed.
+ * @type {Set<string>}
+ */
 const warnings = new Set();
 
 /**
- * warnOfUnknown prints each warning once. It does not use onError, which a page may take for a failure.
+ * warnOfUnknown warns of each option that the caller does not have. It does not use onError, because a page may take
+ * that for a failure.
  * @type {(caller: string, options: unknown) => void}
  */
 export function warnOfUnknown(caller, options) {
   if (typeof options !== "object" || options === null) return;
   if ("preventDefault" in options) return; // an event, as with onclick = room.leave
+
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
@@ -59,19 +71,21 @@ export function warnOfUnknown(caller, options) {
 }
 
 /**
- * A mistyped event would go unnoticed.
+ * warnOfSimilarEvent warns of an event without a listener whose name is nearly the expected one. A mistyped name would
+ * otherwise go unnoticed.
  * @type {(caller: string, event: string, expected: string) => void}
  */
 export function warnOfSimilarEvent(caller, event, expected) {
   const limit = Math.min(2, expected.length / 4);
   if (Math.abs(event.length - expected.length) > limit) return;
   if (editsBetween(event.toLowerCase(), expected.toLowerCase()) > limit) return;
+
   const problem = `it listens to "${expected}", and ignores the event "${event}"`;
   warnOnce(`event ${expected}`, `${caller}: ${problem}; did you mean that one?`);
 }
 
 /**
- * A list whose items lack the field would silently be sorted by id.
+ * warnOfUnknownField warns if no item has the field in the option sort. The list would silently be sorted by id.
  * @type {(topic: string, sort: unknown, items: readonly object[]) => void}
  */
 export function warnOfUnknownField(topic, sort, items) {
@@ -89,7 +103,10 @@ export function warnOfNoHistory(topic) {
   warnOnce(`history ${topic.split(":")[0]}`, text);
 }
 
-/** @type {(subject: string, text: string) => void} */
+/**
+ * warnOnce prints a warning, unless one with the same subject was printed before.
+ * @type {(subject: string, text: string) => void}
+ */
 export function warnOnce(subject, text) {
   if (warnings.has(subject)) return;
   warnings.add(subject); // first, because test setups let console.warn throw
@@ -112,6 +129,7 @@ function adviceFor(name, known, noun) {
 function likeliest(name, known) {
   const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
   candidates.sort((a, b) => a.edits - b.edits);
+
   /** @type {(part: string, whole: string) => boolean} */
   const isPart = (part, whole) => part.length > 2 && whole.includes(part);
   const similar = candidates.find(({ option, edits }) => {
@@ -126,6 +144,7 @@ function likeliest(name, known) {
  * @type {(a: string, b: string) => number}
  */
 function editsBetween(a, b) {
+  // After i rounds, row[j] has the edits between the first i letters of a and the first j letters of b.
   let row = Array.from({ length: b.length + 1 }, (_, j) => j);
   for (let i = 0; i < a.length; i++) {
     const next = [i + 1];

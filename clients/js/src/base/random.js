@@ -1,10 +1,13 @@
 /**
- * A call of getRandomValues costs about as much for 256 words as for four.
+ * The random 32-bit words that are left. A call of getRandomValues costs about as much for 256 words as for four.
  * @type {number[]}
  */
 const randomWords = [];
 
-/** @returns {string} */
+/**
+ * randomKey returns 128 random bits as 28 letters and digits. It uses Math.random on a platform without crypto.
+ * @returns {string}
+ */
 export function randomKey() {
   if (randomWords.length === 0) {
     const words = new Uint32Array(256);

@@ -4,7 +4,7 @@ import { randomKey } from "./random.js";
 import { withoutSecrets } from "./secrets.js";
 
 /**
- * urlIn returns null for anything but a string or a URL.
+ * urlIn returns the text of a string or a URL, and null for an empty text or any other value.
  * @type {(value: unknown) => string | null}
  */
 export function urlIn(value) {
@@ -40,7 +40,8 @@ const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includ
  */
 
 /**
- * requestFresh returns what read makes of the body of a successful response. Its error has the status of any other.
+ * requestFresh requests a URL past all caches, and returns what read makes of the body. For an unsuccessful response,
+ * it throws an error with the status.
  * @template T
  * @param {string} url
  * @param {RequestOptions} options
@@ -54,17 +55,22 @@ export async function requestFresh(url, options, expected, read) {
     const cause = withoutSecrets(error);
     throw failure(`${name}: ${Object(cause).message ?? cause}`, { cause });
   });
+
   const { status } = response;
   if (!response.ok) throw failure(`${name}: status ${status}`, { status, ...retryAfterOf(response) });
+
   const value = read(text, status);
   if (value !== undefined) return value;
+
+  // A backend whose session has ended often redirects to its login page, so the error points that out.
   const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
   const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
   throw failure(`${name}: the response is not ${expected}${page}${redirect}`);
 }
 
 /**
- * Retry-After is a number of seconds or a date. A date is compared with the server's own clock if possible.
+ * retryAfterOf reads the header Retry-After, which is a number of seconds or a date. A date is compared with the
+ * server's own clock if possible.
  * @type {(response: Response) => { retry_after_ms?: number }}
  */
 function retryAfterOf({ headers }) {
@@ -75,13 +81,16 @@ function retryAfterOf({ headers }) {
 }
 
 /**
- * With no-store, a browser skips its cache and asks proxies to do the same. A header of our own would cause a CORS
- * preflight. Service workers, CDNs and Expo can ignore that option. A new URL gets past them, but some backends
- * reject its parameter, so it needs a cause.
+ * fetchPastCaches gets a response that no cache has stored. With no-store, a browser skips its cache and asks proxies
+ * to do the same. A header of our own would cause a CORS preflight.
+ *
+ * Service workers, CDNs and Expo can ignore no-store. A new URL gets past them, but some backends reject its parameter.
+ * So that URL is used only where the platform may ignore the option, or after a response with the header Age.
  * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
  */
 async function fetchPastCaches(url, options) {
   if (mayIgnoreNoStore()) return fetchJSON(unseen(url), options);
+
   const result = await fetchJSON(url, options);
   return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
 }
@@ -104,7 +113,8 @@ const refusingRoutes = new Set();
 const maxRefusingRoutes = 1000;
 
 /**
- * fetchJSON accepts other types only after the status 406, because Rails takes such a request for a page view.
+ * fetchJSON asks for JSON alone, because Rails takes a request that also accepts other types for a page view. If the
+ * route responds with the status 406, it repeats the request with other types, and remembers that for the route.
  * @type {(url: string, options: RequestOptions) => Promise<Fetched>}
  */
 async function fetchJSON(url, options) {
@@ -114,6 +124,7 @@ async function fetchJSON(url, options) {
   const response = await fetch(url, { ...options, headers, cache: "no-store" });
   const text = await response.text();
   if (response.status !== 406 || acceptsAny || options.headers?.accept) return { response, text };
+
   if (refusingRoutes.size >= maxRefusingRoutes) refusingRoutes.clear();
   refusingRoutes.add(route);
   return fetchJSON(url, options);

@@ -1,12 +1,14 @@
 // The errors of WebSocket and fetch can quote the URL or the subprotocol, and both can have a token.
 
+// This matches the query of a URL, and the subprotocol that carries a token.
 const secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
 
 /** @type {(text: string) => string} */
 const redacted = (text) => text.replace(secretParts, "$1[redacted]");
 
 /**
- * quotesSecret searches a value and its fields, such as cause, and input in Node.
+ * quotesSecret reports whether a value may contain a secret. It also searches the fields of an error, such as cause, or
+ * input in Node.
  * @type {(value: unknown, depth?: number) => boolean}
  */
 function quotesSecret(value, depth = 0) {
@@ -17,7 +19,8 @@ function quotesSecret(value, depth = 0) {
 }
 
 /**
- * withoutSecrets returns the error of a request itself, or a copy without its query.
+ * withoutSecrets returns the error of a request unchanged if it quotes no secret. Otherwise it returns a new error with
+ * only the name and the redacted message.
  * @type {(error: unknown) => unknown}
  */
 export function withoutSecrets(error) {

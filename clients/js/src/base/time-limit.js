@@ -1,21 +1,31 @@
 import { usualTimeLimit, tooSlow } from "./callback.js";
 
-/** A handshake or a token is small, and an attempt that hangs delays the return after an outage. */
+/**
+ * The longest time limit of a handshake or a request for a token. Both are small, and an attempt that hangs delays the
+ * return after an outage.
+ */
 export const longestRequest = 80_000;
+// The longest time limit of anything else, which may include a large message on a slow network.
 const longestTransfer = 3_600_000;
-export const worthReporting = 3; // failures in a row; one lost connection can cause two
+/** This many failures in a row are reported to the application. A single lost connection can cause two. */
+export const worthReporting = 3;
 
 /** TimeLimit is the time limit of something that is repeated. It doubles with each timeout, until a success. */
 export class TimeLimit {
   constructor(longest = longestTransfer) {
     this.longest = longest;
+    /** The usual limit is multiplied by this number. */
     this.factor = 1;
+    /** The number of failures in a row. */
     this.failures = 0;
-    /** Leaves the latest call of within no more than the usual time. */
+    /** This function leaves the latest call of within no more than the usual time from now on. */
     this.shorten = () => {};
   }
 
-  /** @type {(usual?: number) => number} */
+  /**
+   * limit returns the present limit, which is never below the usual one.
+   * @type {(usual?: number) => number}
+   */
   limit(usual = usualTimeLimit) {
     return Math.max(usual, Math.min(usual * this.factor, this.longest));
   }
@@ -68,6 +78,7 @@ export class TimeLimit {
         if (timers.length === 1) timers.push(setTimeout(expire, usual, usual));
       };
     });
+
     try {
       const value = await Promise.race([result, late]);
       this.succeeded();
@@ -78,7 +89,10 @@ export class TimeLimit {
   }
 }
 
-/** @type {(problem: string) => Error} */
+/**
+ * stalledError returns the report of something that keeps timing out.
+ * @type {(problem: string) => Error}
+ */
 export function stalledError(problem) {
   const text = `${problem}; the network may be too slow for the size of a message, and the client keeps trying`;
   return Object.assign(new Error(text), { name: "TimeoutError" });

@@ -1,5 +1,6 @@
 /**
- * utf8 returns one character for each byte. Older versions of React Native have no TextEncoder.
+ * utf8 encodes a text as UTF-8, in a string with one character for each byte. It does not use TextEncoder, which older
+ * versions of React Native lack.
  * @type {(text: string) => string}
  */
 export function utf8(text) {
@@ -9,7 +10,10 @@ export function utf8(text) {
 /** @type {(text: string) => Uint8Array} */
 export const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
 
-/** @type {(bytes: Uint8Array) => string} */
+/**
+ * textOf decodes UTF-8, and throws if the bytes are invalid.
+ * @type {(bytes: Uint8Array) => string}
+ */
 export function textOf(bytes) {
   return decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
 }

@@ -126,8 +126,8 @@ export class Screen {
   }
 
   /**
-   * watchOutbox lets onRestore see the channel's unsent messages. It returns a function that ends this.
-   * @returns {(() => void) | undefined}
+   * watchOutbox lets onRestore see the channel's unsent messages, until a call of unwatch.
+   * @returns {void}
    */
   watchOutbox() {
     const { onRestore } = this.options;

@@ -8,7 +8,7 @@ const replayPause = 250; // milliseconds
 const maxRounds = 8;
 
 /**
- * Heartbeats knows which heartbeats of a connection have their reply. A reply proves two things:
+ * Heartbeats sends the heartbeats of a connection, and knows which of them have their reply. A reply proves two things:
  * - The connection works. That is in doubt after the device has slept or lost its network.
  * - All frames that the edge had queued have arrived. Nothing else marks the end of the messages that the edge replays
  *   after a resumed join.

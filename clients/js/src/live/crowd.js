@@ -1,4 +1,8 @@
 // Whether a page's loads wait behind those of other pages. This file only calculates.
+//
+// All pages of a topic receive a change at the same moment. Each page then waits for a random part of a time, which is
+// called the spread. That part, from 0 to 1, is the page's place. If the app cannot serve the pages as fast as they
+// come, a queue forms, and they need a longer spread. All times are in milliseconds.
 
 /**
  * @typedef {object} Sample a load that has followed a change
@@ -10,6 +14,7 @@
 const shortestQueue = 700;
 // A load that takes this much longer than the fastest one has waited in a queue.
 export const normalVariation = 250;
+// The search for a queue needs at least this many loads, and remembers at most that many.
 const fewestSamples = 3;
 const mostSamples = 10;
 // The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
@@ -70,6 +75,9 @@ export class Places {
  *
  * A spread hides the queue, so fast loads do not prove that the crowd has gone. A check is a load that begins directly
  * after those of the pages without a spread. Unless it waits, the app has room for one more such page.
+ *
+ * So a Crowd has two states. While spread is 0, it collects samples and looks for a queue. Above 0, it reconsiders the
+ * spread after each load.
  */
 export class Crowd {
   constructor() {
@@ -89,7 +97,10 @@ export class Crowd {
      * @type {Sample[]}
      */
     this.samples = [];
-    /** @private */
+    /**
+     * The number of loads before the next check. If it is 0, the next load is a check.
+     * @private
+     */
     this.loadsBeforeCheck = 0;
     /**
      * The shortest wait since the previous check. It is above 0 if the route or the network has become slower.
@@ -121,6 +132,8 @@ export class Crowd {
     if (this.spread > 0) return this.reconsider(sample.duration - fastest, sample.place, usualSpread);
 
     this.samples = [...this.samples, sample].slice(-mostSamples);
+
+    // One slow load can be chance, and a short queue is not worth a delay.
     const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
     const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
     if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
@@ -128,6 +141,7 @@ export class Crowd {
     // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
     const evidence = this.samples.slice(first);
+
     // If the pages have opened together, even the fastest load has waited.
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
@@ -148,6 +162,7 @@ export class Crowd {
     // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
     const drained = this.delayAt(place, usualSpread) - usualSpread;
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
+
     const isCheck = this.loadsBeforeCheck === 0;
     const hasFoundRoom = isCheck && wait - this.shortestWait <= normalVariation;
     if (!hasHelped || hasFoundRoom || this.spread <= usualSpread) this.spread = 0;
@@ -163,7 +178,9 @@ export class Crowd {
 }
 
 /**
- * queueIn returns how long the last page waits, or 0 unless the waits are proportional to the places.
+ * queueIn returns how long the last page waits, or 0 unless the waits are proportional to the places. It fits the line
+ * wait = queue * place, and accepts it if it explains nearly all of the variance. The argument withoutQueue is the
+ * duration of a load that does not wait.
  * @type {(samples: Sample[], withoutQueue: number) => number}
  */
 function queueIn(samples, withoutQueue) {

@@ -25,7 +25,8 @@ export function checkStartOptions(caller, { initialData, loadEarly }) {
 }
 
 /**
- * claimInitialData returns the login to which the data belongs. It returns null if the page must not show the data.
+ * claimInitialData gives the data to the current login, unless an earlier call has given it to another one. It returns
+ * the login to which the data belongs, or null if the page must not show the data.
  * @type {(identity: Identity, data: unknown) => Login | null}
  */
 export function claimInitialData(identity, data) {
@@ -36,5 +37,6 @@ export function claimInitialData(identity, data) {
   owners.set(key, owner);
   if (!identity.mayShowEarlyData(owner)) return null;
 
+  // A login without a name cannot be compared with later ones, so the current login takes its place.
   return isNamed(owner) ? owner : identity.current;
 }

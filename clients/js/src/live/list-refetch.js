@@ -6,8 +6,11 @@ const refillSpread = 1200;
 const versionCheckSpread = 5000;
 
 /**
- * ListRefetchRules decides when the messages of a list call for a load in the background. All pages of a topic would
- * make that request, so a list without refresh makes none.
+ * ListRefetchRules decides when the messages of a list call for a load in the background. There are two reasons:
+ * - A refill: the route may return only the first items, so after a deletion it may have another item to show.
+ * - A version check: a message had a lower version than the list, and the version may really have gone down.
+ *
+ * All pages of the topic would make such a request, so a list without the option refresh makes none.
  */
 export class ListRefetchRules {
   /**
@@ -37,7 +40,8 @@ export class ListRefetchRules {
   }
 
   /**
-   * loaded takes the number of items in a result. After a load that is not in the background, the limit may be new.
+   * loaded notes the number of items that a load has returned. A load that is not in the background may have used
+   * another route with another limit, so the count begins again.
    * @type {(count: number, options: { background: boolean }) => void}
    */
   loaded(count, { background }) {
@@ -67,6 +71,7 @@ export class ListRefetchRules {
   planVersionCheck() {
     const refresh = this.refresh();
     if (refresh === Infinity || now() - this.versionCheckedAt < refresh) return false;
+
     this.versionCheckedAt = now();
     this.refetcher.plan(versionCheckSpread);
     return true;

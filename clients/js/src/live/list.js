@@ -19,16 +19,20 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
 /** @import * as api from "../../index.js" */
 /** @import { Connection } from "../connection/connection.js" */
 
-// Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
+// The listeners wait this long for further messages. The wait doubles during a burst, up to the longest delay.
 const shortestDelay = 10;
 const longestDelay = 250;
-const burstGap = 50; // a message that follows the listeners within this time continues a burst
+// A message that follows a call of the listeners within this time continues a burst.
+const burstGap = 50;
 // A list is stale once a message has waited this long for an async listener of its channel.
 const toleratedHold = 250;
 // A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
 const replicaLag = 3000;
 
-/** @type {(topic: string, options: api.ListOptions) => void} */
+/**
+ * checkListOptions throws for an invalid option.
+ * @type {(topic: string, options: api.ListOptions) => void}
+ */
 export function checkListOptions(topic, options) {
   const { event, sort } = options;
   if (typeof event !== "string" || event === "") {
@@ -42,7 +46,7 @@ export function checkListOptions(topic, options) {
 }
 
 /**
- * initialRows throws unless the data is what a load may return.
+ * initialRows returns the rows of the option initialData. It throws unless the data is what a load may return.
  * @type {(topic: string, data: unknown) => Rows}
  */
 function initialRows(topic, data) {
@@ -69,9 +73,20 @@ export function initialItems(topic, { initialData, sort }) {
 }
 
 /**
- * LiveList keeps the items of a topic equal to those of the backend. It relies on the promises of
- * join: a load begins after all earlier messages, and later ones wait until it has ended. A refresh or
- * a refill runs in the background instead: messages apply at once, and again on top of its result.
+ * LiveList keeps the items of a topic equal to those of the backend. It loads them from the application's route, and
+ * then applies each message of the topic as a new, changed or deleted item.
+ *
+ * It has three kinds of load:
+ * - loadInOrder is the onLoad of its channel, which calls it after the first join, after a gap and for reload. It
+ *   begins after all earlier messages, and later messages wait until it has ended.
+ * - loadInBackground is a refresh or a refill, which the Refetcher runs. Messages apply at once, and again on top of
+ *   its result.
+ * - loadEarly is for the option of that name, and the Refetcher runs it before the first join.
+ *
+ * Invariants:
+ * - The items belong to loginOfData, and followUser drops them as soon as another user has logged in.
+ * - After the first join, a load begins only while the list is live, so that it carries the right user's cookie.
+ * - The status is not stored. It follows from hasLoaded and cause.
  */
 export class LiveList {
   /**
@@ -84,6 +99,7 @@ export class LiveList {
     const owner = claimInitialData(connection.identity, options.initialData);
     this.connection = connection;
     this.options = options;
+
     this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
     /**
      * The sorted items that the application has last read. currentItems brings them up to date.
@@ -92,13 +108,18 @@ export class LiveList {
     this.items = [];
     /** The option sort with which those items were sorted. */
     this.sortedBy = options.sort;
+    /**
+     * This number grows with each loadInOrder and each change of the user. A load counts only if it is still the same.
+     */
     this.loads = 0;
+    /** Whether the list has items to show, from a load or from initialData. */
     this.hasLoaded = owner !== null;
     /**
      * The login to which the items belong. It is that of the latest join, unless they have preceded the first one.
      * @type {import("../login/logins.js").Login | null}
      */
     this.loginOfData = owner;
+
     this.reloads = new Reloads();
     /** Whether a load must begin as soon as the list is live. */
     this.owesLoad = false;
@@ -134,6 +155,7 @@ export class LiveList {
     this.timer = undefined;
     /** The length of its latest wait. */
     this.delay = shortestDelay;
+    /** When that wait ended. */
     this.notified = -Infinity;
 
     this.report = reporterOf(connection, options);
@@ -156,7 +178,8 @@ export class LiveList {
 
     const { params, onRestore } = options;
     /**
-     * The channel learns of a success in the very next microtask.
+     * onLoad sets hasLoaded in the microtask directly before the channel learns of the success. A listener therefore
+     * never sees a list that has loaded while its channel has not.
      * @type {(signal: AbortSignal) => Promise<void>}
      */
     const onLoad = (signal) => {
@@ -173,6 +196,7 @@ export class LiveList {
     screen.onChannelEvent = () => this.settleReloads();
     this.screen = screen;
     this.channel = channel;
+    /** The channel's state at the latest update. */
     this.channelState = channel.state;
 
     const update = () => this.update();
@@ -181,6 +205,7 @@ export class LiveList {
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
+
     if (options.loadEarly) this.refetcher.request();
   }
 
@@ -246,12 +271,15 @@ export class LiveList {
   async loadInOrder(signal) {
     this.owesLoad = !this.isLive;
     if (this.owesLoad) throw failure(`load of "${this.channel.topic}": not connected`);
+
     const number = ++this.loads;
     this.reloads.loadBegan();
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
-    // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
+
+    // If an outdated load returned, the channel would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
+
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
     this.refetcher.reset();
@@ -260,7 +288,7 @@ export class LiveList {
   }
 
   /**
-   * loadEarly needs no merge, because no message precedes the first join.
+   * loadEarly returns a function that shows its result. It needs no merge, because no message precedes the first join.
    * @type {(signal: AbortSignal) => Promise<() => void>}
    */
   async loadEarly(signal) {
@@ -281,10 +309,13 @@ export class LiveList {
     const { puts } = this.rows;
     const began = now();
     const rows = await this.fetchRows(signal);
+
     return () => {
       this.refusal = null;
       const before = this.currentItems();
       const hadMessages = this.rows.puts > puts;
+
+      // The result may lack the latest changes, so they are set aside, and applied again on top of it.
       const changes = this.rows.takeChangesAfter(puts, began - replicaLag);
       this.rows.replace(rows);
       this.rules.loaded(this.rows.count, { background: true });
@@ -306,7 +337,10 @@ export class LiveList {
     this.items = items;
   }
 
-  /** @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>} */
+  /**
+   * fetchRows makes the request for each kind of load. It checks the result, and notes a refusal of the route.
+   * @type {(signal: AbortSignal) => Promise<import("./rows.js").Row[]>}
+   */
   async fetchRows(signal) {
     const source = withoutQuery(urlIn(this.options.load) ?? "") || `load of "${this.channel.topic}"`;
     try {
@@ -320,7 +354,11 @@ export class LiveList {
     }
   }
 
-  /** @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>} */
+  /**
+   * reload loads again at the application's request, and returns to a closed channel. Its promise resolves when that
+   * load has ended, or cannot begin.
+   * @type {(argument?: Pick<Partial<api.ListOptions>, "load">) => Promise<void>}
+   */
   reload(argument) {
     const { load } = changesOf("list.reload", argument);
     if (load !== undefined) {
@@ -337,13 +375,19 @@ export class LiveList {
     return ended.then(() => this.reporter.notify());
   }
 
-  /** @returns {void} */
+  /**
+   * settleReloads resolves the promises of reload that have nothing more to wait for.
+   * @returns {void}
+   */
   settleReloads() {
     if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
     if (!this.mayLoadSoon) this.reloads.noLoadCanBegin();
   }
 
-  /** @type {(payload: unknown) => void} */
+  /**
+   * receive applies the item in a message, and asks for a load where the message alone is not enough.
+   * @type {(payload: unknown) => void}
+   */
   receive(payload) {
     const { channel, rows, rules } = this;
     const row = this.rowOfMessage(payload);
@@ -370,7 +414,7 @@ export class LiveList {
   }
 
   /**
-   * watchHold notices items that wait behind an async listener.
+   * watchHold makes the list stale while its messages wait too long behind an async listener of the same channel.
    * @type {(waiting: import("../channel/reader.js").Incoming[]) => void}
    */
   watchHold(waiting) {
@@ -401,7 +445,8 @@ export class LiveList {
   }
 
   /**
-   * currentItems sorts only when somebody needs the items.
+   * currentItems returns the sorted items. It sorts only now, when somebody needs them, and returns the same array for
+   * as long as they are the same. If the option sort throws, the items are in the order of their ids.
    * @returns {readonly any[]}
    */
   currentItems() {
@@ -409,6 +454,7 @@ export class LiveList {
     const { sort } = this.options;
     const { changed } = rows;
     if (!changed && sort === this.sortedBy) return items;
+
     try {
       rows.sort(orderOf(sort), { anew: sort !== this.sortedBy || badSort !== null });
       this.badSort = null;
@@ -416,9 +462,12 @@ export class LiveList {
       rows.sort(byId, { anew: true });
       const problem = describeThrown(Object(error).message ?? error);
       this.badSort ??= failure(`sort of "${this.channel.topic}": ${problem}`, { cause: error });
+
+      // The report comes once, and in a microtask, because the caller may be rendering.
       if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
     }
     this.sortedBy = sort;
+
     const sorted = rows.sorted.map(({ item }) => item);
     if (items.length === 0) guarded(this.report, () => warnOfUnknownField(this.channel.topic, sort, sorted));
     if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
@@ -432,15 +481,18 @@ export class LiveList {
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
+
     // An attempt to return changes no error, or a page that reloads after each error would never rest.
     const closed = this.screen.closedTopic?.channel;
     const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;
+
     if (channel.state !== "joined" || !connection.isOpen) {
       const isFirstAttempt = !hasLoaded && !this.interrupted && connector.state !== "closed";
       return isFirstAttempt ? null : notConnected;
     }
     if (heartbeats.awaitsProof) return notConnected;
+
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? catchingUp : null);
     if (this.screen.channel.isReplaying || this.isHeldBack) return catchingUp;
 
@@ -475,7 +527,9 @@ export class LiveList {
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     this.channelState = state;
-    this.owesLoad ||= connection.identity.refusal === anotherUser; // a dead connection can have seemed open
+
+    // A dead connection can have seemed open, so the latest load may have carried the other user's cookie.
+    this.owesLoad ||= connection.identity.refusal === anotherUser;
     if (this.owesLoad && this.isLive) channel.reload();
 
     if (state === "joined") {
@@ -490,13 +544,15 @@ export class LiveList {
     const hasLostAccess = state === "closed" || connection.identity.hasLostLogin;
     const isLoadUnwanted = this.hasJoined ? hasLostAccess : !this.mayLoadEarly;
     if (isLoadUnwanted) this.refetcher.abort();
+
     this.refetcher.update();
     this.settleReloads();
     this.reporter.notifySoon();
   }
 
   /**
-   * followUser drops the items if another user has logged in.
+   * followUser drops the items if another user has logged in. Items from before the first join fall under a stricter
+   * rule, because no edge has confirmed their user.
    * @returns {void}
    */
   followUser() {
@@ -517,7 +573,11 @@ export class LiveList {
     this.reporter.notifySoon();
   }
 
-  /** @returns {void} */
+  /**
+   * notifyLater combines the changes of a burst into few calls of the listeners, because each call can render the whole
+   * list. It uses a timer, because a hidden tab has no animation frames.
+   * @returns {void}
+   */
   notifyLater() {
     if (this.timer !== undefined) return;
 
@@ -541,7 +601,8 @@ export class LiveList {
 }
 
 /**
- * arrayIn also returns null, which gets an error of its own, because Go encodes an empty slice that way.
+ * arrayIn returns the array in a JSON text, or undefined. It also lets null pass, which gets an error of its own,
+ * because Go encodes an empty slice that way.
  * @type {(text: string) => unknown[] | null | undefined}
  */
 function arrayIn(text) {
@@ -550,7 +611,7 @@ function arrayIn(text) {
 }
 
 /**
- * The handle has only closures, like that of a channel.
+ * handleOfList returns what the application gets of a list. It has only closures, like the handle of a channel.
  * @type {(list: LiveList) => api.SkeinList}
  */
 export function handleOfList(list) {

@@ -9,7 +9,8 @@ import { failure, requestFresh, urlIn } from "../base/request.js";
 /** @typedef {api.QueryOptions<unknown>} LoadOptions */
 
 /**
- * checkLoadOptions throws for an invalid option. The result describes what a function in load returns.
+ * checkLoadOptions throws for an invalid option. The argument result names what the function in load must return, for
+ * the text of the error.
  * @type {(caller: string, options: LoadOptions, result: string) => void}
  */
 export function checkLoadOptions(caller, { load, refresh, headers, credentials, onError }, result) {
@@ -21,6 +22,7 @@ export function checkLoadOptions(caller, { load, refresh, headers, credentials, 
   if (!(typeof period === "number" && period > 0)) {
     throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
   }
+
   if (!["object", "function"].includes(typeof (headers ?? {}))) {
     throw new TypeError(`${caller}: headers must be an object, or a function that returns one`);
   }
@@ -51,6 +53,7 @@ export function reporterOf(connection, options) {
 export function changesOf(caller, argument) {
   if (urlIn(argument)) throw new TypeError(`${caller}: pass another URL as { load: url }`);
   if (!argument || Object.getPrototypeOf(argument) !== Object.prototype) return {};
+
   warnOfUnknown(caller, argument);
   return argument;
 }
@@ -66,6 +69,7 @@ export function changesOf(caller, argument) {
 export async function runLoad(connection, { load, headers, credentials }, signal, { expected, read }) {
   try {
     if (typeof load === "function") return await load(signal);
+
     const given = typeof headers === "function" ? await headers() : headers;
     const options = { signal, headers: inLowerCase(given), ...(credentials && { credentials }) };
     return await requestFresh(String(urlIn(load)), options, expected, read);
@@ -76,15 +80,18 @@ export async function runLoad(connection, { load, headers, credentials }, signal
 }
 
 /**
- * inLowerCase takes each form of headers that fetch does, and leaves out those without a value.
+ * inLowerCase returns headers as an object with names in lower case. It takes each form that fetch does, and leaves out
+ * the headers without a value.
  * @type {(headers: object | null | undefined) => Record<string, string>}
  */
 function inLowerCase(headers) {
   const pairs = Symbol.iterator in Object(headers) ? [...Object(headers)] : Object.entries(headers ?? {});
   const present = pairs.filter(([, value]) => value !== undefined && value !== null);
-  // The error of fetch would quote the value, which is often a secret.
+
+  // fetch would reject a line break too, but its error would quote the value, which is often a secret.
   const [invalid] = present.find(([, value]) => /[\r\n]/.test(String(value).trim())) ?? [];
   if (invalid) throw failure(`the header "${invalid.toLowerCase()}" has an invalid value`);
+
   return Object.fromEntries(present.map(([name, value]) => [name.toLowerCase(), value]));
 }
 

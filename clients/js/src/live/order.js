@@ -3,12 +3,15 @@
 /** @typedef {number | bigint} Numeric */
 
 /**
- * Database drivers return large or all numbers as strings.
+ * numericOf returns a value as a number, or undefined if it is none. It also reads strings, because database drivers
+ * return large numbers, or all numbers, that way.
  * @type {(value: unknown) => Numeric | undefined}
  */
 export function numericOf(value) {
   if (typeof value === "bigint" || (typeof value === "number" && Number.isFinite(value))) return value;
   if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return undefined;
+
+  // A number would round a large integer, so that two ids could become equal.
   return value.includes(".") || Number.isSafeInteger(Number(value)) ? Number(value) : BigInt(value);
 }
 
@@ -35,7 +38,7 @@ export function byId(a, b) {
 }
 
 /**
- * Numbers come before text, and a missing value comes last.
+ * byValue compares the values of a field. Numbers come before text, and a missing value comes last.
  * @type {(a: unknown, b: unknown) => number}
  */
 function byValue(a, b) {
@@ -46,10 +49,16 @@ function byValue(a, b) {
   return missingLast(numberA, numberB) || ascending(numberA ?? a, numberB ?? b);
 }
 
-/** @type {(sort: import("../../index.js").ListOptions["sort"]) => typeof byId} */
+/**
+ * orderOf returns the comparison for the option sort, which is a function, or a field such as "-created_at". The id
+ * decides a tie, so that all pages show the same order.
+ * @type {(sort: import("../../index.js").ListOptions["sort"]) => typeof byId}
+ */
 export function orderOf(sort) {
-  // a > b ? 1 : -1 never returns 0, and would swap equal items in each sort. Asking twice finds a tie.
+  // A function such as a > b ? 1 : -1 never returns 0, and would swap equal items in each sort. Calling it in both
+  // directions reveals the tie.
   if (typeof sort === "function") return (a, b) => sort(a.item, b.item) - sort(b.item, a.item) || byId(a, b);
+
   const field = sort?.replace(/^-/, "") ?? "id";
   const sign = sort?.startsWith("-") ? -1 : 1;
   if (field === "id") return (a, b) => sign * byId(a, b);
@@ -57,7 +66,8 @@ export function orderOf(sort) {
 }
 
 /**
- * merged inserts elements into a sorted array. It never compares two of the sorted ones.
+ * merged returns a sorted array with further elements. It never compares two of the sorted elements, so a new item in a
+ * long list costs only a binary search.
  * @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]}
  */
 export function merged(sorted, added, compare) {
@@ -71,6 +81,7 @@ export function merged(sorted, added, compare) {
       if (compare(sorted[middle], element) < 0) low = middle + 1;
       else high = middle;
     }
+
     while (next < low) result.push(sorted[next++]);
     result.push(element);
   }

@@ -21,8 +21,8 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
  * @property {unknown} data
  * @property {string | null} text is equal for equal data
  * @property {Login} login under which its load began
- * @property {boolean} confirmed an edge had admitted the user when its load began
- * @property {boolean} isEarly it comes from the option initialData or loadEarly
+ * @property {boolean} confirmed whether an edge had admitted the user when its load began
+ * @property {boolean} isEarly whether it comes from the option initialData or loadEarly
  */
 
 const changeEvent = "changed";
@@ -59,7 +59,8 @@ export function checkedTopics(topics) {
 }
 
 /**
- * deniesAccess tells a decision about the user from an outage or a change of keys, which hit all pages at once.
+ * deniesAccess reports whether a rejected join is a decision about this user. An outage or a change of keys is not: it
+ * hits all pages at once, and they must not all load.
  * @type {(rejection: api.SkeinChannel["error"]) => boolean}
  */
 function deniesAccess(rejection) {
@@ -69,15 +70,25 @@ function deniesAccess(rejection) {
   return !isTemporary(reason) && pause === undefined && reason !== "token invalid" && reason !== "join crashed";
 }
 
-/** @type {(connection: Connection, data: unknown) => Result | null} */
+/**
+ * initialResult returns the result for the option initialData, or null if there is none that the page may show.
+ * @type {(connection: Connection, data: unknown) => Result | null}
+ */
 function initialResult(connection, data) {
   const login = claimInitialData(connection.identity, data);
   return login && { data, text: comparableText(data), login, confirmed: false, isEarly: true };
 }
 
 /**
- * LiveQuery keeps the result of a load fresh. It also loads without a connection, but only the server can confirm
- * whose cookie the page has. Such a result is therefore never current, and is loaded again after the next connect.
+ * LiveQuery keeps the result of a load fresh: it loads again when one of its topics has the event "changed", or a gap.
+ * Its Refetcher knows when a load is due, its state says whether that load may begin, and its cause says why the data
+ * may be wrong. README.md in this folder has a table of the states, and one of the causes.
+ *
+ * Invariants:
+ * - The result belongs to result.login, and followUser drops it as soon as another user has logged in.
+ * - A query also loads without a connection, but only an edge can confirm whose cookie the page has. Such a result is
+ *   never current, and is loaded again after the next connect.
+ * - After an invalidation, the result is stale until a load that began later has succeeded.
  */
 export class LiveQuery {
   /**
@@ -94,6 +105,7 @@ export class LiveQuery {
     /** @private */
     this.join = join;
     /**
+     * The screen of each topic, with its handle.
      * @private
      * @type {Map<string, { screen: Screen, channel: api.SkeinChannel }>}
      */
@@ -111,7 +123,6 @@ export class LiveQuery {
     this.earlyLoad = options.loadEarly ? "due" : "none";
     /**
      * The error with which the route has refused a load, until one succeeds.
-     * @private
      * @type {unknown}
      */
     this.refusal = null;
@@ -175,6 +186,7 @@ export class LiveQuery {
       subscribe(connection.heartbeats.listeners, this.updateSoon),
       subscribe(connection.userListeners, () => this.followUser()),
     ];
+
     this.setTopics(topics);
     this.refetcher.request();
     this.updateSoon();
@@ -204,6 +216,7 @@ export class LiveQuery {
     if (this.connection.connector.state === "closed") return "disconnected";
     if (this.hasOtherLogin) return "other login";
 
+    // A joined channel is loaded once it has called onLoad. A rejected or closed one has an error.
     const { channels, isConfirmed } = this;
     const hasAllReplies = channels.every(({ state, loaded, error }) => (state === "joined" ? loaded : error));
     if (isConfirmed && hasAllReplies) return "settled";
@@ -212,7 +225,11 @@ export class LiveQuery {
     return !this.hasLoaded && this.wasInterrupted ? "unreachable" : "unconfirmed";
   }
 
-  /** @type {(argument?: api.QueryChanges) => Promise<void>} */
+  /**
+   * reload applies the changes, and loads without a pause. The application may know that its user has access again, so
+   * closed channels return with a new token.
+   * @type {(argument?: api.QueryChanges) => Promise<void>}
+   */
   reload(argument) {
     this.change(argument);
     if (this.hasLeft) return Promise.resolve();
@@ -222,7 +239,8 @@ export class LiveQuery {
   }
 
   /**
-   * change can follow each key that a user types, so it asks for no token, and skips no pause of a rejected join.
+   * change gives the query another route or other topics, and asks for a load. It can follow each key that a user
+   * types, so unlike reload it asks for no token, and skips no pause of a rejected join.
    * @type {(argument?: api.QueryChanges) => void}
    */
   change(argument) {
@@ -290,6 +308,7 @@ export class LiveQuery {
   }
 
   /**
+   * setTopics leaves the topics that are no longer wanted, and joins the new ones.
    * @private
    * @type {(topics: string[]) => void}
    */
@@ -310,11 +329,13 @@ export class LiveQuery {
    */
   addTopic(topic) {
     const { params } = this.options;
+
     // The channel calls onLoad after its first join and after each gap. The pause that a moved client has skipped
     // would also have spread these loads.
     const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
+
     screen.onUnheard = (event) => warnOfSimilarEvent(`query "${topic}"`, event, changeEvent);
     channel.on(changeEvent, () => {
       // A change that a reconnect replays can be hours old, so the data is stale at once.
@@ -328,8 +349,8 @@ export class LiveQuery {
   }
 
   /**
-   * watchAccess loads when the user loses or regains a topic. The close or the disconnect of a removed member can
-   * overtake the message about the removal.
+   * watchAccess asks for a load when the user loses or regains a topic. The event "changed" is not enough, because the
+   * close or the disconnect of a removed member can overtake it.
    * @private
    * @type {(channel: api.SkeinChannel) => void}
    */
@@ -402,6 +423,9 @@ export class LiveQuery {
   }
 
   /**
+   * load fetches the data, and returns a function that shows it. The Refetcher calls that function unless it has
+   * aborted the load. The result keeps the facts from the beginning of the load, because the request was made under
+   * them.
    * @private
    * @type {(signal: AbortSignal) => Promise<() => void>}
    */
@@ -412,9 +436,12 @@ export class LiveQuery {
     this.owesLoad = !confirmed;
 
     const data = await runLoad(connection, this.options, signal, anyJSON);
+
+    // The usual mistakes are a missing return, and returning the Response of fetch.
     if (data === undefined || typeof Object(data).json === "function") {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
     }
+
     return () => {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
@@ -430,23 +457,29 @@ export class LiveQuery {
   }
 
   /**
-   * dataToShow keeps the identity of the data if neither the route nor the page has changed it, and only then.
+   * dataToShow returns the previous object if the data is equal, so that the page does not render, and otherwise
+   * another object. It also compares the previous object with its old text, because the page may have modified it.
    * @private
    * @type {(data: unknown, text: string | null) => unknown}
    */
   dataToShow(data, text) {
     const { result } = this;
     if (!result || text === null) return data;
+
     if (text === result.text && text === comparableText(result.data)) return result.data;
-    return data === result.data ? JSON.parse(text) : data; // the function has modified its earlier result
+
+    // The function in load may have modified its earlier result, and returned it again. The page then needs a copy.
+    return data === result.data ? JSON.parse(text) : data;
   }
 
   /**
+   * update brings the result, the loads and the listeners in line with the connection and the channels.
    * @private
    * @returns {void}
    */
   update() {
     if (this.hasLeft) return;
+
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
@@ -454,41 +487,51 @@ export class LiveQuery {
 
     this.wasInterrupted = !this.hasLoaded && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
+
+    // A load that no edge has confirmed may have carried the other user's cookie.
     if (this.hasOtherLogin) {
       this.owesLoad = true;
       if (this.result?.confirmed === false) this.result = null;
     }
+
+    // A newly confirmed connection repeats the load that began without one.
     if (this.isConfirmed && !this.wasConfirmed) {
       refetcher.reconnected();
       if (this.owesLoad) this.invalidate();
       this.owesLoad = false;
     }
     this.wasConfirmed = this.isConfirmed;
+
     // The first load after the joins has no pause, with or without an early one.
     if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
+
+    // The reply to a heartbeat marks the end of a replay.
     for (const { screen, channel } of this.joins.values()) {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
+
     refetcher.update();
     this.reporter.notify();
   }
 
   /**
    * cause returns why the data may differ from the backend's. It is also null during an undisturbed first load.
-   * @private
    * @returns {unknown}
    */
   cause() {
     const { channels, connection, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
+
     const refusal = connection.identity.refusal ?? this.refusal;
     const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
+
     if (!this.isConfirmed) {
       const isFirstAttempt = !result && !this.wasInterrupted && connection.connector.state !== "closed";
       return isFirstAttempt ? null : notConnected;
     }
     if (!result) return null;
+
     const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
       return channel.state !== "joined" || !channel.loaded || screen.channel.isReplaying;
@@ -498,7 +541,7 @@ export class LiveQuery {
 }
 
 /**
- * The handle has only closures, like that of a channel.
+ * handleOfQuery returns what the application gets of a query. It has only closures, like the handle of a channel.
  * @type {(query: LiveQuery) => api.SkeinQuery}
  */
 export function handleOfQuery(query) {

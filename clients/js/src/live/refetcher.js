@@ -27,13 +27,26 @@ import { catchingUp } from "./status.js";
 const toleratedLag = 6000;
 // On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
 const promptLoads = 3;
+// A load is prompt if it ends within this time after the page needed it.
 const promptLag = 4000;
+// A load that may begin "soon" waits this long for the permission "now".
 const connectionWait = 3000;
-// Timers stop while a device sleeps, and no event is certain to report its end.
+// No timer is longer than this. Timers stop while a device sleeps, and no event is certain to report its end.
 const clockCheck = 5000;
+// The time limit of a load doubles up to this.
 const longestRefetch = 320_000;
 
-/** Refetcher runs one load at a time when its schedule says so, and knows whether the page has fallen behind. */
+/**
+ * Refetcher runs the loads of a query or a list when its LoadSchedule says so, and knows whether the page has fallen
+ * behind. The methods changed, plan and request only note a wish. Only update begins a load, or sets the timer.
+ *
+ * Its states are:
+ * - idle: no load is due, the tab is hidden, or the target allows none.
+ * - waiting: a load is due, but has only the permission "soon". waitingSince is set.
+ * - running: running is set, until the load succeeds, fails, times out or is aborted.
+ *
+ * Invariant: at most one load counts. The result of a load that is no longer in running is ignored.
+ */
 export class Refetcher {
   /** @param {RefetchTarget} target */
   constructor(target) {
@@ -44,6 +57,7 @@ export class Refetcher {
     /** @private */
     this.reloads = new Reloads();
     /**
+     * The load whose result counts, or null.
      * @private
      * @type {RunningLoad | null}
      */
@@ -75,12 +89,13 @@ export class Refetcher {
      */
     this.waitingSince = null;
     /**
+     * The timer of the next update.
      * @private
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
     /**
-     * Ends the events of the page. It is null while the target may not load.
+     * This function ends the events of the device. It is null while the target may not load.
      * @private
      * @type {(() => void) | null}
      */
@@ -97,8 +112,8 @@ export class Refetcher {
   }
 
   /**
-   * changed asks for a load that begins later than now, with the pauses that protect the app.
-   * The result says whether an update is needed. A further change does not hasten the load.
+   * changed asks for a load that begins later than now, with the pauses that protect the app. It returns whether the
+   * target must call update. That is only so for the first change, because further ones do not hasten the load.
    * @param {number} [delay] precedes those pauses
    * @returns {boolean}
    */
@@ -134,7 +149,10 @@ export class Refetcher {
     return this.reloads.add();
   }
 
-  /** @returns {void} */
+  /**
+   * reconnected shortens the pause after failed loads, because the network may have caused them.
+   * @returns {void}
+   */
   reconnected() {
     this.schedule.reconnected(now());
   }
@@ -152,7 +170,8 @@ export class Refetcher {
   }
 
   /**
-   * reset follows a load that the target has run itself, or the end of the data to which the failures belong.
+   * reset forgets the schedule and the failures. It follows a load that the target has run itself, or a change of the
+   * route or the user.
    * @returns {void}
    */
   reset() {
@@ -173,6 +192,7 @@ export class Refetcher {
     clearTimeout(this.timer);
     this.watch(permission !== "never");
     if (permission !== "soon") this.waitingSince = null;
+
     if (this.running && time >= this.running.began + this.running.limit) this.timeOut(this.running);
 
     if (!this.running && permission !== "never") {
@@ -182,7 +202,7 @@ export class Refetcher {
 
     if (permission === "never" || pageIsHidden()) {
       this.reloads.noLoadCanBegin();
-      if (!this.running) this.reloads.loadEnded(); // it was aborted
+      if (!this.running) this.reloads.loadEnded(); // the load was aborted, and no other one takes its place
     }
 
     this.setTimer(permission, time);
@@ -201,6 +221,7 @@ export class Refetcher {
       if (this.staleAt() > time) times.push(this.staleAt());
     }
     if (this.loadsToCatchUp > 0 && this.schedule.calmAt > time) times.push(this.schedule.calmAt);
+
     const delay = Math.ceil(Math.min(...times) - time);
     clearTimeout(this.timer); // a function of the page may have called update meanwhile
     if (delay < Infinity) this.timer = setTimeout(() => this.target.onChange(), Math.min(delay, clockCheck));
@@ -223,13 +244,16 @@ export class Refetcher {
    */
   planStart(permission, time) {
     if (pageIsHidden()) return Infinity;
+
     const due = this.schedule.dueAt(this.target.refresh());
     if (permission === "now" || due > time) return due;
+
     this.waitingSince ??= time;
     return this.waitingSince + connectionWait;
   }
 
   /**
+   * staleAt returns when the page becomes stale, unless a load succeeds before.
    * @private
    * @returns {number}
    */
@@ -239,6 +263,7 @@ export class Refetcher {
   }
 
   /**
+   * watch starts or ends the events of the device, after which a hidden or sleeping page makes up for its loads.
    * @private
    * @type {(wanted: boolean) => void}
    */
@@ -257,12 +282,14 @@ export class Refetcher {
   }
 
   /**
+   * run makes one load, and shows its result unless the load was aborted or has timed out meanwhile.
    * @private
    * @returns {Promise<void>}
    */
   async run() {
     const began = now();
     if (this.isCalm) this.loadsToCatchUp = 0;
+
     const running = {
       controller: globalThis.AbortController && new AbortController(),
       began,
@@ -272,6 +299,7 @@ export class Refetcher {
     this.running = running;
     this.schedule.began(began);
     this.reloads.loadBegan();
+
     try {
       const show = await this.target.load(running.controller?.signal);
       if (running !== this.running) return;
@@ -295,6 +323,7 @@ export class Refetcher {
     this.reloads.loadEnded();
     this.duration = duration ?? 0;
     this.timeLimit.succeeded();
+
     // The result of a load that has spanned a sleep is as old as its beginning.
     this.schedule.succeeded(duration === null ? running.began : time, duration);
 
@@ -330,7 +359,8 @@ export class Refetcher {
 }
 
 /**
- * durationOf returns null for a load that has far outlasted its limit, because its page must have been frozen.
+ * durationOf returns how long a load has taken. It returns null for a load that has far outlasted its limit, because
+ * its page must have been frozen.
  * @type {(running: RunningLoad, time: number) => number | null}
  */
 function durationOf({ began, limit }, time) {

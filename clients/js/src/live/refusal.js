@@ -1,7 +1,9 @@
-// A page hides its data when the route refuses it, so no later problem may take that status out of its error.
+// A refusal is a response of the application's route, such as 403 or 404. A page hides its data when it sees such a
+// status, so the status must stay in the error until a load succeeds, whatever else fails meanwhile.
 
 /**
- * isRefusal is true for a status such as 404, which says nothing about the app's health.
+ * isRefusal reports whether an error has a 4xx status. The statuses 408 and 429 do not count, because they are signs of
+ * an overloaded app.
  * @type {(error: unknown) => boolean}
  */
 export function isRefusal(error) {
@@ -9,7 +11,10 @@ export function isRefusal(error) {
   return Number(status) >= 400 && Number(status) < 500 && status !== 408 && status !== 429;
 }
 
-/** @type {(error: unknown) => boolean} */
+/**
+ * deniesData reports whether the route has said that the data is forbidden, missing or gone.
+ * @type {(error: unknown) => boolean}
+ */
 const deniesData = (error) => [403, 404, 410].includes(Object(error).status);
 
 /**

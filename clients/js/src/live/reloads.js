@@ -1,24 +1,30 @@
 /**
- * Reloads has the promises that reload has returned. Each waits for a load to begin, and then for a load to end.
- * If a load is aborted in favour of another one, its promises therefore wait for that one.
+ * Reloads holds the promises that reload has returned. The caller has usually just written something, so only a load
+ * that begins after the call may resolve its promise.
+ *
+ * Each promise is first "waiting", then "covered" once a load has begun, and is resolved when a load ends. If a load is
+ * aborted in favour of another one, its promises therefore wait for that other load.
  */
 export class Reloads {
   constructor() {
     /**
-     * The calls since the latest load began. It may have read the data before the caller's write.
+     * The calls since the latest load began. That load may have read the data before the caller's write.
      * @private
      * @type {(() => void)[]}
      */
     this.waiting = [];
     /**
-     * The calls before that load.
+     * The calls that preceded the latest load.
      * @private
      * @type {(() => void)[]}
      */
     this.covered = [];
   }
 
-  /** @returns {Promise<void>} */
+  /**
+   * add returns the promise for a call of reload.
+   * @returns {Promise<void>}
+   */
   add() {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
@@ -33,7 +39,10 @@ export class Reloads {
     for (const resolve of this.covered.splice(0)) resolve();
   }
 
-  /** @returns {void} */
+  /**
+   * noLoadCanBegin resolves the waiting calls, so that their callers do not hang during an outage or after a logout.
+   * @returns {void}
+   */
   noLoadCanBegin() {
     for (const resolve of this.waiting.splice(0)) resolve();
   }

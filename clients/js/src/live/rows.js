@@ -9,11 +9,13 @@ import { merged, numericOf } from "./order.js";
  * @property {any} item null if it is deleted, or a later row has replaced this one
  * @property {number} [putNumber] orders the row among the changes of its list
  * @property {number} [deletedAt] when the message with its deletion arrived
- * @property {boolean} undated it is a deletion without a version of its own
+ * @property {boolean} undated whether it is a deletion that came without a version
  */
 
-const maxDeletions = 10_000; // that outlast a load which lacks them
-const minGrowth = 10_000; // rows that messages can add to those of a load
+// After a load, a list remembers at most this many of the ids that the load lacks.
+const maxDeletions = 10_000;
+// Messages can add at least this many rows to those of a load, before the list loads again.
+const minGrowth = 10_000;
 
 /**
  * Database drivers write false in these ways.
@@ -22,7 +24,7 @@ const minGrowth = 10_000; // rows that messages can add to those of a load
 const falseTexts = ["0", "f", "false"];
 
 /**
- * rowOf throws for an item that the list cannot place.
+ * rowOf returns the row of an item. It throws for an invalid id or version, with the source in the error's text.
  * @type {(item: any, source: string) => Row}
  */
 export function rowOf(item, source) {
@@ -38,12 +40,22 @@ export function rowOf(item, source) {
   if (version !== null && numericOf(version) === undefined) {
     throw failure(`${source}: the version of item ${id} is not a number`);
   }
+
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
   const undated = isDeleted && version === null;
   return { id: String(id), number, version: numericOf(version), item: isDeleted ? null : item, undated };
 }
 
-/** Rows are the items of a list, and its deletions, which keep a late message from bringing an item back. */
+/**
+ * Rows holds what a list knows about each id: its item, or its deletion, which keeps a late message from bringing the
+ * item back. Messages change it through put, and loads through replace.
+ *
+ * Invariants:
+ * - all has one row for each id. A row without an item is a deletion.
+ * - A message never replaces a row that has a higher version.
+ * - Sorting is lazy. Each row with an item is in sorted or in added, and sort merges the two. Until then, sorted can
+ *   also have rows that were replaced, whose item is null.
+ */
 export class Rows {
   constructor() {
     /**
@@ -51,6 +63,7 @@ export class Rows {
      * @type {Map<string, Row>}
      */
     this.all = new Map();
+    /** The number of rows above which the list needs a load. */
     this.capacity = minGrowth;
     /**
      * The result of the latest sort.
@@ -71,7 +84,7 @@ export class Rows {
   }
 
   /**
-   * Whether a load should decide which rows are still needed.
+   * Whether the rows have outgrown their bound. Only a load can tell which of them are still needed.
    * @returns {boolean}
    */
   get isFull() {
@@ -79,7 +92,8 @@ export class Rows {
   }
 
   /**
-   * isAmbiguous reports whether only the backend knows if the row is older than a deletion.
+   * isAmbiguous reports whether a row has a newer version of an item that was deleted without a version. Only the
+   * backend knows whether that change came before the deletion or after it.
    * @type {(row: Row) => boolean}
    */
   isAmbiguous(row) {
@@ -96,33 +110,39 @@ export class Rows {
     return Boolean(known?.item && isOutdated(row, known));
   }
 
-  /** @type {(row: Row) => void} */
+  /**
+   * put applies a row, unless it is outdated. A row without a version keeps the known one.
+   * @type {(row: Row) => void}
+   */
   put(row) {
     const known = this.all.get(row.id);
     if (known && isOutdated(row, known)) return;
+
     this.changed ||= Boolean(row.item || known?.item);
     if (row.item) this.count++;
     if (known?.item) this.count--;
 
     if (known) {
       row.version ??= known.version;
-      known.item = null;
+      known.item = null; // the next sort drops it
       this.added.delete(known);
-      this.all.delete(row.id);
+      this.all.delete(row.id); // so that the new row comes last
     }
+
     row.putNumber = ++this.puts;
     this.all.set(row.id, row);
     if (row.item) this.added.add(row);
   }
 
   /**
-   * replace takes the rows of a load. It began after all earlier messages, so it also wins against
-   * higher versions, as after the restore of a backup. An item that it lacks counts as deleted.
+   * replace takes the rows of a load. The load began after all earlier messages, so it also wins against higher
+   * versions, as after the restore of a backup. An item that the load lacks counts as deleted.
    * @type {(rows: Row[]) => void}
    */
   replace(rows) {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
+
     // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
@@ -149,7 +169,7 @@ export class Rows {
   }
 
   /**
-   * restore puts those rows on top of the load. A deletion without a version still wins.
+   * restore puts the result of takeChangesAfter on top of the load.
    * @type {(changes: Row[]) => void}
    */
   restore(changes) {
@@ -160,7 +180,8 @@ export class Rows {
   }
 
   /**
-   * sort throws if compare does.
+   * sort brings sorted up to date. The option anew is for a new order, in which the old rows must be sorted too. It
+   * throws if compare does.
    * @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void}
    */
   sort(compare, { anew }) {
@@ -174,7 +195,8 @@ export class Rows {
 }
 
 /**
- * With equal versions, a deletion wins, and otherwise the later row.
+ * isOutdated reports whether a row loses against the known one. The higher version wins. With equal versions, a known
+ * deletion wins. In all other cases, the later row does.
  * @type {(row: Row, known: Row) => boolean}
  */
 function isOutdated({ version }, known) {

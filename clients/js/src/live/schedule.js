@@ -14,6 +14,7 @@ const longestRecency = 15_000;
 // Changes that arrive this close together, such as those of one transaction in several topics, count for less.
 const simultaneous = 20;
 const simultaneousWeight = 0.2;
+// The rest is the pause between two loads on a fully busy topic. It stays within these limits.
 const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
@@ -22,6 +23,7 @@ const restPerLoad = 3;
 const rememberedLoads = 60;
 // After this long without a change, the other pages may have gone.
 const crowdMemory = 600_000;
+// The longest pauses after a failed load, after a refused one, and for the header Retry-After.
 const longestRetry = 10_000;
 const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
@@ -33,9 +35,18 @@ const longestRetryAfter = 600_000;
  */
 
 /**
- * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it
- * takes slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy,
- * or as its Crowd has found a queue.
+ * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it takes
+ * slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy, or as its
+ * Crowd has found a queue.
+ *
+ * The method dueAt combines these times:
+ * - wantedAt: this page's random turn after a change, so that the pages of a topic do not load together.
+ * - restedAt: the end of the pause after the previous load. It is longer if the topic is busy or the app is slow.
+ * - refreshAt: the regular load that needs no change.
+ * - retryAt: the end of the backoff after a failed load.
+ *
+ * The caller reports each wish with changed, plan or request, and each load with began, and then succeeded or failed.
+ * All times are in milliseconds, and Infinity means never.
  */
 export class LoadSchedule {
   constructor() {
@@ -44,7 +55,10 @@ export class LoadSchedule {
      * @private
      */
     this.recentChanges = 0;
-    /** @private */
+    /**
+     * When the latest change or plan was counted.
+     * @private
+     */
     this.latestChangeAt = -Infinity;
     /**
      * The time of the first change since the latest load began.
@@ -124,7 +138,10 @@ export class LoadSchedule {
     this.crowd = new Crowd();
   }
 
-  /** @returns {boolean} */
+  /**
+   * Whether a change has arrived since the latest load began.
+   * @returns {boolean}
+   */
   get hasChanges() {
     return this.changedAt < Infinity;
   }
@@ -157,6 +174,8 @@ export class LoadSchedule {
    */
   dueAt(refresh) {
     if (this.isRequested) return -Infinity;
+
+    // A change waits for the end of the pause, but a refresh does not.
     const regular = Math.min(Math.max(this.wantedAt, this.restedAt), this.refreshAt(refresh));
     if (this.failures === 0) return regular;
 
@@ -178,11 +197,12 @@ export class LoadSchedule {
   }
 
   /**
-   * The delay postpones the load for this change.
+   * changed notes a change of the topic. The delay postpones the load for this change.
    * @type {(time: number, delay?: number) => void}
    */
   changed(time, delay = 0) {
     if (this.isRequested) return; // that load begins later than now, and covers the change
+
     if (time - this.latestChangeAt > crowdMemory) this.crowd = new Crowd();
     this.count(time);
     this.changedAt = Math.min(this.changedAt, time + delay);
@@ -198,7 +218,10 @@ export class LoadSchedule {
     this.plannedAt = Math.min(this.plannedAt, time + this.random * Math.max(spread, changeSpread));
   }
 
-  /** @type {(time: number) => void} */
+  /**
+   * request asks for a load without any pause.
+   * @type {(time: number) => void}
+   */
   request(time) {
     this.isRequested = true;
     this.plannedAt = Math.min(this.plannedAt, time);
@@ -214,12 +237,16 @@ export class LoadSchedule {
     this.endedAt = time;
   }
 
-  /** @type {(time: number) => void} */
+  /**
+   * began notes the beginning of a load, which covers all earlier wishes, and draws the place of the next one.
+   * @type {(time: number) => void}
+   */
   began(time) {
     // A pause, a hidden tab or a request of the page can move a load away from those of the other pages.
     const isPunctual = time >= this.turnAt && time < this.turnAt + changeSpread;
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
     this.placeOfLoad = isInTurn ? this.random : null;
+
     // The first load and refreshes give the Crowd no sample, so they must not use up a round's places.
     if (this.hasChanges) this.places.used();
     // A busy topic needs independent places. Rounds would even out the pauses, and so keep the pages in step.
@@ -231,12 +258,13 @@ export class LoadSchedule {
   }
 
   /**
-   * The duration is null if the load says nothing about the app's speed.
+   * succeeded notes the end of a successful load. The duration is null if it says nothing about the app's speed.
    * @type {(time: number, duration: number | null) => void}
    */
   succeeded(time, duration) {
     this.failures = 0;
     this.penalty *= 0.95;
+
     // The first load says little, because it competes with the rest of the page, and finds all caches empty.
     this.ended(time, this.fastest === Infinity ? null : duration);
     this.fastest = Math.min(this.fastest, duration ?? Infinity);
@@ -245,7 +273,10 @@ export class LoadSchedule {
     if (place !== null && duration !== null) this.crowd.loaded({ place, duration }, this.fastest, this.usualSpread);
   }
 
-  /** @type {(time: number, duration: number | null, error: unknown) => void} */
+  /**
+   * failed notes the end of a failed load. A refusal, such as 404, is no sign of an overloaded app.
+   * @type {(time: number, duration: number | null, error: unknown) => void}
+   */
   failed(time, duration, error) {
     const { retry_after_ms: retryAfter } = Object(error);
     this.failures++;
@@ -275,6 +306,7 @@ export class LoadSchedule {
   }
 
   /**
+   * ended notes the end of any load, and derives the slowdown from the durations of the latest ones.
    * @private
    * @type {(time: number, duration: number | null) => void}
    */
@@ -286,6 +318,7 @@ export class LoadSchedule {
   }
 
   /**
+   * count adds a change to recentChanges, in which the earlier ones fade exponentially.
    * @private
    * @type {(time: number) => void}
    */
@@ -332,7 +365,9 @@ export class LoadSchedule {
    */
   get restedAt() {
     if (this.endedAt === Infinity) return -Infinity;
-    // A few changes after one slow load are no reason for a long pause.
+
+    // The shortest rest applies early, but the extra for a slow app only on a really busy topic. A few changes after
+    // one slow load are no reason for a long pause.
     const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }

@@ -11,13 +11,17 @@ export const notConnected = "not connected";
 export const catchingUp = "catching up";
 
 /**
- * rejectionOf returns why the server has refused the connection, or has rejected or closed one of the channels.
+ * rejectionOf returns the first of these problems, or null: a closed channel, a refused connection, or a rejected join.
+ * It returns the edge's own error if that has a reason.
  * @type {(connection: Connection, channels: Pick<api.SkeinChannel, "state" | "error">[]) => unknown}
  */
 export function rejectionOf(connection, channels) {
   const closed = channels.find(({ state }) => state === "closed");
   if (closed) return closed.error?.reason ? closed.error : "channel closed";
+
   if (connection.identity.refusal !== null) return connection.identity.refusal;
+
+  // Without a connection, the error of a join is old news.
   const rejected = connection.isOpen && channels.find(({ error }) => error);
   if (!rejected) return null;
   return rejected.error?.reason ? rejected.error : "rejected";
@@ -48,11 +52,11 @@ function errorOf(cause) {
  */
 export class StatusReporter {
   /**
-   * @param {object} subject
-   * @param {() => boolean} subject.hasLoaded
+   * @param {object} subject the query or the list
+   * @param {boolean} subject.hasLoaded
    * @param {() => unknown} subject.cause returns why the data may differ from the backend's, or null
-   * @param {() => unknown} subject.refusal returns the route's refusal, whose status is part of every error, or null
-   * @param {() => unknown} subject.data
+   * @param {unknown} subject.refusal the route's refusal, whose status is part of every error, or null
+   * @param {unknown} subject.data
    * @param {(error: unknown) => void} subject.report
    */
   constructor(subject) {
@@ -67,7 +71,7 @@ export class StatusReporter {
     /**
      * Each listener with the status, error and data of its latest call.
      * @private
-     * @type {Set<{ listener: () => unknown, seen: unknown[] }>}
+     * @type {Set<{ listener: () => unknown, seen: { status?: string, error?: unknown, data?: unknown } }>}
      */
     this.listeners = new Set();
   }
@@ -92,7 +96,10 @@ export class StatusReporter {
     return this.latest;
   }
 
-  /** @type {(listener: () => unknown) => () => void} */
+  /**
+   * onChange adds a listener, whose first call follows in a microtask. It returns a function that removes the listener.
+   * @type {(listener: () => unknown) => () => void}
+   */
   onChange(listener) {
     if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
     this.notifySoon();
