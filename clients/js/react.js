@@ -26,9 +26,7 @@ var subscribeToNothing = () => () => {
 function useInitialData(source, topics, options) {
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
   const render = { source: topics ? source : null, key, given: options?.initialData };
-  const committed = useRef(
-    null
-  );
+  const committed = useRef(null);
   const data = committed.current ? dataAfter(committed.current, render) : render.given;
   useInsertionEffect(() => {
     committed.current = { ...render, data };
@@ -58,18 +56,10 @@ function mayShow(source, data) {
 
 // src/react/state.js
 import { SkeinClient as SkeinClient2 } from "./index.js";
-var idle = (
-  { status: "idle", error: null, loaded: false, loadError: null }
-);
-var joining = (
-  { ...idle, status: "joining" }
-);
-var loading = (
-  { items: [], status: "loading", error: null }
-);
-var noData = (
-  { data: void 0, status: "loading", error: null }
-);
+var idle = { status: "idle", error: null, loaded: false, loadError: null };
+var joining = { ...idle, status: "joining" };
+var loading = { items: [], status: "loading", error: null };
+var noData = { data: void 0, status: "loading", error: null };
 var catchingUp = (
   { status: "stale", error: { reason: "catching up" } }
 );
@@ -91,8 +81,7 @@ var Member = class {
     this.call = call;
     this.options = options;
     this.channel = null;
-    this.state = /** @type {State | null} */
-    null;
+    this.state = null;
     this.position = options.since ?? null;
     this.login = void 0;
     this.known = /* @__PURE__ */ new WeakSet();
@@ -107,7 +96,8 @@ var Member = class {
         render();
       });
       return () => {
-        [this.position, this.channel, this.state] = [channel.cursor, null, null];
+        this.position = channel.cursor;
+        this.channel = this.state = null;
         channel.leave();
       };
     };
@@ -125,7 +115,8 @@ var Member = class {
     this.push = (event, payload) => this.channel?.push(event, payload) ?? false;
   }
   update(channel) {
-    const [status, { error, loaded, loadError }] = [statusOf(channel), channel];
+    const status = statusOf(channel);
+    const { error, loaded, loadError } = channel;
     this.state = keptIfEqual(this.state ?? joining, { status, error, loaded, loadError });
   }
   join(source, topic) {
@@ -276,8 +267,7 @@ var ListMember = class extends Member {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
     this.view = new View(loading, firstListState(topic, options));
-    this.controls = /** @type {HookControls | null} */
-    null;
+    this.controls = null;
     this.list = null;
     this.throttle = new ChangeThrottle("useList", () => this.applyURL());
     this.reload = () => reloadSoon(() => this.list);
@@ -285,7 +275,8 @@ var ListMember = class extends Member {
       if (!source || !topic) return () => {
       };
       const list = this.open(source, topic);
-      [this.list, this.channel] = [list, list.channel];
+      this.list = list;
+      this.channel = list.channel;
       this.view.render = render;
       list.onChange(() => {
         this.listOptions.initialData = void 0;
@@ -324,7 +315,8 @@ var ListMember = class extends Member {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
     this.follow();
-    this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
+    const url = urlOf(options?.load);
+    this.throttle.rendered(url, url !== urlOf(this.listOptions.load));
     if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
   }
   applyURL() {

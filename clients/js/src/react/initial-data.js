@@ -27,7 +27,8 @@ export function useInitialData(source, topics, options) {
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
   const render = { source: topics ? source : null, key, given: options?.initialData };
 
-  const committed = useRef(/** @type {(Render & { data: unknown }) | null} */ (null));
+  /** @type {import("react").RefObject<(Render & { data: unknown }) | null>} */
+  const committed = useRef(null);
   const data = committed.current ? dataAfter(committed.current, render) : render.given;
   // Unlike other effects, this one also runs while <Activity> hides the component.
   useInsertionEffect(() => {

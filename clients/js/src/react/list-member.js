@@ -20,9 +20,13 @@ export class ListMember extends Member {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
     this.view = new View(loading, firstListState(topic, options));
-    this.controls = /** @type {HookControls | null} */ (null);
     /**
-     * It is set while the hook is subscribed.
+     * What the latest list offers to its hook.
+     * @type {HookControls | null}
+     */
+    this.controls = null;
+    /**
+     * The list. It is null unless the hook is subscribed.
      * @type {SkeinList | null}
      */
     this.list = null;
@@ -33,7 +37,8 @@ export class ListMember extends Member {
     this.subscribe = (render) => {
       if (!source || !topic) return () => {};
       const list = this.open(source, topic);
-      [this.list, this.channel] = [list, list.channel];
+      this.list = list;
+      this.channel = list.channel;
       this.view.render = render;
       list.onChange(() => {
         // The items can now be newer, so the next list begins without these. Strict Mode's first list ends earlier.
@@ -87,7 +92,11 @@ export class ListMember extends Member {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
     this.follow();
-    this.throttle.rendered(urlOf(options?.load), urlOf(options?.load) !== urlOf(this.listOptions.load));
+
+    const url = urlOf(options?.load);
+    this.throttle.rendered(url, url !== urlOf(this.listOptions.load));
+
+    // Another order or period takes effect at once.
     if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
   }
 

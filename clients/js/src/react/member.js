@@ -22,7 +22,11 @@ export class Member {
      * @type {Channel | null}
      */
     this.channel = null;
-    this.state = /** @type {State | null} */ (null);
+    /**
+     * What useChannel returns. It is null unless the hook is subscribed.
+     * @type {State | null}
+     */
+    this.state = null;
     /** The position of the component's state, while the hook is not subscribed. */
     this.position = options.since ?? null;
     /**
@@ -47,7 +51,8 @@ export class Member {
         render();
       });
       return () => {
-        [this.position, this.channel, this.state] = [channel.cursor, null, null];
+        this.position = channel.cursor;
+        this.channel = this.state = null;
         channel.leave();
       };
     };
@@ -72,7 +77,8 @@ export class Member {
 
   /** @type {(channel: Channel) => void} */
   update(channel) {
-    const [status, { error, loaded, loadError }] = [statusOf(channel), channel];
+    const status = statusOf(channel);
+    const { error, loaded, loadError } = channel;
     this.state = keptIfEqual(this.state ?? joining, { status, error, loaded, loadError });
   }
 

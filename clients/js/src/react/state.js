@@ -8,10 +8,16 @@ import { SkeinClient } from "../../index.js";
 /** @typedef {Pick<SkeinList, "items" | "status" | "error">} ListState */
 /** @typedef {Pick<SkeinQuery, "data" | "status" | "error">} QueryState */
 
-export const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
-export const joining = /** @type {State} */ ({ ...idle, status: "joining" });
-export const loading = /** @type {ListState} */ ({ items: [], status: "loading", error: null });
-export const noData = /** @type {QueryState} */ ({ data: undefined, status: "loading", error: null });
+/** @type {State} */
+export const idle = { status: "idle", error: null, loaded: false, loadError: null };
+/** @type {State} */
+export const joining = { ...idle, status: "joining" };
+/** @type {ListState} */
+export const loading = { items: [], status: "loading", error: null };
+/** @type {QueryState} */
+export const noData = { data: undefined, status: "loading", error: null };
+
+// These parts turn a state with data into a stale one.
 export const catchingUp = /** @type {const} */ ({ status: "stale", error: { reason: "catching up" } });
 const notConnected = /** @type {const} */ ({ status: "stale", error: { reason: "not connected" } });
 
