@@ -6,22 +6,26 @@ import { SkeinClient } from "../../index.js";
 
 /** @typedef {SkeinClient | import("../../react.js").ChannelSocket} Source */
 
-/** @type {WeakMap<object, SkeinClient>} */
+/**
+ * The client that the hooks have created for each Socket of phoenix.js.
+ * @type {WeakMap<object, SkeinClient>}
+ */
 const clients = new WeakMap();
 
 /**
- * clientOf gives all hooks of a Socket of phoenix.js the same client.
+ * clientOf returns a SkeinClient as it is. For a Socket of phoenix.js, it returns the one client that all hooks share.
  * @type {(source: Source) => SkeinClient}
  */
 export function clientOf(source) {
   if ("join" in source) return source;
+
   const client = clients.get(source) ?? new SkeinClient(source);
   clients.set(source, client);
   return client;
 }
 
 /**
- * existingClientOf creates no client, because that would change the Socket during a render.
+ * existingClientOf is for use during a render. It creates no client, because that would change the Socket.
  * @type {(source: Source) => SkeinClient | undefined}
  */
 export const existingClientOf = (source) => ("join" in source ? source : clients.get(source));
@@ -32,8 +36,14 @@ export const existingClientOf = (source) => ("join" in source ? source : clients
  */
 export const keyOf = (topics) => JSON.stringify([...new Set([topics].flat())].sort());
 
-/** @type {(options: { params?: object }) => object} */
+/**
+ * currentParams returns the option params, which is an object or a function that returns one.
+ * @type {(options: { params?: object }) => object}
+ */
 export const currentParams = ({ params }) => (typeof params === "function" ? params() : params) ?? {};
 
-/** @type {(load: QueryOptions["load"]) => string | undefined} */
+/**
+ * urlOf returns the URL in the option load, or undefined if that is a function.
+ * @type {(load: QueryOptions["load"]) => string | undefined}
+ */
 export const urlOf = (load) => (typeof load === "string" ? load : Object(load).href);

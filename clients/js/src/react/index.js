@@ -1,5 +1,5 @@
 // React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient.
-// Rendering has no effect on the client.
+// Rendering has no effect on the client: a hook only creates a member, which joins when React subscribes to it.
 
 import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
@@ -45,12 +45,14 @@ export function useChannel(source, topic, options = {}) {
 export function useList(source, topic, given) {
   const initialData = /** @type {ListOptions["initialData"]} */ (useInitialData(source, topic, given));
   const options = { ...given, initialData };
-  const dataWithoutList = source && topic ? undefined : initialData; // no list would drop it
+
+  // A list drops its initial data when the user changes. Without a list, a new member has to do that.
+  const dataWithoutList = source && topic ? undefined : initialData;
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
   const state = useView(member);
 
-  // The list gets another URL only after the render.
+  // The list gets another URL only after the render, so this render must not call the old items current.
   const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load);
   const { send, push, reload } = member;
   return useMemo(() => {
@@ -68,12 +70,16 @@ export function useList(source, topic, given) {
 export function useQuery(source, topics, given) {
   const initialData = useInitialData(source, topics, given);
   const options = { ...given, initialData };
-  const dataWithoutQuery = source && topics ? undefined : initialData; // no query would drop it
+
+  // A query drops its initial data when the user changes. Without a query, a new member has to do that.
+  const dataWithoutQuery = source && topics ? undefined : initialData;
   const member = useMemo(() => {
     return new QueryMember(topics ? source : null, topics ?? [], options);
   }, [source, !topics, dataWithoutQuery]);
   useEffect(() => member.rendered(topics ?? [], options));
   const state = useView(member);
+
+  // The query gets new arguments only after the render, so this render shows their effect itself.
   const change = member.changeTo(topics ?? [], options);
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
@@ -95,6 +101,7 @@ export function usePresence(source, topic, options = {}) {
 }
 
 /**
+ * useMember returns the Member of useChannel or usePresence, and gives it the options of each render.
  * @param {string} caller
  * @param {Source | null | undefined} source
  * @param {string | null | undefined} topic
@@ -112,6 +119,7 @@ function useMember(caller, source, topic, options, given = options) {
 }
 
 /**
+ * useView subscribes to the member of useList or useQuery, and returns the state of its view.
  * @template {ListState | QueryState} S
  * @param {{ view: import("./view.js").View<S>, subscribe: (render: () => void) => () => void }} member
  * @returns {S}

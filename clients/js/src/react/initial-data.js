@@ -41,7 +41,8 @@ export function useInitialData(source, topics, options) {
 }
 
 /**
- * dataAfter never takes the value of an earlier client, topic or URL for that of a later one.
+ * dataAfter returns the initial data of a later render. A component can keep passing the same value after its client,
+ * its topics or its URL have changed, and that value must not pass for the data of the new query.
  * @type {(previous: Render & { data: unknown }, next: Render) => unknown}
  */
 function dataAfter(previous, next) {
@@ -49,6 +50,7 @@ function dataAfter(previous, next) {
   if (isSameQuery) return previous.data;
   if (!seemEqual(previous.given, next.given)) return next.given;
 
+  // The old value still counts if the component had no client or no topics before, and now begins its first query.
   const hasOnlyWaited = !previous.source && (previous.key ?? next.key) === next.key;
   return hasOnlyWaited ? previous.data : undefined;
 }
@@ -65,7 +67,10 @@ function seemEqual(a, b) {
   }
 }
 
-/** @type {(source: Source | null | undefined, data: unknown) => boolean} */
+/**
+ * mayShow asks the client whether the data may belong to its current user. Without a client, nothing speaks against it.
+ * @type {(source: Source | null | undefined, data: unknown) => boolean}
+ */
 function mayShow(source, data) {
   if (!source || data === undefined) return true;
 

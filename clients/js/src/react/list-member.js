@@ -9,7 +9,13 @@ import { View } from "./view.js";
 /** @import { Hook, HookControls } from "../channel/screen.js" */
 /** @import { Source } from "./arguments.js" */
 
-/** ListMember is the part of useList in a channel. Each subscription has its own list, which loads. */
+/**
+ * ListMember connects one call of useList to its topic. Each subscription of React opens a new list, which loads again.
+ * The View keeps the items in between.
+ *
+ * It has two sets of options: options are those of the latest render, and listOptions are those that the list reads.
+ * They differ while the throttle holds back another URL.
+ */
 export class ListMember extends Member {
   /**
    * @param {Source | null | undefined} source
@@ -36,6 +42,7 @@ export class ListMember extends Member {
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
       if (!source || !topic) return () => {};
+
       const list = this.open(source, topic);
       this.list = list;
       this.channel = list.channel;
@@ -45,8 +52,10 @@ export class ListMember extends Member {
         this.listOptions.initialData = undefined;
         this.copyState(list);
       });
+
       // Waiting for that call would let the items vanish for a moment in Strict Mode.
       if (this.listOptions.initialData !== undefined) this.copyState(list);
+
       return () => {
         this.list = this.channel = null;
         this.view.keep(this.controls);
@@ -56,18 +65,25 @@ export class ListMember extends Member {
     };
   }
 
-  /** @type {(list: SkeinList) => void} */
+  /**
+   * copyState shows the list's state. An empty list that is loading keeps its array, so that React need not render.
+   * @type {(list: SkeinList) => void}
+   */
   copyState({ items, status, error }) {
     const isBlank = status === "loading" && items.length === 0;
     this.view.show({ items: isBlank ? loading.items : items, status, error });
   }
 
-  /** @type {(source: Source, topic: string) => SkeinList} */
+  /**
+   * open creates a list with the options of the latest render.
+   * @type {(source: Source, topic: string) => SkeinList}
+   */
   open(source, topic) {
     /** @type {{ list(topic: string, options: ListOptions, hook: Hook): SkeinList }} */
     const client = clientOf(source);
     this.follow();
     this.listOptions.load = /** @type {ListOptions} */ (this.options).load;
+
     /** @type {Hook["onOpen"]} */
     const onOpen = (controls) => (this.controls = controls);
     return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
@@ -85,7 +101,8 @@ export class ListMember extends Member {
   }
 
   /**
-   * A function is new in each render, so only another URL causes a load.
+   * rendered takes the options after each render. A function in load is new in each render, so only another URL causes
+   * a load.
    * @type {(options: ListOptions) => void}
    */
   rendered(options) {
@@ -101,7 +118,8 @@ export class ListMember extends Member {
   }
 
   /**
-   * applyURL does not call the list's own reload, because a render must not join a closed channel again.
+   * applyURL loads from the URL of the latest render. It does not call the list's own reload, because a render must not
+   * join a closed channel again.
    * @returns {void}
    */
   applyURL() {

@@ -6,7 +6,14 @@ import { joining, keptIfEqual } from "./state.js";
 /** @import { Hook } from "../channel/screen.js" */
 /** @import { Source } from "./arguments.js" */
 
-/** Member is the part of one hook in a channel. React can subscribe and unsubscribe it several times. */
+/**
+ * Member connects one call of useChannel or usePresence to its topic. It lasts as long as the component keeps its
+ * client and its topic.
+ *
+ * React can subscribe and unsubscribe it several times, as in Strict Mode or while <Activity> hides the component. Each
+ * subscription is a new screen of the channel. In between, the member keeps the position and the login of the
+ * component's state, so that the next screen resumes there.
+ */
 export class Member {
   /**
    * @param {Pick<Hook, "caller" | "options">} call
@@ -16,9 +23,10 @@ export class Member {
    */
   constructor(call, source, topic, options) {
     this.call = call;
+    /** The options of the latest render. */
     this.options = options;
     /**
-     * It is set while the hook is subscribed.
+     * The handle of the screen. It is null unless the hook is subscribed.
      * @type {Channel | null}
      */
     this.channel = null;
@@ -35,7 +43,7 @@ export class Member {
      */
     this.login = undefined;
     /**
-     * The replies of the messages that the component has sent or seen.
+     * The replies of the messages that the component has sent or seen, so that onRestore gets none of them again.
      * @type {WeakSet<Promise<unknown>>}
      */
     this.known = new WeakSet();
@@ -43,6 +51,7 @@ export class Member {
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
       if (!source || !topic) return () => {};
+
       const channel = this.join(source, topic);
       this.channel = channel;
       this.update(channel);
@@ -50,6 +59,7 @@ export class Member {
         this.update(channel);
         render();
       });
+
       return () => {
         this.position = channel.cursor;
         this.channel = this.state = null;
@@ -60,7 +70,9 @@ export class Member {
     /** @type {(event: string, payload?: object, options?: import("../../index.js").SendOptions) => Promise<unknown>} */
     this.send = async (event, payload, sendOptions) => {
       if (!source || !topic) throw new Error(`send "${event}": ${call.caller} has no socket or no topic`);
-      // The effects of children run before this member is subscribed.
+
+      // The effects of children run before this member is subscribed. Their messages get a screen of their own, and the
+      // channel still sends them after that screen has left.
       const channel = this.channel ?? this.join(source, topic);
       try {
         const { response } = channel.enqueue(event, payload, sendOptions);
@@ -75,14 +87,20 @@ export class Member {
     this.push = (event, payload) => this.channel?.push(event, payload) ?? false;
   }
 
-  /** @type {(channel: Channel) => void} */
+  /**
+   * update copies the channel's state.
+   * @type {(channel: Channel) => void}
+   */
   update(channel) {
     const status = statusOf(channel);
     const { error, loaded, loadError } = channel;
     this.state = keptIfEqual(this.state ?? joining, { status, error, loaded, loadError });
   }
 
-  /** @type {(source: Source, topic: string) => Channel} */
+  /**
+   * join opens a screen whose listeners follow the latest render.
+   * @type {(source: Source, topic: string) => Channel}
+   */
   join(source, topic) {
     /** @type {{ join(topic: string, options: JoinOptions, hook: Hook): Channel }} */
     const client = clientOf(source);
@@ -94,13 +112,17 @@ export class Member {
       listens: () => Boolean(this.options.on),
       listenersOf: (event) => {
         const { on = {} } = this.options;
-        const isOwn = Object.prototype.hasOwnProperty.call(on, event); // other clients choose the names
+        // Other clients can choose the names of events, so one such as "constructor" must find no listener.
+        const isOwn = Object.prototype.hasOwnProperty.call(on, event);
         return isOwn && on[event] ? [on[event]] : [];
       },
     });
   }
 
-  /** @type {(message: import("../../index.js").RestoredMessage) => void} */
+  /**
+   * restore passes an unsent message to onRestore, unless the component knows it already.
+   * @type {(message: import("../../index.js").RestoredMessage) => void}
+   */
   restore(message) {
     if (this.known.has(message.reply)) return;
     this.known.add(message.reply);

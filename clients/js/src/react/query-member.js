@@ -8,7 +8,13 @@ import { View } from "./view.js";
 /** @import { Hook, HookControls } from "../channel/screen.js" */
 /** @import { Source } from "./arguments.js" */
 
-/** QueryMember is the part of useQuery in a client. Each subscription has its own query, which loads. */
+/**
+ * QueryMember connects one call of useQuery to its client. Each subscription of React opens a new query, which loads
+ * again. The View keeps the data in between.
+ *
+ * The field latest has the arguments of the latest render, and topicsKey and options have those of the query. changeTo
+ * names the difference, and applyChange removes it as soon as the throttle allows.
+ */
 export class QueryMember {
   /**
    * @param {Source | null | undefined} source
@@ -68,8 +74,11 @@ export class QueryMember {
   }
 
   /**
-   * changeTo compares the arguments of a render with those of the query. Other topics mean another screen, whose
-   * data must not be shown, unless the URL is still the same.
+   * changeTo compares the arguments of a render with those of the query:
+   * - "none": the topics and the URL are the same.
+   * - "URL": only the URL differs. The old data stays, as stale, until the new data has arrived.
+   * - "topics": only the topics differ. The data stays, because it comes from the same URL.
+   * - "other data": the topics differ, and the URL differs too or is unknown. The old data must not be shown.
    * @type {(topics: Topics, options: QueryOptions) => "none" | "topics" | "URL" | "other data"}
    */
   changeTo(topics, options) {
@@ -79,16 +88,21 @@ export class QueryMember {
     return isSameURL && url !== undefined ? "topics" : "other data";
   }
 
-  /** @type {(topics: Topics, options: QueryOptions) => void} */
+  /**
+   * rendered takes the arguments after each render.
+   * @type {(topics: Topics, options: QueryOptions) => void}
+   */
   rendered(topics, options) {
     this.latest = { topics, options };
     if (!this.query) return;
+
     const differs = this.changeTo(topics, options) !== "none";
     if (!differs) this.followOptions();
     this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
   }
 
   /**
+   * followOptions gives the query the options of the latest render.
    * @private
    * @returns {void}
    */
@@ -101,6 +115,7 @@ export class QueryMember {
   }
 
   /**
+   * applyChange gives the query the topics and the URL of the latest render, or replaces it by a query for other data.
    * @private
    * @returns {void}
    */
@@ -121,11 +136,13 @@ export class QueryMember {
   }
 
   /**
+   * open creates a query with the arguments of the latest render.
    * @private
    * @returns {void}
    */
   open() {
     if (!this.source) return;
+
     /** @type {{ query(topics: Topics, options: QueryOptions, hook: Hook): SkeinQuery }} */
     const client = clientOf(this.source);
     const { topics, options } = this.latest;
@@ -145,6 +162,7 @@ export class QueryMember {
       this.hasReported = true;
       this.copyState();
     });
+
     // Waiting for the report would let the data vanish for a moment in Strict Mode.
     if (this.options.initialData !== undefined) this.copyState();
   }

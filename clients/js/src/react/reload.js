@@ -3,7 +3,8 @@ import { returnableFromEffect } from "../base/effect.js";
 /** @import { SkeinList, SkeinQuery } from "../../index.js" */
 
 /**
- * reloadSoon waits for the hook's own effect, which passes on the options of the same render as the caller's.
+ * reloadSoon reloads in a microtask. The application can call reload in an effect that runs before the hook's own, and
+ * the load must use the options of that same render.
  * @type {(current: () => SkeinList | SkeinQuery | null) => Promise<void>}
  */
 export function reloadSoon(current) {

@@ -28,7 +28,7 @@ const notConnected = /** @type {const} */ ({ status: "stale", error: { reason: "
 export const firstQueryState = (data) => (data === undefined ? noData : { data, ...notConnected });
 
 /**
- * firstListState does the same for a list.
+ * firstListState returns the state of a list that has yet to begin. It is the same on a server.
  * @type {(topic: string | null | undefined, options: ListOptions) => ListState}
  */
 export function firstListState(topic, options) {

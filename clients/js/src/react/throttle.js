@@ -1,3 +1,4 @@
+// This many changes in a row apply at once, and later ones wait from 250 ms up to 30 s.
 const immediateChanges = 3;
 const changesUntilWarning = 8;
 
@@ -35,12 +36,14 @@ export class ChangeThrottle {
   }
 
   /**
-   * The key stands for the arguments of a render, and differs says whether they have yet to be applied.
+   * rendered follows each render. The key stands for its arguments, and differs says whether they have yet to be
+   * applied.
    * @type {(key: unknown, differs: boolean) => void}
    */
   rendered(key, differs) {
     if (key === this.key) this.changes = 0;
     this.key = key;
+
     if (!differs) return this.cancel();
     if (this.changes < immediateChanges) return this.applyNow();
     this.timer ??= setTimeout(() => this.applyNow(), Math.min(250 * 2 ** (this.changes - immediateChanges), 30_000));

@@ -7,8 +7,10 @@ import { catchingUp, keptIfEqual } from "./state.js";
 const deniesData = (error) => [403, 404, 410].includes(error?.status);
 
 /**
- * View is what useList or useQuery shows. A hidden component has no list or query, so the view keeps the last data as
- * stale, until the next list or query has loaded or the user may have changed.
+ * View is what useList or useQuery shows. It is in one of two states:
+ * - following: state is the actual state of the list or query.
+ * - keeping: the component was hidden, which has ended its list or query. The view shows the last data as stale, until
+ *   the next list or query has loaded, the component unmounts, or the user may have changed.
  * @template {ListState | QueryState} S
  */
 export class View {
@@ -19,24 +21,29 @@ export class View {
   constructor(blank, first) {
     this.blank = blank;
     this.first = first;
+    /** The state that the hook returns. */
     this.state = first;
+    /** This function asks React to render. */
     this.render = () => {};
     /**
-     * The latest state of the list or query, which the kept data covers.
+     * The latest state of the list or query. While the view keeps data, that data is shown instead.
      * @private
      */
     this.actual = blank;
     /** @private */
     this.isMounted = false;
     /**
-     * It is set exactly while data is kept.
+     * This function ends the watch for another user. It is set exactly while the view keeps data.
      * @private
      * @type {(() => void) | null}
      */
     this.unwatchUser = null;
   }
 
-  /** @returns {() => void} */
+  /**
+   * mount notes that the component exists, even if it is hidden. It returns the function for the unmount.
+   * @returns {() => void}
+   */
   mount() {
     this.isMounted = true;
     return () => {
@@ -45,7 +52,10 @@ export class View {
     };
   }
 
-  /** @type {(actual: S) => void} */
+  /**
+   * show takes a new state of the list or query, and renders.
+   * @type {(actual: S) => void}
+   */
   show(actual) {
     this.actual = actual;
     if (actual.status !== "loading") this.release();
@@ -54,7 +64,7 @@ export class View {
   }
 
   /**
-   * keep precedes the end of the list or query.
+   * keep precedes the end of the list or query. It keeps the data if there is some, and the component is only hidden.
    * @type {(controls: HookControls | null) => void}
    */
   keep(controls) {
@@ -65,13 +75,17 @@ export class View {
     this.show(this.blank);
   }
 
-  /** @returns {void} */
+  /**
+   * forget drops the kept data, and renders.
+   * @returns {void}
+   */
   forget() {
     this.release();
     this.show(this.actual);
   }
 
   /**
+   * release ends the state "keeping", without a render.
    * @private
    * @returns {void}
    */
@@ -81,7 +95,8 @@ export class View {
   }
 
   /**
-   * The status of a refusal stays, because the component would otherwise show the data again.
+   * keptState returns the kept data as stale. The status of a refusal stays in its error, because the component would
+   * otherwise show the data again.
    * @private
    * @returns {S}
    */
