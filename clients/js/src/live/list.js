@@ -178,8 +178,8 @@ export class LiveList {
 
     const { params, onRestore } = options;
     /**
-     * onLoad sets hasLoaded in the microtask directly before the channel learns of the success. A listener therefore
-     * never sees a list that has loaded while its channel has not.
+     * onLoad sets hasLoaded in the microtask directly before the one in which the channel learns of the success. In
+     * between, the list would seem stale, so no listener may run there.
      * @type {(signal: AbortSignal) => Promise<void>}
      */
     const onLoad = (signal) => {
