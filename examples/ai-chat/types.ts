@@ -9,6 +9,9 @@ export const photoTypes = ["image/jpeg", "image/png", "image/gif", "image/webp"]
 export const maxPhotoBytes = 5_000_000;
 export const photoRule = "A photo must be a JPEG, PNG, GIF or WebP file of at most 5 MB.";
 
+/** staleChat is the text with which the server refuses a page that has missed a change. */
+export const staleChat = "The chat has changed in the meantime. Check it, and try again.";
+
 /** An answer is `waiting` for an approval or for a tool in the browser. The statuses after it are final. */
 export type Status = "running" | "waiting" | "done" | "stopped" | "failed" | "truncated" | "filtered";
 
@@ -67,7 +70,7 @@ export function undecidedCalls(message: Message) {
 
 const failures: Partial<Record<Status, string>> = {
   failed: "The model has failed.",
-  truncated: "The answer has reached its limit, and is incomplete.",
+  truncated: "The answer was cut off, and is incomplete.",
   filtered: "A content filter has ended the answer.",
 };
 

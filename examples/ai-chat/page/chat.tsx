@@ -31,6 +31,9 @@ export default function Chat({ id }: { id: string }) {
     setTyped(undefined);
   }
 
+  // Retry sends a failed question again, unless the user has changed it.
+  const retry = () => chat.regenerate(typed && { messageId: messages.at(-1)?.id });
+
   return (
     <main>
       <h1>Chat of {user} <small role="status">{problem?.reason}</small></h1>
@@ -46,7 +49,7 @@ export default function Chat({ id }: { id: string }) {
       <Form draft={draft} isEdit={isEdit} isSending={status === "submitted"} onChange={setTyped} onSubmit={submit}>
         <button disabled={busy}>Ask</button>
         <button type="button" disabled={!stop} onClick={stop}>Stop</button>
-        <button type="button" disabled={busy || messages.length === 0} onClick={() => chat.regenerate()}>Retry</button>
+        <button type="button" disabled={busy || messages.length === 0} onClick={retry}>Retry</button>
       </Form>
     </main>
   );

@@ -5,7 +5,11 @@ import { useEffect, useState } from "react";
 import { isWaiting, type Message, undecidedCalls } from "../types";
 
 /** useBrowserTools passes on each call for which an answer waits, once. Its result tells whether a call still runs. */
-export function useBrowserTools(answer: Message | undefined, onToolCall?: ChatOnToolCallCallback<Message>) {
+export function useBrowserTools(
+  answer: Message | undefined,
+  onToolCall: ChatOnToolCallCallback<Message> | undefined,
+  onError: (error: Error) => void,
+) {
   const [started] = useState(new Set<string>());
   const [running] = useState(new Set<string>());
 
@@ -19,10 +23,10 @@ export function useBrowserTools(answer: Message | undefined, onToolCall?: ChatOn
 
       started.add(key);
       running.add(toolCallId);
-      const result = onToolCall({ toolCall: { toolCallId, toolName: getToolName(call), input } });
-      void Promise.resolve(result).finally(() => running.delete(toolCallId));
+      const run = async () => onToolCall({ toolCall: { toolCallId, toolName: getToolName(call), input } });
+      void run().catch(onError).finally(() => running.delete(toolCallId));
     }
-  }, [answer, onToolCall, started, running]);
+  }, [answer, onToolCall, onError, started, running]);
 
   return (toolCallId: string) => running.has(toolCallId);
 }

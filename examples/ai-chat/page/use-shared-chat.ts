@@ -3,7 +3,7 @@
 import { useChat, type UseChatHelpers } from "@ai-sdk/react";
 import type { ChatInit, ChatRequestOptions, ChatStatus, ChatTransport } from "ai";
 import { useMemo, useState } from "react";
-import { type Decision, failureOf, isRunning, isWaiting, type Message, stateOf } from "../types";
+import { type Decision, failureOf, isRunning, isWaiting, type Message, staleChat, stateOf } from "../types";
 import { request } from "./request";
 import { transport } from "./transport";
 import { useBrowserTools } from "./use-browser-tools";
@@ -19,6 +19,7 @@ export type Unsent = Pick<Message, "id" | "parts"> & { messageId?: string };
 interface Writes extends Questions {
   error?: Error;
   unsent?: Unsent;
+  isRetry?: boolean;
   /** The state of the chat in which the page has cleared the error. */
   cleared?: string;
 }
@@ -33,7 +34,7 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
     const shown = call.metadata as Message[];
     const isRetry = call.trigger === "regenerate-message";
     const question = { ...call.messages.at(-1)!, messageId: call.messageId };
-    note({ sent: stateOf(shown), error: undefined, ...(!isRetry && { unsent: undefined }) });
+    note({ sent: stateOf(shown), isRetry, error: undefined, ...(!isRetry && { unsent: undefined }) });
 
     const stream = await transport.sendMessages(call).catch((error) => {
       note({ error, ...(!isRetry && { unsent: question }) });
@@ -49,12 +50,17 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
   const { messages, isSending, problem, reload } = useStoredMessages(chat, writes);
   const answer = messages.at(-1);
   const seen = stateOf(messages);
-  const isInOnToolCall = useBrowserTools(answer, onToolCall);
+  const isInOnToolCall = useBrowserTools(answer, onToolCall, fail);
 
   // If only the response was lost, the question turns up in the chat.
   const { unsent } = writes;
   const hasArrived = !isSending && unsent && !unsent.messageId && messages.some((each) => each.id === unsent.id);
   if (hasArrived) note({ error: undefined, unsent: undefined });
+
+  function fail(error: Error) {
+    note({ error });
+    options.onError?.(error);
+  }
 
   /** ask lets useChat send a question, an edit or a retry, starting from the messages that the page shows. */
   async function ask(send: (shown: ChatRequestOptions) => Promise<void>) {
@@ -68,16 +74,25 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
   async function post(route: string, decision?: Decision, isRace = false) {
     if (!isRace) note({ error: undefined });
     await request(`/answers/${answer?.id}/${route}`, { seen, decision }).catch((error) => {
-      if (isRace && error.status === 409) return;
-      note({ error });
-      options.onError?.(error);
+      const hasLostRace = isRace && error.message === staleChat;
+      if (!hasLostRace) fail(error);
     });
     void reload();
   }
 
+  // useChat keeps a failed question as its last message, so pages send it again with regenerate() or sendMessage().
+  // That must not repeat an edit in a chat that has changed, because it would delete the new messages too.
+  const isRepeatable = writes.error && !writes.isRetry && (!unsent?.messageId || writes.sent === seen);
+  const failed = isRepeatable ? unsent : undefined;
+
   const actions: Pick<UseChatHelpers<Message>, Actions> = {
-    sendMessage: (message, more) => ask((shown) => chat.sendMessage(message, { ...more, ...shown })),
-    regenerate: (more) => ask((shown) => chat.regenerate({ ...more, ...shown })),
+    sendMessage: async (message = failed, more = {}) => {
+      if (message) await ask((shown) => chat.sendMessage(message, { ...more, ...shown }));
+    },
+    regenerate: (more) => {
+      if (failed && !more?.messageId) return actions.sendMessage(failed, more);
+      return ask((shown) => chat.regenerate({ ...more, ...shown }));
+    },
     clearError: () => note({ error: undefined, cleared: seen }),
 
     addToolApprovalResponse: ({ id: approvalId, approved, reason }) => {

@@ -2,7 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { HTTPException } from "hono/http-exception";
-import { type Chunk, type Decision, isRunning, isWaiting, type Message, stateOf, undecidedCalls } from "../types";
+import type { Chunk, Decision, Message } from "../types";
+import { isRunning, isWaiting, staleChat, stateOf, undecidedCalls } from "../types";
 import { type Answer, append, interrupt, readChunks, release } from "./answers";
 import { toMessage } from "./chunks";
 import { type Database, pool, publish, transaction } from "./database";
@@ -15,7 +16,7 @@ export interface View {
   seen: string;
 }
 
-const stalePage = new HTTPException(409, { message: "The chat has changed in the meantime. Check it, and try again." });
+const stalePage = new HTTPException(409, { message: staleChat });
 
 /** readChat returns the questions and answers of a chat. */
 export async function readChat(db: Database, owner: string, chat: string): Promise<Message[]> {

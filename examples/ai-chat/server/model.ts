@@ -1,7 +1,8 @@
-// The model and its prompt.
+// The model, its prompt, and the ways in which it ends.
 
-import { convertToModelMessages, isStepCount, type LanguageModel, streamText, toUIMessageStream } from "ai";
-import type { Chunk, Message } from "../types";
+import type { FinishReason, LanguageModel } from "ai";
+import { convertToModelMessages, isStepCount, streamText, toUIMessageStream } from "ai";
+import { type Chunk, type Message, openCalls, type Status, undecidedCalls } from "../types";
 import { scriptedModel } from "./scripted-model";
 import { type Caller, toolApproval, toolsOf } from "./tools";
 
@@ -17,13 +18,42 @@ export async function* generate(earlier: Message[], begun: Message, caller: Call
   const messages = await convertToModelMessages(chat, { tools, ignoreIncompleteToolCalls: true });
   if (messages.at(-1)?.role === "assistant") messages.push({ role: "user", content: continuation });
 
-  const stopWhen = isStepCount(Math.max(stepsLeft(begun), 1));
-  const { stream } = streamText({ model, messages, tools, toolApproval, stopWhen, timeout: 3_600_000, abortSignal });
-  yield* toUIMessageStream({ stream, tools, sendStart: false }) as unknown as AsyncIterable<Chunk>;
+  const result = streamText({
+    model,
+    messages,
+    tools,
+    toolApproval,
+    stopWhen: isStepCount(Math.max(stepsLeft(begun), 1)),
+    timeout: 3_600_000,
+    abortSignal,
+    onToolExecutionEnd({ toolCall, toolOutput }) {
+      const hasFailed = toolOutput.type === "tool-error" && !abortSignal.aborted;
+      if (hasFailed) console.error(`tool ${toolCall.toolName} has failed in answer ${begun.id}:`, toolOutput.error);
+    },
+  });
+
+  const chunks = toUIMessageStream({ stream: result.stream, tools, sendStart: false });
+  for await (const chunk of chunks as unknown as AsyncIterable<Chunk>) {
+    // The SDK also says "other" if the provider's stream has ended without giving any reason.
+    const isCutOff = chunk.type === "finish" && chunk.finishReason === "other" && !(await result.rawFinishReason);
+    yield isCutOff ? ({ ...chunk, finishReason: "interrupted" } satisfies Chunk) : chunk;
+  }
+}
+
+/** statusOf returns the status of an answer whose model has ended. */
+export function statusOf(answer: Message, reason: FinishReason): Status {
+  if (reason === "error") return "failed";
+  if (reason === "content-filter") return "filtered";
+  if (reason === "length" || reason === "interrupted") return "truncated";
+  if (reason === "other" && openCalls(answer).length > 0) return "truncated"; // the SDK has not run their tools
+
+  const needsDecisions = undecidedCalls(answer).length > 0;
+  if (!needsDecisions && reason !== "tool-calls") return "done";
+  return needsDecisions && stepsLeft(answer) > 0 ? "waiting" : "truncated";
 }
 
 /** stepsLeft returns how often the model may still be called for an answer. */
-export function stepsLeft({ parts }: Message): number {
+function stepsLeft({ parts }: Message): number {
   return maxSteps - parts.filter(({ type }) => type === "step-start").length;
 }
 

@@ -3,12 +3,12 @@
 import { EventEmitter, once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import type { FinishReason } from "ai";
-import { type Batch, type Chunk, type Message, openCalls, type Status, undecidedCalls } from "../types";
+import { type Batch, type Chunk, openCalls } from "../types";
 import { type Answer, claim, readChunks, release, save } from "./answers";
 import { readChat } from "./chats";
 import { addChunk, finish, resume, toMessage } from "./chunks";
 import { pool } from "./database";
-import { generate, stepsLeft } from "./model";
+import { generate, statusOf } from "./model";
 import { inlinePhotos } from "./photos";
 import { beforeExit, isGraceOver, isStopping } from "./shutdown";
 
@@ -17,7 +17,7 @@ const maxAttempts = 5; // an answer that crashes the server must not do so forev
 /** startWriter looks for answers at an interval in milliseconds, until the process is told to stop. */
 export async function startWriter(interval: number): Promise<void> {
   while (!isStopping()) {
-    await writeAnswers();
+    await Promise.race([writeAnswers(), pause(10_000)]); // a query on a dead connection can hang for minutes
     await pause(interval);
   }
 }
@@ -106,16 +106,6 @@ async function collect(chunks: AsyncIterable<Chunk>, unsaved: Chunk[]): Promise<
 
 async function conclude(written: Chunk[], reason: FinishReason): Promise<Chunk[]> {
   return finish(written, statusOf(await toMessage("", written), reason), reason);
-}
-
-function statusOf(answer: Message, reason: FinishReason): Status {
-  if (reason === "error") return "failed";
-  if (reason === "content-filter") return "filtered";
-  if (reason === "length" || reason === "interrupted") return "truncated";
-
-  const needsDecisions = undecidedCalls(answer).length > 0;
-  if (!needsDecisions && reason !== "tool-calls") return "done";
-  return needsDecisions && stepsLeft(answer) > 0 ? "waiting" : "truncated";
 }
 
 /** saveWithRetries outlasts a short outage of the database, which must not interrupt the model or a tool. */

@@ -17,15 +17,15 @@ await createRequire(path.join(example, "package.json"))("esbuild").build({
   outfile,
 });
 const bundle = await import(pathToFileURL(outfile));
-const { addChunk, finish, generate, readUIMessageStream, resume, scriptedModel, toMessage } = bundle;
+const { addChunk, finish, generate, readUIMessageStream, resume, scriptedModel, statusOf, toMessage } = bundle;
 
 const question = { id: "q", role: "user", parts: [{ type: "text", text: "Count to 5 at 1000" }] };
 
 /** complete returns the earlier chunks, and those of a further attempt. */
-async function complete(earlier) {
+async function complete(earlier, keyOf = async (id) => id) {
   const chunks = [...earlier];
   const begun = await toMessage("a", earlier);
-  const caller = { user: "ada", keyOf: async (id) => id };
+  const caller = { user: "ada", keyOf };
   for await (const chunk of generate([question], begun, caller, new AbortController().signal)) chunks.push(chunk);
   return chunks.slice(0, -1); // the writer makes its own last chunk
 }
@@ -79,4 +79,38 @@ test("the next attempt runs a stored call itself, also after an interim result",
     const calls = parts.filter(({ type }) => type === "tool-weather");
     assert.deepEqual(calls.map((call) => [call.toolCallId, call.output]), [[toolCallId, whole[end].output]]);
   }
+});
+
+test("an answer is done only if the provider has said that it ends, and no call is left", async (t) => {
+  const text = [{ type: "text-start", id: "0" }, { type: "text-delta", id: "0", delta: "Half a" }];
+  const call = (toolName) => ({ type: "tool-call", toolCallId: "c", toolName, input: '{"city":"Oslo"}' });
+  const usage = { inputTokens: {}, outputTokens: {} };
+  const end = (unified, raw) => ({ type: "finish", finishReason: { unified, raw }, usage });
+  const doStream = t.mock.method(scriptedModel, "doStream");
+
+  for (const [parts, expected] of [
+    [text, "truncated"],
+    [[...text, end("other")], "truncated"],
+    [[...text, end("other", "eos")], "done"],
+    [[...text, end("stop")], "done"],
+    [[call("weather"), end("other", "eos")], "truncated"],
+    [[call("timeZone"), end("other", "eos")], "truncated"],
+    [[call("timeZone"), end("stop")], "waiting"],
+  ]) {
+    doStream.mock.mockImplementation(async () => ({ stream: ReadableStream.from(parts) }));
+    const begun = await toMessage("a", []);
+    const chunks = await Array.fromAsync(generate([question], begun, {}, new AbortController().signal));
+    assert.equal(statusOf(await toMessage("a", chunks), chunks.at(-1).finishReason), expected, JSON.stringify(parts));
+  }
+});
+
+test("the error of a tool is logged, also if an earlier attempt has stored its call", async (t) => {
+  t.mock.method(console, "log", () => {});
+  const errors = t.mock.method(console, "error", () => {});
+  const error = new Error("the service is down");
+  const stored = whole.slice(0, whole.findIndex(({ type }) => type === "tool-output-available"));
+
+  for (const earlier of [[], stored]) await complete(earlier, () => Promise.reject(error));
+  const line = ["tool weather has failed in answer a:", error];
+  assert.deepEqual(errors.mock.calls.map((call) => call.arguments), [line, line]);
 });

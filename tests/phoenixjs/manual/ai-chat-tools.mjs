@@ -5,7 +5,7 @@ import { after, afterEach, before, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Browser, checkScreens, checkTabOrder } from "../lib/browser.mjs";
 import { eventually } from "../lib/wait.mjs";
-import { App, build, counted, responds } from "./ai-chat-app.mjs";
+import { App, build, counted, question, responds } from "./ai-chat-app.mjs";
 
 const browser = new Browser();
 const app = new App(browser);
@@ -23,10 +23,10 @@ const mail = (to, result) => `sendMail({"to":"${to}"}): ${result}`;
 const keysOf = (to) => app.lines.flatMap((line) => line.split(`sendMail for ${to} with the key `).slice(1));
 const attemptOf = (id) => app.sql(`SELECT attempt FROM answers WHERE id = '${id}'`);
 
-async function waiting(question) {
+async function waiting(text) {
   const chat = `chat-${++chats}`;
   const device = await app.open("ada", `/?chat=${chat}`);
-  const id = await device.ask(question);
+  const id = await device.ask(text);
   await device.ends("waiting");
   return { chat, device, id };
 }
@@ -196,4 +196,50 @@ test("after a failed question, a page still follows the answer that was waiting"
   await device.page.route("**/chats/*", (route) => route.abort()); // so that only the stream has the text
   await device.reaches((await device.reaches(1)) + 50);
   await device.write("Stop");
+});
+
+test("a tool of the browser that throws sets the error, and the page stays usable", async () => {
+  const device = await app.open("ada", `/?chat=chat-${++chats}`);
+  await device.page.evaluate(() => {
+    const { DateTimeFormat } = Intl;
+    Intl.DateTimeFormat = () => {
+      Intl.DateTimeFormat = DateTimeFormat;
+      throw new Error("No time zone");
+    };
+  });
+  await device.ask("Use my time zone, and count to 3");
+  await device.shows("footer b, [role=alert]", ["waiting", "No time zone"]);
+
+  await device.press("Send again");
+  await device.shows("footer b, [role=alert]", ["done"]);
+});
+
+test("an output that is refused because of another login is an error, and can be sent again", async () => {
+  const device = await app.open("ada", `/?chat=chat-${++chats}`);
+  const asBob = async (route) => {
+    const response = await route.fetch({ headers: { ...route.request().headers(), cookie: "chat_user=bob" } });
+    await route.fulfill({ response });
+  };
+  await device.page.route("**/decisions?*", asBob, { times: 1 });
+  await device.ask("Use my time zone, and count to 3");
+  await device.shows("footer b, [role=alert]", ["waiting", "Another user has logged in. This page belongs to ada."]);
+
+  await device.press("Send again");
+  await device.shows("footer b, [role=alert]", ["done"]);
+});
+
+test("a claim that hangs does not keep the server from later answers", async (t) => {
+  await app.sql(`CREATE SEQUENCE claims;
+    CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      IF nextval('claims') = 1 THEN PERFORM pg_sleep(3600); END IF; RETURN NULL;
+    END $$;
+    CREATE TRIGGER hang BEFORE UPDATE OF attempt ON answers EXECUTE FUNCTION hang()`);
+  const sleepers = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+  t.after(() => app.sql(`SELECT pg_cancel_backend(pid) ${sleepers}`));
+  await eventually("a claim hangs", () => app.sql(`SELECT pid ${sleepers}`));
+
+  // As in Next.js, no request tells this process about the question.
+  const asked = JSON.stringify(question("q", "Count to 3").question);
+  await app.sql(`INSERT INTO answers (owner, chat, question_id, question) VALUES ('ada', 'late', 'q', '${asked}')`);
+  await eventually("the answer ends", async () => (await app.seen("late")).includes("done") || pause(200));
 });

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, afterEach, before, test } from "node:test";
+import { build as bundle } from "esbuild";
 import { Browser } from "../lib/browser.mjs";
-import { App, build, counted, photo, question } from "./ai-chat-app.mjs";
+import { App, build, counted, example, photo, question } from "./ai-chat-app.mjs";
 
 const stale = "The chat has changed in the meantime. Check it, and try again.";
 const photoRule = "A photo must be a JPEG, PNG, GIF or WebP file of at most 5 MB.";
@@ -36,6 +37,13 @@ async function staleLaptop(first = "First: count to 3", status = "done") {
   });
   laptop.page.on("request", (request) => (isAsleep &&= request.method() !== "POST"));
   return { chat, phone, laptop };
+}
+
+/** failQuestions lets no question of a device reach the server while `act` runs. */
+async function failQuestions({ page }, act) {
+  await page.route("**/chats/*", (route) => (route.request().method() === "POST" ? route.abort() : route.fallback()));
+  await act();
+  await page.unroute("**/chats/*");
 }
 
 test("a stale retry deletes nothing, and its page catches up", async () => {
@@ -116,6 +124,70 @@ test("a question is stored once if its response is lost, or its request is repea
     assert.deepEqual([await device.page.inputValue("input"), await device.texts("[role=alert]")], ["", []]);
     assert.equal((await questionsOf(chat)).length, i + 1);
   }
+});
+
+test("Retry after a failed question sends that question, and keeps the last answer", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  const first = await device.ask("First: count to 3");
+  await device.ends("done");
+
+  await failQuestions(device, async () => {
+    await device.page.fill("input", "Second: count to 4");
+    await device.press("Ask");
+    await device.page.locator("[role=alert]").waitFor();
+  });
+  await device.write("Retry");
+  await device.shows("li.user, footer b, [role=alert]", ["First: count to 3", "done", "Second: count to 4", "done"]);
+  assert.deepEqual([(await app.messages(chat))[1].id, await device.page.inputValue("input")], [first, ""]);
+});
+
+test("Retry does not repeat a failed edit once the chat has further messages", async () => {
+  const chat = `chat-${++chats}`;
+  const device = await app.open("ada", `/?chat=${chat}`);
+  await device.ask("First: count to 3");
+  await device.ends("done");
+
+  await failQuestions(device, async () => {
+    await device.page.getByLabel("Edit").click();
+    await device.page.fill("input", "Edited: count to 2");
+    await device.press("Ask");
+    await device.page.locator("[role=alert]").waitFor();
+  });
+  await app.ask(chat, question("other", "Second: count to 4"));
+  await device.shows("footer b", ["done", "done"]);
+
+  assert.equal((await device.write("Retry")).status(), 200);
+  assert.deepEqual((await questionsOf(chat)).map(({ parts }) => parts[0].text.split(":")[0]), ["First", "Second"]);
+});
+
+test("the hook repeats a failed question like useChat, and needs no sendMessage after an approval", async () => {
+  const contents = `
+    import { createRoot } from "react-dom/client";
+    import { useSharedChat } from "./page/use-shared-chat";
+    function Page() {
+      const { messages, status } = (window.chat = useSharedChat("hook"));
+      return <p>{[status, ...messages.map(({ metadata }) => metadata?.status ?? "question")].join(" ")}</p>;
+    }
+    createRoot(document.getElementById("root")).render(<Page />);`;
+  const stdin = { contents, loader: "jsx", resolveDir: example };
+  const { outputFiles } = await bundle({ stdin, bundle: true, format: "esm", jsx: "automatic", write: false });
+  const script = outputFiles[0].text;
+
+  const device = await app.open("ada");
+  await device.page.route("**/main.js", (route) => route.fulfill({ contentType: "text/javascript", body: script }));
+  await device.visit("/");
+  await device.shows("p", ["ready"]);
+
+  await failQuestions(device, () => device.page.evaluate("chat.sendMessage({ text: 'Mail a@x, and count to 3' })"));
+  await device.shows("p", ["error"]);
+  await device.page.evaluate("chat.regenerate()");
+  await device.shows("p", ["ready question waiting"]);
+
+  await device.page.evaluate(`
+    chat.addToolApprovalResponse({ id: chat.messages[1].parts.at(-1).approval.id, approved: true });
+    chat.sendMessage()`);
+  await device.shows("p", ["ready question done"]);
 });
 
 test("a page says so while a slow question hides a change, and shows the change when the question fails", async () => {

@@ -174,7 +174,7 @@ describe("the example, started by its command", () => {
     const devices = [await app.open("ada", chat), await app.open("ada", chat)];
     for (const [word, status, error] of [
       ["fail", "failed", "The model has failed."],
-      ["truncate", "truncated", "The answer has reached its limit, and is incomplete."],
+      ["truncate", "truncated", "The answer was cut off, and is incomplete."],
       ["filter", "filtered", "A content filter has ended the answer."],
     ]) {
       await devices[0].ask(`Count to 60, and ${word}`);
