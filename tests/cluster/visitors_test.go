@@ -281,7 +281,7 @@ func (v *visitors) hold(ctx context.Context, conn net.Conn, c *visitor, origin s
 		case op == wsframe.Close:
 			write(wsframe.Close, payload)
 			return true, len(payload) >= 2 && wsframe.Code(binary.BigEndian.Uint16(payload)) == wsframe.CodeRestart
-		case !bytes.HasPrefix(payload, []byte(`["1","1","room:1"`)):
+		case !bytes.Contains(payload, []byte(`,"1","room:1"`)): // "unmatched topic" has no join_ref
 		case bytes.Contains(payload, []byte(`"status":"ok"`)):
 			v.answer(c, true)
 		default:
