@@ -294,6 +294,7 @@ func (o *operator) follow(given order, out string) {
 
 // plannerStatus has the fields of "skein rebalance status" that say what the operator has requested.
 type plannerStatus struct {
+	Planner   string `json:"planner"`
 	Phase     string `json:"phase"`
 	Overrides struct {
 		Paused  bool `json:"paused"`

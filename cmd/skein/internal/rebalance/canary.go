@@ -73,7 +73,7 @@ func (r rolloutRun) try(ctx context.Context, rollout *fleetv1.Rollout) error {
 	if errors.Is(err, errInterrupted) {
 		err = errors.New("it was interrupted")
 	}
-	return errors.Join(fmt.Errorf("the canary has failed: %w", err), r.goBack(ctx, rollout))
+	return errors.Join(fmt.Errorf("the canary has failed: %w", err), r.goBack(ctx, rollout, t.seq()))
 }
 
 // prepare waits until the fleet is ready for a canary, whose target then gets all new clients for only a few seconds.
@@ -158,8 +158,8 @@ func size(rollout *fleetv1.Rollout, s snapshot) {
 }
 
 // goBack aborts the rollout of a failed canary, unless somebody else has changed it. After an interrupt, it only
-// stores the abort.
-func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout) error {
+// stores the abort. seq is that of the overrides with the canary, or 0.
+func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout, seq uint64) error {
 	storing, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxTimeouts*r.api.Timeout)
 	defer cancel()
 
@@ -167,7 +167,7 @@ func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout) error 
 	var err error
 	for trying := true; trying; trying = err != nil && wait.Sleep(storing, r.interval) {
 		err = r.api.WithFleet(storing, func(c command.Fleet) (err error) {
-			w, err = r.reverse(storing, c, rollout)
+			w, err = r.reverse(storing, c, rollout, seq)
 			return err
 		})
 	}
@@ -181,18 +181,30 @@ func (r rolloutRun) goBack(ctx context.Context, rollout *fleetv1.Rollout) error 
 	return r.awaitReturn(ctx, w)
 }
 
-// reverse stores the abort of a canary. It returns nil if the overrides do not have that canary.
-func (r rolloutRun) reverse(ctx context.Context, c command.Fleet, rollout *fleetv1.Rollout) (*watch, error) {
+// reverse stores the abort of a canary. It returns nil if later overrides have replaced that canary.
+func (r rolloutRun) reverse(
+	ctx context.Context, c command.Fleet, rollout *fleetv1.Rollout, seq uint64,
+) (*watch, error) {
 	s, err := takeSnapshot(ctx, c)
-	o := s.status.GetOverrides()
-	if err != nil || choice.Canary(o.GetRollout()).GetId() != rollout.GetCanary().GetId() {
+	if err != nil {
 		return nil, err
 	}
 
-	back, err := choice.Abort(o)
-	if err != nil {
+	back, err := wayBack(s.status.GetOverrides(), rollout, seq)
+	if back == nil {
 		return nil, err
 	}
 	r.say("The clients go back to " + rollout.GetFrom() + ".")
 	return start(ctx, c, request(back), s)
+}
+
+// wayBack returns the abort of a canary, or nil. Overrides that are older than the canary do not show that it is over.
+func wayBack(o *fleetv1.Overrides, rollout *fleetv1.Rollout, seq uint64) (*fleetv1.Rollout, error) {
+	switch {
+	case o.GetSeq() < seq:
+		return nil, errors.New("the planner has not received the rollout")
+	case choice.Canary(o.GetRollout()).GetId() != rollout.GetCanary().GetId():
+		return nil, nil
+	}
+	return choice.Abort(o)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,14 @@ import (
 type trial struct{ *watch }
 
 func (t *trial) canary() *fleetv1.Canary { return t.stored.GetRollout().GetCanary() }
+
+// seq returns that of the overrides with the canary, or 0 if presence has not confirmed them.
+func (t *trial) seq() uint64 {
+	if t.watch == nil {
+		return 0
+	}
+	return t.stored.GetSeq()
+}
 
 // next returns the update of a canary.
 func (t *trial) next(s snapshot) output.Update {
@@ -60,30 +69,56 @@ func (t *trial) judge(v verdict, s snapshot) error {
 		return errors.New(v.failure())
 	}
 
-	// A silent edge of the target may have rejected clients.
-	for _, e := range s.unheard {
-		group, known := t.evidence.groupOf(e.GetId())
-		if !known || group == t.to() {
-			return t.cannotTell(e.GetId() + " runs, but does not report to presence; see: skein doctor")
-		}
+	if doubt := cmp.Or(t.doubtAboutEdges(s), t.doubtAboutClients(v, s)); doubt != "" {
+		return fmt.Errorf("it could not tell whether %s works, because %s", t.to(), doubt)
 	}
-
-	switch {
-	case v.hasArrivals() || t.canary().GetClients() == 0:
-		return nil
-	case v.Accepted > 0:
-		return t.cannotTell("none of its clients has joined a topic; check your handlers")
-	case v.Moved == 0:
-		stopped := cmp.Or(s.status.GetCanary().GetStopped(), "see: skein rebalance status")
-		return t.cannotTell(fmt.Sprintf("no client has moved (%s); repeat the canary", stopped))
-	default:
-		return t.cannotTell(fmt.Sprintf("it has accepted no connection after %s. Hidden tabs do not reconnect, "+
-			"so try more clients, and check that your load balancer follows the weights", output.Counted(v.Moved, "move")))
-	}
+	return nil
 }
 
-func (t *trial) cannotTell(because string) error {
-	return fmt.Errorf("it could not tell whether %s works, because %s", t.to(), because)
+// doubtAboutEdges returns why the counts of the edges may not describe the fleet as it is now, or "".
+func (t *trial) doubtAboutEdges(s snapshot) string {
+	// A silent edge of the target may have rejected clients. One of the source may have all of them.
+	silent := t.unheardIn(t.to(), s)
+	if t.canary().GetClients() == 0 {
+		silent = cmp.Or(silent, t.unheardIn(t.from(), s))
+	}
+	isReady := func(e *fleetv1.Edge) bool { return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY }
+
+	switch {
+	case silent != "":
+		return silent + "; see: skein doctor"
+	case !slices.ContainsFunc(s.of(t.to()), isReady):
+		return "none of its edges is ready any more; see their logs"
+	}
+	return ""
+}
+
+// doubtAboutClients returns why the clients of the canary have not shown that the target works, or "".
+func (t *trial) doubtAboutClients(v verdict, s snapshot) string {
+	// If the moves were prevented, an arrival may be only a tester or a probe, which sends no origin or token.
+	planned := s.status.GetCanary()
+	prevented := planned == nil || planned.GetStopped() != ""
+
+	// The reports at the start lack the clients that were reconnecting, as after an abort.
+	hasClients := func(e *fleetv1.Edge) bool { return e.GetConnections() > 0 }
+	overlooked := slices.ContainsFunc(s.of(t.from()), hasClients) && !v.hasArrivals()
+
+	switch {
+	case t.canary().GetClients() == 0 && overlooked:
+		return fmt.Sprintf("%s has got its clients only after the start; repeat the canary", t.from())
+	case t.canary().GetClients() == 0:
+		return ""
+	case v.Moved == 0 && (prevented || v.Accepted == 0):
+		stopped := cmp.Or(planned.GetStopped(), "see: skein rebalance status")
+		return fmt.Sprintf("no client has moved (%s); repeat the canary", stopped)
+	case v.hasArrivals():
+		return ""
+	case v.Accepted > 0:
+		return "none of its clients has joined a topic; check your handlers"
+	default:
+		return fmt.Sprintf("it has accepted no connection after %s. Hidden tabs do not reconnect, "+
+			"so try more clients, and check that your load balancer follows the weights", output.Counted(v.Moved, "move"))
+	}
 }
 
 func (t *trial) opening() string {

@@ -76,9 +76,10 @@ func (w *watch) rollout(s snapshot) output.Update {
 func (w *watch) hasWaited(v verdict, now time.Time) bool {
 	arriving := now.Sub(w.evidence.active) < afterMoves
 	allAway := v.Moved > 0 && w.evidence.returned == 0
-	fewRejected := v.rejectsConnections() // they need longer to show that they are more than a forgotten page
+	fewRejected := v.rejectsConnections()    // they need longer to show that they are more than a forgotten page
+	mayRetry := w.evidence.rejectedEarlier() // clients that were rejected a while ago try again only every 10 s
 
-	if !v.failed() && (arriving || allAway || fewRejected) {
+	if !v.failed() && (arriving || allAway || fewRejected || mayRetry) {
 		return now.Sub(w.emptied) >= choice.LongestCanary
 	}
 	return now.Sub(w.emptied) >= afterMoves
@@ -92,7 +93,7 @@ func (w *watch) abort(s snapshot) output.Update {
 
 	o := s.status.GetOverrides()
 	view := w.progress.update(cmp.Or(o.GetRollout(), w.stored.GetRollout()), s.edges, s.status, s.at)
-	unheard := w.unheardSource(s)
+	unheard := w.unheardIn(w.from(), s)
 	view.Doubt = cmp.Or(unheard, view.Doubt)
 	u := output.Update{Line: view.line(), View: view, Done: view.emptied && view.ready && unheard == ""}
 
@@ -155,14 +156,14 @@ func (w *watch) chosenAgain(o *fleetv1.Overrides) bool {
 	return before != nil && now != nil && !proto.Equal(before.GetSince(), now.GetSince())
 }
 
-// unheardSource names an edge that runs without reporting, and could belong to the old group, or returns "".
-func (w *watch) unheardSource(s snapshot) string {
+// unheardIn names an edge that runs without reporting, and could belong to a group, or returns "".
+func (w *watch) unheardIn(wanted string, s snapshot) string {
 	for _, e := range s.unheard {
 		group, known := e.GetGroup(), e.Group != nil
 		if !known {
 			group, known = w.evidence.groupOf(e.GetId())
 		}
-		if !known || choice.GroupIn(w.stored, group) == w.from() {
+		if !known || choice.GroupIn(w.stored, group) == wanted {
 			return e.GetId() + " runs, but does not report to presence"
 		}
 	}

@@ -68,8 +68,19 @@ type rejection struct {
 }
 
 // verdict judges the new group. For a canary, the clients that it had before, such as testers, do not speak for it.
-func (v *evidence) verdict(canary bool) verdict {
-	source, target := v.usual(), v.count(v.to)
+func (v *evidence) verdict(canary bool) verdict { return v.compare(v.count(v.to), canary) }
+
+// rejectedEarlier reports whether the new group would fail if its rejections before this command counted too, as when
+// a failed command is repeated. They do not, because a reload may have corrected the option since.
+func (v *evidence) rejectedEarlier() bool {
+	target := v.count(v.to)
+	target.connections, target.joins = target.allConnections, target.allJoins
+	return !v.established && v.compare(target, false).failed()
+}
+
+// compare returns the verdict for the counts of the new group.
+func (v *evidence) compare(target tally, canary bool) verdict {
+	source := v.usual()
 	result := verdict{
 		Moved: source.moved, Accepted: target.held + target.accepted, Channels: target.channels,
 		Rejected: []rejection{}, from: v.from, to: v.to, canary: canary,

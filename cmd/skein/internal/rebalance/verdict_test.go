@@ -24,7 +24,8 @@ func judged(canary bool, reports ...*fleetv1.Edge) verdict {
 		return snapshot{at: time.Unix(int64(seconds), 0), edges: []*fleetv1.Edge{blue, green}}
 	}
 
-	v := newEvidence(&fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}, look(0, 0, reports[0]))
+	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
+	v := newEvidence(stored, look(0, 0, reports[0]))
 	for i, report := range reports[1:] {
 		v.note(look(10+i, 20, report))
 	}
