@@ -337,9 +337,7 @@ func (b *backlog) contents() contents {
 func (b *backlog) restore(forgotten, sent uint64, positions []*meshv1.TopicPosition) {
 	b.update(func() {
 		for _, p := range positions {
-			if _, hasCursor := b.cursors[p.GetTopic()]; hasCursor {
-				b.cursors[p.GetTopic()] = channel.Position{Epoch: p.GetEpoch(), Offset: p.GetOffset()}.String()
-			}
+			b.advance(p.GetTopic(), channel.Position{Epoch: p.GetEpoch(), Offset: p.GetOffset()}.String())
 		}
 
 		b.forgotten, b.hurried = forgotten, false

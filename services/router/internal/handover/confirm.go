@@ -88,15 +88,27 @@ func (b *backlog) follow(r *routerv1.SubscribeResponse) {
 	switch {
 	case !hasCursor:
 	case r.GetMessage().GetCursor() != "":
-		b.cursors[topic] = r.GetMessage().GetCursor()
+		b.advance(topic, r.GetMessage().GetCursor())
 	case r.GetResumed() != nil:
-		b.cursors[topic] = r.GetResumed().GetCursor()
+		b.advance(topic, r.GetResumed().GetCursor())
 
 		// A source can learn of an erasure before Erase is called. No message may precede the next stream's Resumed.
 		if last != "" {
 			head, _ := channel.ParsePosition(r.GetResumed().GetCursor())
 			b.markErased(topic, head)
 		}
+	}
+}
+
+// advance moves the cursor of a topic that has one. It never moves back, although a notice can be ahead of the erased
+// messages that the source still delivers. The caller holds mu.
+func (b *backlog) advance(topic, cursor string) {
+	current, hasCursor := b.cursors[topic]
+	from, _ := channel.ParsePosition(current)
+	to, _ := channel.ParsePosition(cursor)
+	isBehind := to.Epoch == from.Epoch && to.Offset < from.Offset
+	if hasCursor && !isBehind {
+		b.cursors[topic] = cursor
 	}
 }
 

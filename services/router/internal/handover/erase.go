@@ -145,8 +145,14 @@ func (b *backlog) screen(m *routerv1.Message, it item) item {
 		return standIn(heartbeat())
 	}
 
-	b.reported[m.GetTopic()] = e
-	return b.notice(m.GetTopic(), e.head.String())
+	return b.report(m.GetTopic(), e)
+}
+
+// report returns a notice for all messages of an erasure, including those that the backlog does not have yet.
+func (b *backlog) report(topic string, e erasure) item {
+	b.reported[topic] = e
+	b.advance(topic, e.head.String())
+	return b.notice(topic, e.head.String())
 }
 
 // replaceErased removes the marked messages for good, and leaves each topic at most one response Resumed or Erased.
@@ -175,13 +181,12 @@ func (b *backlog) replaceErased() {
 
 func (b *backlog) replaceWithNotice(i int, m *routerv1.Message) {
 	// A backend that has the message never comes to the notice, so it needs another one for any later message.
-	cursor := m.GetCursor()
 	e, found := b.erasures.find(m)
 	if found && i >= b.sent {
-		cursor = e.head.String()
-		b.reported[m.GetTopic()] = e
+		b.replace(i, b.report(m.GetTopic(), e))
+	} else {
+		b.replace(i, b.notice(m.GetTopic(), m.GetCursor()))
 	}
-	b.replace(i, b.notice(m.GetTopic(), cursor))
 }
 
 // replace gives the number of a response to another one.
