@@ -16,6 +16,29 @@ type Holder interface {
 	HoldPeer(address string) (release func())
 }
 
+// Held is a list of servers whose metrics are kept. It may be used concurrently.
+type Held struct {
+	Holder Holder
+
+	mu       sync.Mutex // guards releases
+	releases []func()
+}
+
+// Replace holds the servers at these addresses, and releases the earlier ones.
+func (h *Held) Replace(addresses []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	earlier := h.releases
+	h.releases = nil
+	for _, address := range addresses {
+		h.releases = append(h.releases, h.Holder.HoldPeer(address))
+	}
+	for _, release := range earlier {
+		release()
+	}
+}
+
 // HoldConnected adds to the handler of a client that each connection holds its server.
 func HoldConnected(h stats.Handler, holder Holder) stats.Handler { return connections{h, holder} }
 
@@ -64,7 +87,7 @@ type listingBuilder struct {
 func (b listingBuilder) Build(
 	target resolver.Target, conn resolver.ClientConn, options resolver.BuildOptions,
 ) (resolver.Resolver, error) {
-	l := &listing{ClientConn: conn, holder: b.holder}
+	l := &listing{ClientConn: conn, held: Held{Holder: b.holder}}
 	var err error
 	l.Resolver, err = b.Builder.Build(target, l, options)
 	if err != nil {
@@ -78,35 +101,22 @@ type listing struct {
 	resolver.Resolver
 	resolver.ClientConn
 
-	holder Holder
-
-	mu       sync.Mutex // guards releases
-	releases []func()
+	held Held
 }
 
 // UpdateState implements [resolver.ClientConn].
 func (l *listing) UpdateState(s resolver.State) error {
-	l.hold(s.Addresses)
+	var addresses []string
+	for _, a := range s.Addresses {
+		addresses = append(addresses, a.Addr)
+	}
+
+	l.held.Replace(addresses)
 	return l.ClientConn.UpdateState(s)
 }
 
 // Close implements [resolver.Resolver].
 func (l *listing) Close() {
 	l.Resolver.Close() // no update follows
-	l.hold(nil)
-}
-
-// hold replaces the held servers.
-func (l *listing) hold(addresses []resolver.Address) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-
-	earlier := l.releases
-	l.releases = nil
-	for _, a := range addresses {
-		l.releases = append(l.releases, l.holder.HoldPeer(a.Addr))
-	}
-	for _, release := range earlier {
-		release()
-	}
+	l.held.Replace(nil)
 }

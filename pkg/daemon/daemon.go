@@ -98,7 +98,8 @@ func (d *Daemon) Listen(ctx context.Context, option, address string) (net.Listen
 func (d *Daemon) Run(ctx context.Context, s Service) error {
 	d.Telemetry.Log.InfoContext(ctx, "starting", "version", version.Version,
 		"grpc", d.Members.Self().Address, "gossip", d.gossip, "admin", d.admin.Addr().String())
-	return d.process.Run(ctx, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
+	held := holdMembers(d.Members.Members, d.Telemetry)
+	return d.process.Run(ctx, d.Members, held, d.Telemetry.Admin(d.admin, s.Ready), s)
 }
 
 // With returns a service that also runs further components. They start after s, and stop before it.
