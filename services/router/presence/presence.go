@@ -9,12 +9,15 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
@@ -174,9 +177,31 @@ func (s *Server) closeUnless(keep map[string]bool) {
 	}
 }
 
-// Run closes the connections when ctx ends.
+// sweepInterval is the time between two searches for the connections of instances that have left.
+const sweepInterval = 2 * time.Second
+
+// sweep closes the connections to instances that have left, even if no further call comes. They would try to connect
+// for ever, and keep their metrics. One that still works stays, because it may carry a stream.
+func (s *Server) sweep() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	keep := map[string]bool{}
+	for address, conn := range s.conns {
+		keep[address] = conn.GetState() == connectivity.Ready
+	}
+	for _, m := range s.members() {
+		keep[m.Address] = true
+	}
+	s.closeUnless(keep)
+}
+
+// Run closes the connections when their instances have left, or ctx ends.
 func (s *Server) Run(ctx context.Context) error {
-	<-ctx.Done()
+	for range wait.Ticks(ctx, sweepInterval) {
+		s.sweep()
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closeUnless(nil)

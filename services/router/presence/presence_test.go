@@ -3,11 +3,13 @@ package presence_test
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -41,14 +43,20 @@ func (i *instance) Watch(_ *presencev1.WatchRequest, stream presencev1.PresenceS
 }
 
 // network has servers in memory, by address.
-type network map[string]*bufconn.Listener
+type network map[string]port
+
+type port struct {
+	*bufconn.Listener
+
+	stop func() // of its server
+}
 
 // serve runs a server until the test ends.
 func (n network) serve(t *testing.T, address string, service presencev1.PresenceServiceServer) {
 	t.Helper()
 	server, listener, done := grpc.NewServer(), bufconn.Listen(1<<16), make(chan error, 1)
 	presencev1.RegisterPresenceServiceServer(server, service)
-	n[address] = listener
+	n[address] = port{listener, server.Stop}
 	go func() { done <- server.Serve(listener) }()
 	t.Cleanup(func() {
 		server.Stop()
@@ -150,5 +158,40 @@ func TestWatchOfAnInstanceThatHasLeftCanBeRetried(t *testing.T) {
 				t.Errorf("got %v, want the code Unavailable", err)
 			}
 		})
+	})
+}
+
+func TestConnectionToAnInstanceThatHasLeftEndsWithoutAFurtherCall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := network{}
+		n.serve(t, "p1", &instance{})
+		var left atomic.Bool
+		var conn *grpc.ClientConn
+		s := presence.New(func() []cluster.Member {
+			if left.Load() {
+				return nil
+			}
+			return []cluster.Member{member("p1", cluster.StateReady)}
+		}, func(address string) (_ *grpc.ClientConn, err error) {
+			conn, err = n.dial(address)
+			return conn, err
+		})
+		go func() { _ = s.Run(t.Context()) }()
+		check := func(want connectivity.State) {
+			t.Helper()
+			time.Sleep(5 * time.Second) // virtual time
+			if got := conn.GetState(); got != want {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		}
+
+		if _, err := s.IsOnline(t.Context(), &presencev1.IsOnlineRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		left.Store(true)
+		check(connectivity.Ready)
+
+		n["p1"].stop()
+		check(connectivity.Shutdown)
 	})
 }
