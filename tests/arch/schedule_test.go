@@ -311,6 +311,7 @@ func TestReleasesUseTheNewestGoAndNightlyRunsUseBoth(t *testing.T) {
 		".github/workflows/parts.yml":   {`default: "` + newest},
 		".github/workflows/release.yml": {`go-version: "` + newest},
 		"deploy/docker/Dockerfile":      {"FROM golang:" + newest},
+		"examples/go-chat/Dockerfile":   {"FROM golang:" + newest},
 	} {
 		for _, text := range wanted {
 			if !strings.Contains(fileText(t, name), text) {
