@@ -4,7 +4,7 @@ import { type DynamicToolUIPart, getToolName, isToolUIPart, type ToolUIPart } fr
 import { useState } from "react";
 import type { Message } from "../types";
 import { type Draft, draftOf, Form } from "./form";
-import { user } from "./session";
+import { name } from "./session";
 import { useSharedChat } from "./use-shared-chat";
 
 type SharedChat = ReturnType<typeof useSharedChat>;
@@ -12,11 +12,13 @@ type SharedChat = ReturnType<typeof useSharedChat>;
 export default function Chat({ id }: { id: string }) {
   const chat: SharedChat = useSharedChat(id, {
     onToolCall({ toolCall }) {
-      if (toolCall.toolName === "timeZone") sendTimeZone(chat, toolCall.toolCallId);
+      if (toolCall.toolName !== "timeZone") return;
+      const output = Intl.DateTimeFormat().resolvedOptions().timeZone;
+      void chat.addToolOutput({ tool: "timeZone", toolCallId: toolCall.toolCallId, output });
     },
   });
-  const { messages, status, error, problem, unsent, stop } = chat;
-  const busy = status === "submitted" || status === "streaming";
+  const { messages, status, error, loading, problem, unsent, stop } = chat;
+  const busy = loading || status === "submitted" || status === "streaming";
 
   // A question that has failed returns to the form.
   const [typed, setTyped] = useState<Draft>();
@@ -35,8 +37,8 @@ export default function Chat({ id }: { id: string }) {
   const retry = () => chat.regenerate(typed && { messageId: messages.at(-1)?.id });
 
   return (
-    <main>
-      <h1>Chat of {user} <small role="status">{problem?.reason}</small></h1>
+    <main className="chat">
+      <h1>Chat of {name} <small role="status">{problem?.reason}</small></h1>
       <div className="scroller" tabIndex={0}>
         <ol>
           {messages.map((message) => {
@@ -74,11 +76,11 @@ function Item({ chat, message, edit }: { chat: SharedChat; message: Message; edi
 }
 
 function Call({ chat, call }: { chat: SharedChat; call: ToolUIPart | DynamicToolUIPart }) {
-  const { state, approval, toolCallId } = call;
+  const { state, approval } = call;
   const decision = approval?.isAutomatic ? undefined : approval?.approved;
   const verdict = decision === undefined ? "…" : decision ? "approved" : (approval?.reason ?? "rejected");
   const decide = (approved: boolean) => chat.addToolApprovalResponse({ id: approval!.id, approved });
-  const hasOutputFailed = chat.status === "error" && call.type === "tool-timeZone" && state === "input-available";
+  const hasOutputFailed = chat.status === "error" && state === "input-available";
 
   return (
     <code>
@@ -89,11 +91,7 @@ function Call({ chat, call }: { chat: SharedChat; call: ToolUIPart | DynamicTool
           <button onClick={() => decide(false)}>Reject</button>
         </>
       )}
-      {hasOutputFailed && <button onClick={() => sendTimeZone(chat, toolCallId)}>Send again</button>}
+      {hasOutputFailed && <button onClick={chat.clearError}>Send again</button>}
     </code>
   );
-}
-
-function sendTimeZone(chat: SharedChat, toolCallId: string) {
-  void chat.addToolOutput({ tool: "timeZone", toolCallId, output: Intl.DateTimeFormat().resolvedOptions().timeZone });
 }

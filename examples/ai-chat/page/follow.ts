@@ -5,8 +5,8 @@ import { type Batch, type Chunk, failureOf } from "../types";
 import { request } from "./request";
 import { client, user } from "./session";
 
-/** followAnswer returns each chunk of an answer once, from its beginning until it ends or waits. */
-export function followAnswer(id: string): ReadableStream<Chunk> {
+/** followAnswer returns each chunk of an answer once, from its beginning until it ends or, by default, waits. */
+export function followAnswer(id: string, { endsAtWait = true } = {}): ReadableStream<Chunk> {
   let channel: SkeinChannel;
   let length = 0;
 
@@ -22,7 +22,10 @@ export function followAnswer(id: string): ReadableStream<Chunk> {
 
         const last = fresh.at(-1);
         if (last?.type !== "finish") return;
-        const errorText = failureOf(last.messageMetadata?.status);
+        const status = last.messageMetadata?.status;
+        if (status === "waiting" && !endsAtWait) return;
+
+        const errorText = failureOf(status);
         if (errorText) stream.enqueue({ type: "error", errorText });
         channel.leave();
         stream.close();

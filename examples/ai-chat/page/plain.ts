@@ -12,4 +12,5 @@ function write(chunk: Chunk) {
   if (chunk.type === "start" || chunk.type === "finish") status.textContent = chunk.messageMetadata?.status ?? "";
 }
 
-followAnswer(id).pipeTo(new WritableStream({ write })).catch((error) => (status.textContent = error.message));
+const chunks = followAnswer(id, { endsAtWait: false });
+chunks.pipeTo(new WritableStream({ write })).catch((error) => (status.textContent = error.message));

@@ -18,3 +18,12 @@ export async function request<Result>(path: string, body?: object, signal?: Abor
   const message = isExplained ? await response.text() : `The server has responded with status ${status}.`;
   throw Object.assign(new Error(message), { status });
 }
+
+/** insist posts a write that is safe to repeat. Unless the server refuses it, it tries again after 1, 2, 4 and 8 s. */
+export function insist(path: string, body: object, delay = 1000): Promise<unknown> {
+  return request(path, body).catch(async (error) => {
+    if (error.status < 500 || delay > 8000) throw error;
+    await new Promise((resolve) => setTimeout(resolve, delay));
+    return insist(path, body, 2 * delay);
+  });
+}

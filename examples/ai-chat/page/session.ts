@@ -3,7 +3,7 @@
 import { SkeinClient } from "@skein-mesh/client";
 import { routePrefix } from "../types";
 
-async function loadSession(): Promise<{ user: string; socket: string }> {
+async function loadSession(): Promise<{ user: string; name?: string; socket: string }> {
   const response = await fetch(`${routePrefix}/session`);
   if (response.status === 401) return new Promise(() => location.replace("/login.html"));
   if (!response.ok) throw new Error(`Cannot load the session: status ${response.status}`);
@@ -15,6 +15,6 @@ const session = await loadSession().catch((error) => {
   return new Promise<never>(() => {});
 });
 
-export const { user } = session;
+export const { user, name = user } = session;
 export const client = new SkeinClient(session.socket, { expectedUser: user, getToken: `${routePrefix}/token` });
 client.connect();

@@ -9,9 +9,11 @@ export const transport: ChatTransport<Message> = {
   resumeStreamIsReplay: true,
 
   // useChat has removed the messages that an edit or a retry replaces, so `metadata` must say what the page showed.
-  async sendMessages({ chatId, messages, body, metadata }) {
+  async sendMessages({ chatId, messages, body, metadata, trigger }) {
     const shown = (metadata as Message[] | undefined) ?? messages.slice(0, -1);
-    const write = { ...body, seen: stateOf(shown), question: messages.at(-1) };
+    const question = messages.at(-1)!;
+    const isRetry = trigger === "regenerate-message" && shown.some(({ id }) => id === question.id);
+    const write = { ...body, seen: stateOf(shown), ...(isRetry ? { retry: question.id } : { question }) };
     const answer = await request<{ id: string }>(`/chats/${chatId}`, write);
     return followAnswer(answer.id);
   },

@@ -4,7 +4,7 @@ import { useChat, type UseChatHelpers } from "@ai-sdk/react";
 import type { ChatInit, ChatRequestOptions, ChatStatus, ChatTransport } from "ai";
 import { useMemo, useState } from "react";
 import { type Decision, failureOf, isRunning, isWaiting, type Message, staleChat, stateOf } from "../types";
-import { request } from "./request";
+import { insist, request } from "./request";
 import { transport } from "./transport";
 import { useBrowserTools } from "./use-browser-tools";
 import { type Questions, useStoredMessages } from "./use-stored-messages";
@@ -47,10 +47,10 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
   };
 
   const chat = useChat<Message>({ ...options, id, throttle: 50, transport: { ...transport, sendMessages } });
-  const { messages, isSending, problem, reload } = useStoredMessages(chat, writes);
+  const { messages, isSending, loading, problem, reload } = useStoredMessages(chat, writes);
   const answer = messages.at(-1);
   const seen = stateOf(messages);
-  const isInOnToolCall = useBrowserTools(answer, onToolCall, fail);
+  const isInOnToolCall = useBrowserTools(answer, onToolCall, fail, writes.error !== undefined);
 
   // If only the response was lost, the question turns up in the chat.
   const { unsent } = writes;
@@ -70,11 +70,12 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
     chat.clearError(); // an error of useChat would keep the page from following the last answer
   }
 
-  /** post writes to the last answer. With isRace, it is no error if another device has been faster. */
-  async function post(route: string, decision?: Decision, isRace = false) {
-    if (!isRace) note({ error: undefined });
-    await request(`/answers/${answer?.id}/${route}`, { seen, decision }).catch((error) => {
-      const hasLostRace = isRace && error.message === staleChat;
+  /** post writes to the last answer. An automatic write has no user to repeat it, and may lose to another device. */
+  async function post(route: string, decision?: Decision, isAutomatic = false) {
+    if (!isAutomatic) note({ error: undefined });
+    const send = isAutomatic ? insist : request;
+    await send(`/answers/${answer?.id}/${route}`, { seen, decision }).catch((error) => {
+      const hasLostRace = isAutomatic && error.message === staleChat;
       if (!hasLostRace) fail(error);
     });
     void reload();
@@ -112,5 +113,5 @@ export function useSharedChat(id: string, { onToolCall, ...options }: Options = 
   const status: ChatStatus = isSending ? "submitted" : isRunning(answer) ? "streaming" : idleStatus;
   const stop = isRunning(answer) || isWaiting(answer) ? () => post("stop") : undefined;
 
-  return { ...actions, id, messages, status, error, stop, unsent, problem };
+  return { ...actions, id, messages, status, error, stop, unsent, loading, problem };
 }

@@ -57,7 +57,7 @@ export function useStoredMessages(chat: UseChatHelpers<Message>, { sent, accepte
   // A question that takes long hides the changes that are loaded meanwhile.
   const hidesChanges = isSending && stored && stateOf(stored) !== sent;
   const problem = query.error ?? (hidesChanges ? { reason: "still sending" } : null);
-  return { messages, isSending, problem, reload };
+  return { messages, isSending, loading: !stored, problem, reload };
 }
 
 function lengthOf(answer?: Message): number {

@@ -1,6 +1,7 @@
 // Reads chats, and carries out the writes of pages.
 
 import { isDeepStrictEqual } from "node:util";
+import { asSchema, getToolName, type ToolSet } from "ai";
 import { HTTPException } from "hono/http-exception";
 import type { Chunk, Decision, Message } from "../types";
 import { isRunning, isWaiting, staleChat, stateOf, undecidedCalls } from "../types";
@@ -8,6 +9,7 @@ import { type Answer, append, interrupt, readChunks, release } from "./answers";
 import { toMessage } from "./chunks";
 import { type Database, pool, publish, transaction } from "./database";
 import { storePhotos } from "./photos";
+import { toolsOf } from "./tools";
 
 /** View is the chat that a page showed when its user acted. `seen` is the result of stateOf. */
 export interface View {
@@ -61,12 +63,17 @@ function write<Result>(view: View, work: (db: Database, messages: Message[], ope
 
 /**
  * ask stores a question, and returns the id of its answer. It stops the chat's unfinished answer. A question that the
- * chat already has replaces itself and all later messages, which is how useChat edits and regenerates.
+ * chat already has replaces itself and all later messages. An id in its place asks the stored question again.
  */
-export function ask(view: View, question: Message): Promise<string> {
+export function ask(view: View, asked: Message | string): Promise<string> {
   const { owner, chat } = view;
 
-  return write(view, async (db, _, open) => {
+  return write(view, async (db, messages, open) => {
+    const isRetry = typeof asked === "string";
+    const stored = messages.find(({ id, role }) => id === asked && role === "user");
+    const question = isRetry ? stored : await storePhotos(db, owner, asked);
+    if (!question) throw stalePage;
+
     if (open) await interrupt(db, open);
 
     await db.query(`
@@ -76,7 +83,7 @@ export function ask(view: View, question: Message): Promise<string> {
 
     const { rows } = await db.query<{ id: string }>(
       "INSERT INTO answers (owner, chat, question_id, question) VALUES ($1, $2, $3, $4) RETURNING id",
-      [owner, chat, question.id, JSON.stringify(await storePhotos(db, owner, question))]);
+      [owner, chat, question.id, JSON.stringify(question)]);
     return rows[0]!.id;
   });
 }
@@ -103,11 +110,12 @@ export async function decide(view: View, id: string, decision: Decision): Promis
       if (answer?.id !== id || !open || !isWaiting(answer)) throw stalePage;
 
       const calls = undecidedCalls(answer);
-      const isExpected = calls.some(({ approval, toolCallId }) => {
+      const call = calls.find(({ approval, toolCallId }) => {
         if ("approvalId" in decision) return approval?.id === decision.approvalId;
         return toolCallId === decision.toolCallId && !approval; // an output cannot take the place of an approval
       });
-      if (!isExpected) throw stalePage;
+      if (!call) throw stalePage;
+      if ("output" in decision) await checkOutput(view.owner, getToolName(call), decision.output);
 
       if (calls.length > 1) {
         await append(db, open, [decision, { type: "finish", messageMetadata: { status: "waiting" } }]);
@@ -121,4 +129,12 @@ export async function decide(view: View, id: string, decision: Decision): Promis
     const isRepetition = chunks?.some((chunk) => isDeepStrictEqual(chunk, decision));
     if (!isRepetition) throw error;
   }
+}
+
+/** checkOutput refuses an output that does not fit the outputSchema of its tool, which the SDK does not check. */
+async function checkOutput(user: string, name: string, output: unknown): Promise<void> {
+  const tools: ToolSet = toolsOf({ user, keyOf: () => Promise.reject(new Error("only the writer runs tools")) });
+  const result = await asSchema(tools[name]?.outputSchema).validate?.(output);
+  if (result?.success !== false) return;
+  throw new HTTPException(400, { message: `The output of ${name} is invalid: ${result.error.message}` });
 }

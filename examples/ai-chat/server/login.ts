@@ -1,13 +1,18 @@
-// A login without passwords, and the tokens for Skein. A real application checks its own session here.
+// A login without passwords, and the tokens for Skein.
 
 import { readFileSync } from "node:fs";
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import { getCookie, setCookie } from "hono/cookie";
 import { SignJWT } from "jose";
 
 const { SKEIN_TOKEN_KEYS = "secret.key", CHAT_SOCKET = "ws://127.0.0.1:4000/socket" } = process.env;
 
-export type Login = { Variables: { user: string } };
+export type Login = { Variables: { user: string; name?: string } };
+
+/** userOf returns the user of a request, if there is one. Replace its body with a look at your own session. */
+async function userOf(context: Context): Promise<{ id?: string; name?: string | null } | undefined> {
+  return { id: getCookie(context, "chat_user")?.match(/^\w{1,20}$/)?.[0] };
+}
 
 /** login lets only the requests of users pass, and sets `context.var.user`. */
 export const login = new Hono<Login>();
@@ -19,20 +24,25 @@ login.get("/login", (context) => {
 
 login.use(async (context, next) => {
   context.header("cache-control", "no-store");
-  const user = getCookie(context, "chat_user")?.match(/^\w{1,20}$/)?.[0];
+  const { id: user, name } = (await userOf(context)) ?? {};
   if (!user) return context.text("You are logged out. Log in again in another tab.", 401);
+  if (user.includes(":")) throw new Error(`the id ${user} has a colon, which separates the parts of a topic`);
 
   // Tabs share the cookie, so each write names the user whom its page shows.
   const shown = context.req.query("user");
   const isWrite = context.req.method === "POST";
   if (!shown && isWrite) return context.text("This page is out of date. Copy your text, and reload it.", 409);
-  if (shown && shown !== user) return context.text(`Another user has logged in. This page belongs to ${shown}.`, 409);
+  if (shown && shown !== user) return context.text("Another user has logged in. Switch back in another tab.", 409);
 
   context.set("user", user);
+  context.set("name", name ?? undefined);
   return next();
 });
 
-login.get("/session", (context) => context.json({ user: context.var.user, socket: CHAT_SOCKET }));
+login.get("/session", (context) => {
+  const { user, name } = context.var;
+  return context.json({ user, name, socket: CHAT_SOCKET });
+});
 
 login.get("/token", async (context) => {
   // The comment keeps the build of Next.js from packing the whole project, with the key.

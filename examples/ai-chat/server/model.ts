@@ -32,7 +32,8 @@ export async function* generate(earlier: Message[], begun: Message, caller: Call
     },
   });
 
-  const chunks = toUIMessageStream({ stream: result.stream, tools, sendStart: false });
+  const onError = () => "The tool has failed."; // the message of an exception can have secrets
+  const chunks = toUIMessageStream({ stream: result.stream, tools, sendStart: false, onError });
   for await (const chunk of chunks as unknown as AsyncIterable<Chunk>) {
     // The SDK also says "other" if the provider's stream has ended without giving any reason.
     const isCutOff = chunk.type === "finish" && chunk.finishReason === "other" && !(await result.rawFinishReason);

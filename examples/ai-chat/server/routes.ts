@@ -44,8 +44,11 @@ routes.get("/chats/:id", async (context) => {
 });
 
 routes.post("/chats/:id", async (context) => {
-  const { seen, question } = await bodyOf(context, { question: questionSchema });
-  return context.json({ id: await ask({ owner: context.var.user, chat: idOf(context), seen }, question) });
+  const fields = { question: questionSchema.optional(), retry: idSchema.optional() };
+  const { seen, question, retry } = await bodyOf(context, fields);
+  const asked = question ?? retry;
+  if (!asked) return context.text("The body must have a question, or the id of one in retry.", 400);
+  return context.json({ id: await ask({ owner: context.var.user, chat: idOf(context), seen }, asked) });
 });
 
 routes.get("/answers/:id", async (context) => {

@@ -16,16 +16,25 @@ const maxAttempts = 5; // an answer that crashes the server must not do so forev
 
 /** startWriter looks for answers at an interval in milliseconds, until the process is told to stop. */
 export async function startWriter(interval: number): Promise<void> {
+  let delay = interval;
   while (!isStopping()) {
-    await Promise.race([writeAnswers(), pause(10_000)]); // a query on a dead connection can hang for minutes
-    await pause(interval);
+    const result = await Promise.race([writeAnswers(), pause(10_000)]); // a dead connection can hang for minutes
+    delay = result === "failed" ? Math.min(2 * delay, 5000) : interval;
+    await pause(delay);
   }
 }
 
 /** writeAnswers begins to write the new answers, those that have their decisions, and those whose process has gone. */
-export async function writeAnswers(): Promise<void> {
+export async function writeAnswers(): Promise<"failed" | void> {
   if (isGraceOver()) return;
-  await beforeExit(claim().then((answers) => answers.forEach((answer) => beforeExit(write(answer)))));
+
+  const claiming = claim().then((answers) => answers.forEach((answer) => beforeExit(write(answer))), (error) => {
+    const hint = process.env.SKEIN_DATABASE ? "" : " (SKEIN_DATABASE is not set)";
+    console.error(`cannot look for answers in the database${hint}: ${error.message || error.code}`);
+    return "failed" as const;
+  });
+  await beforeExit(claiming);
+  return claiming;
 }
 
 /** write makes one attempt. If it throws, the next one begins when the lease has expired. */

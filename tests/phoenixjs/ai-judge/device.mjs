@@ -73,6 +73,7 @@ export class Tab {
   window = Object.assign(new EventTarget(), { document: this.document });
   #root;
   #click;
+  #outputs = new Map(); // the first write of each output of a browser tool, which the page repeats by itself
 
   constructor(device, chat, name) {
     Object.assign(this, { device, chat, name });
@@ -128,12 +129,21 @@ export class Tab {
     await clock.settle();
   }
 
+  #causeOf(url, body) {
+    const automatic = { kind: "browser tool", view: this.view };
+    const isOutput = body?.includes('"tool-output-') && this.#click?.kind !== "Send again";
+    if (!isOutput) return this.#click ?? automatic;
+
+    if (!this.#outputs.has(url + body)) this.#outputs.set(url + body, automatic);
+    return this.#outputs.get(url + body);
+  }
+
   #fetch = (url, options = {}) => new Promise((resolve, reject) => {
     const { method, signal } = options;
     signal?.throwIfAborted();
     signal?.addEventListener("abort", () => this.isGone || reject(signal.reason));
 
-    const write = method === "POST" && { tab: this, ...(this.#click ?? { kind: "browser tool", view: this.view }) };
+    const write = method === "POST" && { tab: this, ...this.#causeOf(url, options.body) };
     const unlessGone = (settle) => (value) => this.isGone || settle(value);
     this.device.fetch(url, options, write).then(unlessGone(resolve), unlessGone(reject));
   });

@@ -232,11 +232,8 @@ export class Device {
     return this.page.goto(new URL(address, this.page.url()).href);
   }
 
-  /** ask returns the id of the answer. It waits for the chat, because the server refuses a page that lacks it. */
+  /** ask returns the id of the answer. */
   async ask(question) {
-    await eventually("the page has loaded its chat", () => this.page.evaluate(() => {
-      return performance.getEntriesByType("resource").some(({ name }) => name.includes("/chats/"));
-    }));
     await this.page.fill("input", question);
     return (await (await this.write("Ask")).json()).id;
   }

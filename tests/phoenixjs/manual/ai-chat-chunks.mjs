@@ -104,13 +104,16 @@ test("an answer is done only if the provider has said that it ends, and no call 
   }
 });
 
-test("the error of a tool is logged, also if an earlier attempt has stored its call", async (t) => {
+test("the error of a tool is logged, not shown, also if an earlier attempt has stored its call", async (t) => {
   t.mock.method(console, "log", () => {});
   const errors = t.mock.method(console, "error", () => {});
   const error = new Error("the service is down");
   const stored = whole.slice(0, whole.findIndex(({ type }) => type === "tool-output-available"));
 
-  for (const earlier of [[], stored]) await complete(earlier, () => Promise.reject(error));
+  for (const earlier of [[], stored]) {
+    const chunks = await complete(earlier, () => Promise.reject(error));
+    assert.deepEqual(chunks.flatMap(({ errorText }) => errorText ?? []), ["The tool has failed."]);
+  }
   const line = ["tool weather has failed in answer a:", error];
   assert.deepEqual(errors.mock.calls.map((call) => call.arguments), [line, line]);
 });

@@ -222,10 +222,51 @@ test("an output that is refused because of another login is an error, and can be
   };
   await device.page.route("**/decisions?*", asBob, { times: 1 });
   await device.ask("Use my time zone, and count to 3");
-  await device.shows("footer b, [role=alert]", ["waiting", "Another user has logged in. This page belongs to ada."]);
+  await device.shows("footer b, [role=alert]", ["waiting", "Another user has logged in. Switch back in another tab."]);
 
   await device.press("Send again");
   await device.shows("footer b, [role=alert]", ["done"]);
+});
+
+test("an output whose request is lost is sent again without the user", async () => {
+  const device = await app.open("ada", `/?chat=chat-${++chats}`);
+  await device.page.route("**/decisions?*", (route) => route.abort(), { times: 2 });
+  await device.ask("Use my time zone, and count to 3");
+  await device.shows("footer b, [role=alert]", ["done"]);
+});
+
+test("an output that does not fit its schema is refused, and the call keeps waiting", async () => {
+  const chat = `chat-${++chats}`;
+  const { id } = await (await app.ask(chat, question("q", "Use my time zone, and count to 3"))).json();
+  await eventually("the answer waits", async () => (await app.seen(chat)).includes("waiting"));
+  const [seen, { toolCallId }] = [await app.seen(chat), (await app.messages(chat))[1].parts.at(-1)];
+  const send = (output) => {
+    const decision = { type: "tool-output-available", toolCallId, output };
+    return app.call("ada", `/answers/${id}/decisions`, { seen, decision });
+  };
+
+  const refusal = await send({ not: "a string" });
+  assert.equal(refusal.status, 400);
+  assert.match(await refusal.text(), /^The output of timeZone is invalid/);
+  assert.equal((await send("Europe/Oslo")).status, 200);
+});
+
+test("the page without React follows an answer through its wait", async () => {
+  const { device, id } = await waiting("Mail k@x, and count to 3");
+  const plain = await app.open("ada", `/plain.html?answer=${id}`);
+  await plain.ends("waiting");
+
+  await device.press("Approve");
+  await plain.shows(".text, footer b", [counted(3), "done"]);
+});
+
+test("a server without a database names the variable, in one line for each attempt", async () => {
+  const { length } = app.lines;
+  const server = await app.startServer({ SKEIN_DATABASE: undefined, PGHOST: "/nonexistent" });
+  const complaints = () => app.lines.slice(length).filter((line) => /ENOENT|^ +at /.test(line));
+  await eventually("it tries twice", () => complaints().length >= 2 || pause(200));
+  await server.stop("SIGTERM");
+  for (const line of complaints()) assert.match(line, /^cannot look for answers .*SKEIN_DATABASE is not set/);
 });
 
 test("a claim that hangs does not keep the server from later answers", async (t) => {

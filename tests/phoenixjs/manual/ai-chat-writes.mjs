@@ -211,9 +211,10 @@ test("a tab keeps its question while its user is logged out, or another one is l
   const device = await app.open("ada", `/?chat=${chat}`);
   const logIn = (value) => device.page.context().addCookies([{ name: "chat_user", value, url: app.servers[0].url }]);
   await device.page.fill("input", "Private: count to 3");
+  await device.page.locator('button:text("Ask"):enabled').waitFor();
 
   for (const [user, status, error] of [
-    ["bob", 409, "Another user has logged in. This page belongs to ada."],
+    ["bob", 409, "Another user has logged in. Switch back in another tab."],
     ["", 401, "You are logged out. Log in again in another tab."],
   ]) {
     await logIn(user);
@@ -246,6 +247,72 @@ test("the rows of 0.13.0 open whole, and their chat continues", async () => {
 
   await device.ask("Count to 1");
   await device.shows("footer b", ["done", "failed", "stopped", "done", "done"]);
+});
+
+test("a retry asks the stored question, even one of 0.13.0 with a file that is no photo", async () => {
+  const file = { type: "file", mediaType: "text/plain", url: "data:text/plain;base64,SGk=" };
+  const asked = question("q", "Count to 3", file).question;
+  await app.sql(`INSERT INTO answers (owner, chat, question_id, question)
+    VALUES ('ada', 'file', 'q', '${JSON.stringify(asked)}')`);
+  const device = await app.open("ada", "/?chat=file");
+  await device.ends("done");
+
+  const response = await device.write("Retry");
+  assert.equal(response.status(), 200);
+  const { id } = await response.json();
+  await device.page.locator(`a[href$="${id}"]`).waitFor();
+  await device.ends("done");
+  assert.deepEqual(await questionsOf("file"), [asked]);
+  for (const retry of ["unknown", id]) assert.equal((await app.ask("file", { retry })).status, 409);
+});
+
+test("a page takes no question until it has loaded its chat", async () => {
+  const chat = `chat-${++chats}`;
+  await app.ask(chat, question("q", "First: count to 3, and wait"));
+  const device = await app.open("ada");
+  const { promise: released, resolve: release } = Promise.withResolvers();
+  await device.page.route("**/chats/*", (route) => released.then(() => route.fallback()));
+  await device.visit(`/?chat=${chat}`);
+
+  await device.page.fill("input", "Second: count to 4");
+  await device.page.press("input", "Enter");
+  await device.shows("li, button:enabled", []);
+
+  release();
+  await device.write("Stop");
+  assert.equal((await device.write("Ask")).status(), 200);
+  await device.shows("footer b, [role=alert]", ["stopped", "done"]);
+});
+
+test("an app's own login can have any id without a colon, and a name", async () => {
+  const contents = readFileSync(`${example}/server/login.ts`, "utf8")
+    .replace(/^ {2}return \{ id: getCookie.*/m, 'return { id: context.req.header("id"), name: "Ada L." };');
+  const outfile = `${example}/dist/own-login.js`;
+  await bundle({ stdin: { contents, loader: "ts" }, format: "esm", outfile });
+  const { login } = await import(outfile);
+  login.onError((error, context) => context.text(error.message, 500));
+  const session = (id) => login.request("/session", { headers: { id } });
+
+  const { user, name } = await (await session("ada-1@example.com")).json();
+  assert.deepEqual([user, name], ["ada-1@example.com", "Ada L."]);
+  assert.match(await (await session("ada:1")).text(), /has a colon/);
+});
+
+test("the style sheet leaves the rest of an app alone, and outlasts a reset of borders", async () => {
+  const { page } = await app.open("ada");
+  const content = "<h1>A</h1><p>B</p><form><input><button>C</button></form><ol></ol><code></code><footer></footer>";
+  await page.setContent(`<style>@layer base { * { border: 0 solid } }</style>
+    <main>${content}</main><div class="chat" style="position: fixed">${content}</div>`);
+  const styles = () => page.locator("html, body, main, main *").evaluateAll((all) => all.map((element) => {
+    const style = getComputedStyle(element);
+    return [...style].map((name) => `${name}: ${style.getPropertyValue(name)}`);
+  }));
+
+  const before = await styles();
+  await page.addStyleTag({ path: `${example}/public/style.css` });
+  assert.deepEqual(await styles(), before);
+  const borders = (all) => all.map((element) => getComputedStyle(element).borderTopWidth);
+  assert.deepEqual(await page.locator(".chat input, .chat button").evaluateAll(borders), ["1px", "1px"]);
 });
 
 test("a photo has a limit, stays private, and is not loaded with the chat", async () => {
