@@ -337,9 +337,7 @@ var SendError = class extends Error {
 function retryError(topic, { event, key, payload }, reason, cancel) {
   const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
   const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
-  const name = (
-    "RetryError"
-  );
+  const name = "RetryError";
   return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
 }
 function checkedMessage(event, key, payload) {

@@ -31,15 +31,16 @@ function useInitialData(source, topics, options) {
   useInsertionEffect(() => {
     committed.current = { ...render, data };
   });
-  const isAllowed = useSyncExternalStore(subscribeToNothing, () => mayShow(source, data), () => true);
+  const isAllowed = useSyncExternalStore(subscribeToNothing, () => offer(source, data), () => true);
   return isAllowed ? data : void 0;
 }
 function dataAfter(previous, next) {
   const isSameQuery = previous.source === next.source && previous.key === next.key;
   if (isSameQuery) return previous.data;
   if (!seemEqual(previous.given, next.given)) return next.given;
-  const hasOnlyWaited = !previous.source && (previous.key ?? next.key) === next.key;
-  return hasOnlyWaited ? previous.data : void 0;
+  if (previous.source) return void 0;
+  const hadOtherKey = previous.key !== null && previous.key !== next.key;
+  return hadOtherKey ? void 0 : previous.data;
 }
 function seemEqual(a, b) {
   try {
@@ -48,7 +49,7 @@ function seemEqual(a, b) {
     return true;
   }
 }
-function mayShow(source, data) {
+function offer(source, data) {
   if (!source || data === void 0) return true;
   const client = Object(existingClientOf(source));
   return client.acceptsInitialData?.(data) ?? true;
@@ -363,7 +364,8 @@ var QueryMember = class {
     if (!this.query) return;
     const differs = this.changeTo(topics, options) !== "none";
     if (!differs) this.followOptions();
-    this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
+    const renderKey = JSON.stringify([keyOf(topics), urlOf(options?.load)]);
+    this.throttle.rendered(renderKey, differs);
   }
   followOptions() {
     const { load, loadEarly, refresh, headers, credentials, onError } = this.latest.options;

@@ -17,10 +17,10 @@ import { utf8 } from "../base/utf8.js";
  * @property {Login} login of its author
  * @property {Outcome} reply settles with the final reply, or with the reason why the client gave up
  * @property {Outcome} stored resolves when the store has the message, or the message needs no store any more
- * @property {string[]} refs the numbers in the refs of its attempts
- * @property {number} suspicion see SizeGuard
- * @property {number} failures of its attempts
- * @property {import("./screen.js").Screen} [sender]
+ * @property {string[]} refs has the first part of each attempt's ref, such as "7" for the ref "7;key=abc"
+ * @property {number} suspicion grows whenever the message seems to have ended a connection by being too large
+ * @property {number} failures counts its failed attempts, so that the application hears of one that keeps failing
+ * @property {import("./screen.js").Screen} [sender] the screen that has sent it, which receives its errors
  * @property {boolean} [announced] an onRestore has received it
  * @property {() => void} [unlisten] removes its listener from the signal
  *
@@ -55,7 +55,8 @@ export class SendError extends Error {
 export function retryError(topic, { event, key, payload }, reason, cancel) {
   const problem = `send "${event}" in "${topic}" keeps failing: ${reason}`;
   const error = new Error(`${problem}; the client keeps trying, and later messages wait`);
-  const name = /** @type {const} */ ("RetryError");
+  /** @type {"RetryError"} */
+  const name = "RetryError";
   return Object.assign(error, { name, reason, topic, event, payload, key, cancel });
 }
 
@@ -92,7 +93,8 @@ export function checkedMessage(event, key, payload) {
 export function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
 
-  // A message with a final reply needs no store. After "client closed", the store still writes it, and settles stored.
+  // The store settles the promise stored when it has written the message. If the message ends before that, stored ends
+  // in the same way. The exception is a closed client: its message is kept for the next page, so the write goes on.
   reply.promise.then(
     () => stored.resolve(undefined),
     (error) => {

@@ -36,7 +36,7 @@ export function useInitialData(source, topics, options) {
   });
 
   // Hydration must repeat what the server has rendered, so React asks the client only afterwards.
-  const isAllowed = useSyncExternalStore(subscribeToNothing, () => mayShow(source, data), () => true);
+  const isAllowed = useSyncExternalStore(subscribeToNothing, () => offer(source, data), () => true);
   return isAllowed ? data : undefined;
 }
 
@@ -50,9 +50,12 @@ function dataAfter(previous, next) {
   if (isSameQuery) return previous.data;
   if (!seemEqual(previous.given, next.given)) return next.given;
 
-  // The old value still counts if the component had no client or no topics before, and now begins its first query.
-  const hasOnlyWaited = !previous.source && (previous.key ?? next.key) === next.key;
-  return hasOnlyWaited ? previous.data : undefined;
+  // The value is the old one. It belongs to the previous query, if there was one.
+  if (previous.source) return undefined;
+
+  // The component has only waited for its client or its topics. The value counts, unless it came with other arguments.
+  const hadOtherKey = previous.key !== null && previous.key !== next.key;
+  return hadOtherKey ? undefined : previous.data;
 }
 
 /**
@@ -63,15 +66,18 @@ function seemEqual(a, b) {
   try {
     return a === b || JSON.stringify(a) === JSON.stringify(b);
   } catch {
-    return true; // it has a BigInt or a cycle, and the component then only waits for its load
+    // JSON cannot describe a BigInt or a cycle. Taking the value for the old one is safe: the new query then begins
+    // without initial data, instead of showing that of another query.
+    return true;
   }
 }
 
 /**
- * mayShow asks the client whether the data may belong to its current user. Without a client, nothing speaks against it.
+ * offer hands the data to the client, which remembers under which login it first saw it. The result says whether the
+ * current user may see the data. Without a client, nothing speaks against that.
  * @type {(source: Source | null | undefined, data: unknown) => boolean}
  */
-function mayShow(source, data) {
+function offer(source, data) {
   if (!source || data === undefined) return true;
 
   /** @type {{ acceptsInitialData?(data: unknown): boolean }} */

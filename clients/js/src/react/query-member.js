@@ -47,6 +47,7 @@ export class QueryMember {
     /** @private */
     this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
     /**
+     * The functions that the latest query offers only to its hook, such as one that changes its URL.
      * @private
      * @type {HookControls | null}
      */
@@ -57,6 +58,7 @@ export class QueryMember {
      * @private
      */
     this.hasReported = false;
+    /** What the component shows. It begins with initialData, and falls back to noData when it must drop its data. */
     this.view = new View(noData, firstQueryState(options.initialData));
 
     this.reload = () => reloadSoon(() => this.query);
@@ -67,6 +69,8 @@ export class QueryMember {
       this.open();
       return () => {
         this.throttle.cancel();
+        // React also unsubscribes when it only hides the component. The view then keeps the data, and uses the controls
+        // to learn of a change of the user.
         this.view.keep(this.controls);
         this.close();
       };
@@ -98,7 +102,10 @@ export class QueryMember {
 
     const differs = this.changeTo(topics, options) !== "none";
     if (!differs) this.followOptions();
-    this.throttle.rendered(JSON.stringify([keyOf(topics), urlOf(options?.load)]), differs);
+
+    // The throttle calls applyChange if the arguments differ. It slows down while each render has another key.
+    const renderKey = JSON.stringify([keyOf(topics), urlOf(options?.load)]);
+    this.throttle.rendered(renderKey, differs);
   }
 
   /**
@@ -156,6 +163,9 @@ export class QueryMember {
 
     /** @type {Hook["onOpen"]} */
     const onOpen = (controls) => (this.controls = controls);
+
+    // The field component is empty, because the view guards old data, and no earlier login need be remembered. The
+    // field stock is false, because a query behaves the same on a stock Socket of phoenix.js as on a SkeinClient.
     const hook = { caller: "useQuery", options, component: {}, stock: false, onOpen };
     this.query = client.query(topics, this.options, hook);
     this.query.onChange(() => {
