@@ -2857,8 +2857,7 @@ var LiveQuery = class {
   }
   followUser() {
     const { identity } = this.connection;
-    const { result } = this;
-    if (result && identity.mustForget(result.login)) this.result = null;
+    if (this.result && identity.mustForget(this.result.login)) this.result = null;
     this.dropUnsafeEarlyResult();
     if (this.login !== identity.current) {
       this.login = identity.current;
@@ -2868,8 +2867,8 @@ var LiveQuery = class {
     this.updateSoon();
   }
   dropUnsafeEarlyResult() {
-    const { connection, result } = this;
-    if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
+    const { result } = this;
+    if (result?.isEarly && !this.connection.identity.mayShowEarlyData(result.login)) this.result = null;
   }
   async load(signal) {
     const { connection, invalidations, isConfirmed: confirmed, login } = this;
@@ -3246,7 +3245,6 @@ var FallbackUserCheck = class {
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
   allows(credentials) {
-    this.learn(credentials);
     const claims = claimsOf(credentials);
     if (claims && this.tokensHaveName) return this.hasName(claims);
     if (this.wasRefused) return false;
@@ -3308,14 +3306,16 @@ var IdentityState = class {
   compare(login) {
     return this.logins.compare(login);
   }
+  mayJoin() {
+    return this.hasFirstFrame || (this.fallbackCheck?.allows(this.credentials) ?? true);
+  }
   mayShow(login) {
     if (this.logins.isOver) return false;
-    const { current } = this;
     const verdict = this.compare(login);
     if (verdict !== "undecided") return verdict === "same";
     const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== void 0;
-    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(this.current)) !== void 0;
+    return onlyEdgeCanTell && !hasHints && Boolean(this.current.wasOffline);
   }
   isStillLoggedIn(login) {
     if (this.logins.isOver || this.hasLostLogin) return false;
@@ -3334,8 +3334,7 @@ var IdentityState = class {
     return login.isReplaced || isNamed(login) || isNamed(this.current);
   }
   bestLoginFor(login) {
-    const { current } = this;
-    return current.isGreeted && this.compare(login) === "same" ? current : login;
+    return this.current.isGreeted && this.compare(login) === "same" ? this.current : login;
   }
   mayTake({ user, known }) {
     const { expected, connectName } = this.logins;
@@ -3343,7 +3342,11 @@ var IdentityState = class {
     if (known !== void 0) return known === expected;
     return user === expected || connectName !== null && user === connectName;
   }
+  relearn() {
+    this.fallbackCheck?.learn(this.credentials);
+  }
   hasTokenOfAnotherUser() {
+    this.relearn();
     return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
   needsDisconnectFor(name) {
@@ -3426,12 +3429,6 @@ var Identity = class extends IdentityState {
   opened() {
     this.authenticator?.opened();
   }
-  mayJoin() {
-    const { owner, fallbackCheck } = this;
-    if (this.hasFirstFrame || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
-    if (owner.isOpen) owner.probe();
-    return false;
-  }
   receive({ topic, event, payload }) {
     const { owner, fallbackCheck, credentials } = this;
     const greeting = topic === "phoenix" && event === userEvent ? Object(payload) : null;
@@ -3442,7 +3439,10 @@ var Identity = class extends IdentityState {
     if (fallbackCheck && !greeting) {
       const tokens = [credentials, this.token?.text ?? ""];
       fallbackCheck.warn(owner.report);
-      if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
+      for (const token of tokens) {
+        fallbackCheck.learn(token);
+        if (!fallbackCheck.allows(token)) return this.refuseAnotherUser();
+      }
     }
     if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
@@ -3525,9 +3525,9 @@ var Identity = class extends IdentityState {
     this.askApp();
     if (logins.current !== before) return;
     if (fallbackCheck) {
-      const isAllowed = fallbackCheck.allows(credentials);
+      fallbackCheck.learn(credentials);
       const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
-      if (!isAllowed && isUnchecked) this.refuseAnotherUser();
+      if (isUnchecked && !fallbackCheck.allows(credentials)) this.refuseAnotherUser();
       return;
     }
     const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
@@ -3612,7 +3612,7 @@ function watchWrite(report, write) {
   burst.push(write);
   if (burst.length > 1) return;
   bursts.set(report, burst);
-  void Promise.resolve().then(() => {
+  soon(() => {
     bursts.delete(report);
     return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {
     }))));
@@ -4898,10 +4898,11 @@ var Connection = class {
     this.wire.hangUp(closing);
   }
   closed({ code, reason = "" }) {
+    const refusal = Object(jsonIn(reason));
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (code === closeRefused) this.refused(refusal);
     if (this.isOpen) {
       if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
       const isPlanned = code === closeRefused || code === closeRestart && !this.hasSlept;
@@ -4912,7 +4913,7 @@ var Connection = class {
       this.identity.attemptEnded();
       this.planNextAttempt();
     }
-    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason).reason ?? "rejected"));
+    if (code === closeForbidden) this.identity.refused(String(refusal.reason ?? "rejected"));
   }
   planNextAttempt() {
     const { connector, identity, isOpen } = this;
@@ -4943,7 +4944,6 @@ var Connection = class {
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 };
-var parseRefusal = (reason) => Object(jsonIn(reason));
 
 // src/channel/token-renewal.js
 var tokenExpired = "token expired";
@@ -5137,10 +5137,14 @@ var ChannelState = class {
     this.joinNow();
   }
   beginJoin() {
+    const { connection, store } = this;
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = !this.connection.identity.mayJoin() || this.store !== null && !this.store.restoreCursor();
+    connection.identity.relearn();
+    const mayJoin = connection.identity.mayJoin();
+    if (!mayJoin && connection.isOpen) connection.probe();
+    this.deferred = !mayJoin || store !== null && !store.restoreCursor();
     if (this.deferred) return false;
     void this.renewal.releaseJoin();
     return this.renewal.freshToken === "not needed";
@@ -6203,7 +6207,10 @@ var Follower = class {
       const namesUser2 = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
       const told = namesUser2 && this.fallbackCheck !== null;
       if (told) this.fallbackCheck?.confirm(used ?? "");
-      isAnotherUser = !open && !told && !this.allows(used ?? "");
+      const check = open || told ? null : this.fallbackCheck;
+      check?.warn(this.report);
+      check?.learn(used ?? "");
+      isAnotherUser = check?.allows(used ?? "") === false;
       if (isAnotherUser) return connection.abort();
       const expired = event?.event === "skein:token_expired" || !open && wasValid && Boolean(token?.expired);
       const checkLogin = namesUser2 && Object(event.payload).check_login === true;
@@ -6235,10 +6242,6 @@ var Follower = class {
     }
     const pause = backoff.reconnectAfterMs(connector.failures);
     return open && ending.isMoveAnnounced ? connector.skippedPause.skip(pause) : pause;
-  }
-  allows(token) {
-    this.fallbackCheck?.warn(this.report);
-    return this.fallbackCheck?.allows(token) ?? true;
   }
   renewAfter(reason) {
     this.token?.renewBeforeNextUse();

@@ -225,12 +225,18 @@ export class ChannelState {
    * @returns {boolean}
    */
   beginJoin() {
+    const { connection, store } = this;
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
 
+    // A suspect token must wait for the first frame. An older edge sends none by itself, so a heartbeat asks for one.
+    connection.identity.relearn();
+    const mayJoin = connection.identity.mayJoin();
+    if (!mayJoin && connection.isOpen) connection.probe();
+
     // The stored cursor belongs to a user, so it is restored only after the check of the user.
-    this.deferred = !this.connection.identity.mayJoin() || (this.store !== null && !this.store.restoreCursor());
+    this.deferred = !mayJoin || (store !== null && !store.restoreCursor());
     if (this.deferred) return false;
 
     void this.renewal.releaseJoin();

@@ -304,10 +304,14 @@ export class Connection {
    * @type {(closing: Closing) => void}
    */
   closed({ code, reason = "" }) {
+    // The reason of a refusal is JSON. If a proxy has changed it, this has no fields, and the usual backoff applies.
+    /** @type {{ reason?: unknown, retry_after_ms?: unknown }} */
+    const refusal = Object(jsonIn(reason));
+
     if (code === closeKicked || code === closeSessionGone) this.identity.sessionEnded();
     if (code === closePolicy) this.identity.policyViolated();
     if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (code === closeRefused) this.refused(refusal);
 
     if (this.isOpen) {
       if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
@@ -324,7 +328,7 @@ export class Connection {
     }
 
     // This comes last, because attemptEnded clears the refusal, and the application may react with disconnect.
-    if (code === closeForbidden) this.identity.refused(String(parseRefusal(reason).reason ?? "rejected"));
+    if (code === closeForbidden) this.identity.refused(String(refusal.reason ?? "rejected"));
   }
 
   /**
@@ -384,10 +388,3 @@ export class Connection {
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 }
-
-/**
- * parseRefusal reads the JSON in the reason of a close. If a proxy has changed the reason, the result has no fields,
- * and the usual backoff applies.
- * @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown }}
- */
-const parseRefusal = (reason) => Object(jsonIn(reason));

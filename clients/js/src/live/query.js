@@ -400,8 +400,7 @@ export class LiveQuery {
    */
   followUser() {
     const { identity } = this.connection;
-    const { result } = this;
-    if (result && identity.mustForget(result.login)) this.result = null;
+    if (this.result && identity.mustForget(this.result.login)) this.result = null;
     this.dropUnsafeEarlyResult();
 
     if (this.login !== identity.current) {
@@ -418,8 +417,8 @@ export class LiveQuery {
    * @returns {void}
    */
   dropUnsafeEarlyResult() {
-    const { connection, result } = this;
-    if (result?.isEarly && !connection.identity.mayShowEarlyData(result.login)) this.result = null;
+    const { result } = this;
+    if (result?.isEarly && !this.connection.identity.mayShowEarlyData(result.login)) this.result = null;
   }
 
   /**

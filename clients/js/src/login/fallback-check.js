@@ -75,12 +75,10 @@ export class FallbackUserCheck {
   }
 
   /**
-   * allows learns from credentials, and then judges them.
+   * allows judges credentials. The caller passes them to learn first, because a first JWT is its own reference.
    * @type {(credentials: string) => boolean}
    */
   allows(credentials) {
-    this.learn(credentials);
-
     // The name in a token is the best evidence. It can show that the user has returned after a refusal.
     const claims = claimsOf(credentials);
     if (claims && this.tokensHaveName) return this.hasName(claims);
@@ -99,7 +97,6 @@ export class FallbackUserCheck {
 
   /**
    * learn notes where a JWT has the expected name, and makes it the reference if there is none.
-   * @private
    * @type {(credentials: string) => void}
    */
   learn(credentials) {

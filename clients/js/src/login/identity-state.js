@@ -133,6 +133,14 @@ export class IdentityState {
   }
 
   /**
+   * mayJoin is false while a join could be that of another user, which only the first frame can rule out.
+   * @returns {boolean}
+   */
+  mayJoin() {
+    return this.hasFirstFrame || (this.fallbackCheck?.allows(this.credentials) ?? true);
+  }
+
+  /**
    * mayShow reports whether the application may see an unsent message of a login.
    * @type {(login: Login) => boolean}
    */
@@ -140,15 +148,14 @@ export class IdentityState {
     // A disconnect may have been a logout.
     if (this.logins.isOver) return false;
 
-    const { current } = this;
     const verdict = this.compare(login);
     if (verdict !== "undecided") return verdict === "same";
 
     // If only an edge could decide and none is reachable, the message counts as the user's. Otherwise a page that
     // starts offline could never show its stored messages.
     const onlyEdgeCanTell = Boolean(login.knownUser) || login === storedGuest;
-    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(current)) !== undefined;
-    return onlyEdgeCanTell && !hasHints && Boolean(current.wasOffline);
+    const hasHints = (labelOf(login) ?? login.fingerprint ?? labelOf(this.current)) !== undefined;
+    return onlyEdgeCanTell && !hasHints && Boolean(this.current.wasOffline);
   }
 
   /**
@@ -199,8 +206,7 @@ export class IdentityState {
    * @type {(login: Login) => Login}
    */
   bestLoginFor(login) {
-    const { current } = this;
-    return current.isGreeted && this.compare(login) === "same" ? current : login;
+    return this.current.isGreeted && this.compare(login) === "same" ? this.current : login;
   }
 
   /**
@@ -220,11 +226,21 @@ export class IdentityState {
   }
 
   /**
+   * relearn shows the credentials to the fallback check again before it judges them. The check has seen them when they
+   * arrived, but drops its reference if an edge then confirms an earlier token that is no JWT.
+   * @returns {void}
+   */
+  relearn() {
+    this.fallbackCheck?.learn(this.credentials);
+  }
+
+  /**
    * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
    * user's. That is the only sign of another login while no edge is reachable.
    * @returns {boolean}
    */
   hasTokenOfAnotherUser() {
+    this.relearn();
     return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
 

@@ -167,19 +167,6 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * mayJoin is false while a join could be that of another user, which only the first frame can rule out. An older
-   * edge sends no frame by itself, so mayJoin then asks for one with a heartbeat.
-   * @returns {boolean}
-   */
-  mayJoin() {
-    const { owner, fallbackCheck } = this;
-    if (this.hasFirstFrame || !fallbackCheck || fallbackCheck.allows(this.credentials)) return true;
-
-    if (owner.isOpen) owner.probe();
-    return false;
-  }
-
-  /**
    * receive learns the user from the first frame of a connection, and from any later one that names the user. It sees
    * each frame before any channel does, and can end the connection.
    * @type {(frame: { topic: string, event: string, payload: unknown }) => void}
@@ -199,7 +186,10 @@ export class Identity extends IdentityState {
     if (fallbackCheck && !greeting) {
       const tokens = [credentials, this.token?.text ?? ""];
       fallbackCheck.warn(owner.report);
-      if (!tokens.every((token) => fallbackCheck.allows(token))) return this.refuseAnotherUser();
+      for (const token of tokens) {
+        fallbackCheck.learn(token);
+        if (!fallbackCheck.allows(token)) return this.refuseAnotherUser();
+      }
     }
 
     // The state has been open since the handshake, so its listeners would not learn that the refusal has ended.
@@ -387,9 +377,9 @@ export class Identity extends IdentityState {
     // The check learns from each token. But the next edge may know better, so its verdict ends only a connection that
     // an edge has admitted without checking the user.
     if (fallbackCheck) {
-      const isAllowed = fallbackCheck.allows(credentials);
+      fallbackCheck.learn(credentials);
       const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
-      if (!isAllowed && isUnchecked) this.refuseAnotherUser();
+      if (isUnchecked && !fallbackCheck.allows(credentials)) this.refuseAnotherUser();
       return;
     }
 

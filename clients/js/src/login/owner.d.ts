@@ -22,8 +22,6 @@ export interface Owner {
   report: (error: unknown) => void;
   /** Ends the connection, after which the next one is due. */
   drop(closing: { reason: string }): void;
-  /** Sends a heartbeat. */
-  probe(): void;
   /** Lets the channels and queries react to news about the user. */
   identified(): void;
   /** Gives the latest token to all channels. */

@@ -176,7 +176,10 @@ class Follower {
       const namesUser = event?.event === userEvent && !fields.id && (!open || event.topic !== null);
       const told = namesUser && this.fallbackCheck !== null;
       if (told) this.fallbackCheck?.confirm(used ?? "");
-      isAnotherUser = !open && !told && !this.allows(used ?? "");
+      const check = open || told ? null : this.fallbackCheck; // it judges a stream whose edge has not named its user
+      check?.warn(this.report);
+      check?.learn(used ?? "");
+      isAnotherUser = check?.allows(used ?? "") === false;
       if (isAnotherUser) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
@@ -211,15 +214,6 @@ class Follower {
     }
     const pause = backoff.reconnectAfterMs(connector.failures);
     return open && ending.isMoveAnnounced ? connector.skippedPause.skip(pause) : pause;
-  }
-
-  /**
-   * allows judges the token of a stream whose edge has not named its user.
-   * @type {(token: string) => boolean}
-   */
-  allows(token) {
-    this.fallbackCheck?.warn(this.report);
-    return this.fallbackCheck?.allows(token) ?? true;
   }
 
   /**

@@ -1,4 +1,5 @@
 import { isPromise, reportIfSlow } from "../base/callback.js";
+import { soon } from "../base/microtask.js";
 import { lockWritesOf, visit } from "./locks.js";
 
 /** @import { Store } from "../../index.js" */
@@ -39,7 +40,7 @@ function watchWrite(report, write) {
   if (burst.length > 1) return;
 
   bursts.set(report, burst);
-  void Promise.resolve().then(() => {
+  soon(() => {
     bursts.delete(report);
     return reportIfSlow(report, "a write to the store", Promise.all(burst.map((each) => each.catch(() => {}))));
   });
