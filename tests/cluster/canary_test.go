@@ -160,7 +160,7 @@ func TestInterruptedCanaryGoesBack(t *testing.T) {
 
 func TestRolloutNoticesAnAbortBetweenTwoUpdates(t *testing.T) {
 	twoGroups(t, 15, flawless, func(o *operator) {
-		j := o.begin(toGreen+" --interval 20s", "green", nil)
+		j := o.begin(toGreen, "green", nil)
 		o.command("rollout abort")
 		o.command(toGreen)
 		o.finishes(j, false, "was reversed")

@@ -25,6 +25,15 @@ type evidence struct {
 
 	moved, returned int64     // returned is the part of moved that accepted connections can explain
 	active          time.Time // when one of the two has last grown
+
+	recent  []movedAt // the snapshots of the last afterMoves
+	overdue int64     // the part of moved that is older, and so has had time to arrive
+}
+
+// movedAt is the number of clients that had moved until a time.
+type movedAt struct {
+	at    time.Time
+	moved int64
 }
 
 type processID struct {
@@ -88,6 +97,11 @@ func (v *evidence) note(s snapshot) {
 		v.moved, v.returned, v.active = source.moved, returned, s.at
 	}
 
+	v.recent = append(v.recent, movedAt{s.at, source.moved})
+	for s.at.Sub(v.recent[0].at) >= afterMoves {
+		v.overdue, v.recent = v.recent[0].moved, v.recent[1:]
+	}
+
 	v.moving = v.moving || source.moved > 0 || s.status.GetPhase() == fleetv1.Phase_PHASE_MOVING
 	if !v.moving {
 		v.early, v.earlyPeriod = source.connections, s.at.Sub(v.began)
@@ -105,6 +119,16 @@ func (v *evidence) groupOf(edge string) (group string, known bool) {
 		}
 	}
 	return "", false
+}
+
+// knows reports whether a snapshot has had an edge of a group.
+func (v *evidence) knows(group string) bool {
+	for _, p := range v.processes {
+		if p.last.GetGroup() == group {
+			return true
+		}
+	}
+	return false
 }
 
 // crashed returns the processes of the target that have ended without a drain, the earliest first.
@@ -146,7 +170,7 @@ type tally struct {
 	moved, accepted    int64
 	connections, joins map[string]int64
 
-	channels int64 // now
+	open, channels int64 // now
 
 	// Since the edges started.
 	allConnections, allJoins map[string]int64
@@ -185,6 +209,7 @@ func (t *tally) add(p *process) {
 	t.moved += int64(p.last.GetMoved()) - int64(p.first.GetMoved())
 	t.accepted += max(accepted(p.last)-accepted(p.first), 0)
 	if p.missed.IsZero() {
+		t.open += int64(p.last.GetConnections())
 		t.channels += int64(p.last.GetChannels())
 	}
 

@@ -1,6 +1,7 @@
 package rebalance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ import (
 type follower struct {
 	detach   bool
 	interval time.Duration
+
+	longestGap time.Duration // between two queries, whatever the interval; 0 for no limit
 }
 
 func (f *follower) flags(cmd *cobra.Command) {
@@ -54,6 +57,9 @@ func (f *follower) follow(
 	at func(context.Context, command.Fleet) (output.Update, error),
 ) error {
 	p := output.NewProgress(out.Stdout, out.JSON)
+	gap := min(f.interval, cmp.Or(f.longestGap, f.interval))
+
+	var shown time.Time
 	lastResponse := time.Now()
 	for {
 		var last output.Update
@@ -66,12 +72,15 @@ func (f *follower) follow(
 				}
 
 				lastResponse = time.Now()
-				p.Show(last)
+				if last.Done || lastResponse.Sub(shown) >= f.interval {
+					p.Show(last)
+					shown = lastResponse
+				}
 				if last.Done {
 					return nil
 				}
 
-				slept := wait.Sleep(ctx, f.interval)
+				slept := wait.Sleep(ctx, gap)
 				if !slept {
 					return ctx.Err()
 				}
@@ -91,6 +100,6 @@ func (f *follower) follow(
 		}
 
 		p.Show(output.Update{Line: "Retrying: " + err.Error(), View: map[string]string{"error": err.Error()}})
-		wait.Sleep(ctx, f.interval) // the loop checks ctx next
+		wait.Sleep(ctx, gap) // the loop checks ctx next
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/choice"
 	"github.com/skein-mesh/skein/internal/display"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
 // rolloutRun is a command that stores a rollout, and waits for its result.
@@ -90,8 +91,10 @@ func (r rolloutRun) begin(ctx context.Context, req *fleetv1.OverrideRequest) (w 
 	return nil, r.out.Print(newOverrides(w.stored), text)
 }
 
-// wait shows the updates of a watch until it has a result.
+// wait shows the updates of a watch until it has a result. The watch gets a snapshot every second, because an edge
+// whose drain falls between two of them seems to have crashed.
 func (r rolloutRun) wait(ctx context.Context, goesOn string, next func(snapshot) output.Update) error {
+	r.longestGap = balance.StepInterval
 	return r.follow(ctx, r.out, r.api, goesOn, func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		s, err := takeSnapshot(ctx, c)
 		if err != nil {
@@ -129,17 +132,16 @@ func (r rolloutRun) abort(ctx context.Context, req *fleetv1.OverrideRequest) err
 	return err
 }
 
-// awaitReturn waits until an abort has moved all clients.
+// awaitReturn waits until an abort has moved all clients. The advice comes first, because scripts read the last line.
 func (r rolloutRun) awaitReturn(ctx context.Context, w *watch) error {
-	err := r.wait(ctx, rolloutContinues, w.abort)
-	if w.inEffect {
+	if w.evidence.knows(w.from()) {
 		r.say(examineAdvice(w.from()))
 	}
-	return err
+	return r.wait(ctx, rolloutContinues, w.abort)
 }
 
 func examineAdvice(group string) string {
-	return fmt.Sprintf("To examine %s without being disconnected, first run: skein rollout pause", group)
+	return fmt.Sprintf("To examine %s after the abort without being disconnected, first run: skein rollout pause", group)
 }
 
 // say adds lines to the text output. JSON has the same facts in its updates.

@@ -54,8 +54,10 @@ func (w *watch) rollout(s snapshot) output.Update {
 		w.emptied = s.at
 	}
 
+	// After the last move, rejected connections get the whole wait, in which their clients may fetch new tokens.
 	v := w.evidence.verdict(false)
-	u.Done = u.Done && w.hasWaited(v, s.at) || v.isPlain() || u.Failure != nil
+	endsEarly := v.isPlain() && (!u.Done || v.rejectsJoins())
+	u.Done = u.Done && w.hasWaited(v, s.at) || endsEarly || u.Failure != nil
 	if !u.Done {
 		return u
 	}
@@ -76,10 +78,10 @@ func (w *watch) rollout(s snapshot) output.Update {
 func (w *watch) hasWaited(v verdict, now time.Time) bool {
 	arriving := now.Sub(w.evidence.active) < afterMoves
 	allAway := v.Moved > 0 && w.evidence.returned == 0
-	fewRejected := v.rejectsConnections()    // they need longer to show that they are more than a forgotten page
-	mayRetry := w.evidence.rejectedEarlier() // clients that were rejected a while ago try again only every 10 s
+	fewRejected := v.rejectsConnections() || v.rejectsJoins() // they need longer to show more than a forgotten page
+	mayRetry := w.evidence.rejectedEarlier()                  // clients that were rejected earlier retry only every 10 s
 
-	if !v.failed() && (arriving || allAway || fewRejected || mayRetry) {
+	if arriving || !v.failed() && (allAway || fewRejected || mayRetry) {
 		return now.Sub(w.emptied) >= choice.LongestCanary
 	}
 	return now.Sub(w.emptied) >= afterMoves

@@ -56,6 +56,10 @@ type verdict struct {
 
 	from, to string
 	canary   bool
+
+	overdue  int64 // moved clients that have had time to arrive
+	idle     bool  // neither group has had clients to deploy, so only new visitors can be rejected
+	tookOver bool  // the new group has gained as many clients as the old one had, so it keeps none of them out
 }
 
 // rejection counts the rejections of the new group for one reason.
@@ -87,6 +91,15 @@ func (v *evidence) compare(target tally, canary bool) verdict {
 	}
 	if canary {
 		result.Accepted, result.Channels = target.accepted, max(target.channels-target.heldChannels, 0)
+		result.overdue = source.moved
+	} else {
+		old := v.count(v.from)
+		result.overdue = v.overdue
+		result.idle = old.held+old.moved+target.held == 0
+
+		// When a failed command is repeated, the few clients that are left say nothing about the others.
+		gained := min(target.open-target.held, target.accepted)
+		result.tookOver = old.held > target.held && gained >= old.held
 	}
 
 	add := func(kind, reason string, count, usual int64) {
@@ -124,18 +137,23 @@ func (v verdict) excess(kind string) (sum int64) {
 	return sum
 }
 
-func (v verdict) rejectsConnections() bool { return v.excess(ofConnections) >= max(v.Accepted, 1) }
-func (v verdict) rejectsJoins() bool       { return v.excess(ofJoins) >= max(v.Channels, 1) }
+// rejectsConnections is false for clients that were rejected only until they had fetched a new token.
+func (v verdict) rejectsConnections() bool {
+	return v.excess(ofConnections) >= max(v.Accepted, 1) && !v.tookOver
+}
+
+func (v verdict) rejectsJoins() bool { return v.excess(ofJoins) >= max(v.Channels, 1) }
 
 // failed is the rule. In doubt, a canary fails, and a plain rollout succeeds.
 func (v verdict) failed() bool {
 	countsConnections := v.canary || v.excess(ofConnections) > fewRejections
-	return v.rejectsConnections() && countsConnections || v.rejectsJoins()
+	countsJoins := !v.idle || v.excess(ofJoins) > fewRejections
+	return v.rejectsConnections() && countsConnections || v.rejectsJoins() && countsJoins
 }
 
 // isPlain reports a failure that has already hit so many clients that the command should not wait for the last move.
 func (v verdict) isPlain() bool {
-	manyLost := v.Moved-v.Accepted > fewRejections
+	manyLost := v.overdue-v.Accepted > fewRejections
 	return v.failed() && manyLost || v.rejectsJoins() && v.excess(ofJoins) > fewRejections
 }
 
