@@ -32,6 +32,7 @@ type conn struct {
 	stated    statement
 	idleSince time.Time   // valid without calls
 	timer     *time.Timer // runs [Pool.tend]; nil until it is first idle
+	answered  bool        // it has had a response, and so counts in [Pool.answered] until it is closed
 	watched   bool        // its end would be noticed at once
 	warm      bool        // it has once been idle for idleTime
 	retired   bool        // it gets no further calls

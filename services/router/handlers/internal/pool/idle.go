@@ -10,7 +10,7 @@ const (
 	// needs a goroutine. The time only delays the close of a connection that the server has left, because each call
 	// checks its connection itself.
 	unwatchedTime = 100 * time.Millisecond
-	// maxWarm is how many connections stay ready for longer than idleTime.
+	// maxWarm is how many connections stay ready for longer than idleTime, at most.
 	maxWarm = 4
 )
 
@@ -94,10 +94,28 @@ func (p *Pool) review(c *conn, now time.Time) {
 	p.schedule(c, now)
 }
 
-// retireSurplus retires each warm connection to which a call would prefer maxWarm others.
+// warmLimit returns how many connections may stay ready during a pause, beside the elder.
+//
+// With HTTP/1.1, each of them can occupy a worker, or a place at a load balancer, that the app's other requests need.
+// So the pool leaves one free of those that it has seen, and one of those that the operator has given it. Calls that
+// never overlap show no third place, so the first warm connection needs no such evidence.
+func (p *Pool) warmLimit() int {
+	if p.multiplexed {
+		return maxWarm
+	}
+
+	const elderAndFree = 2
+	limit := max(p.proof.places-elderAndFree, 1)
+	if calls := p.cfg.Calls(); calls > 0 {
+		limit = min(limit, max(calls-elderAndFree, 0))
+	}
+	return min(limit, maxWarm)
+}
+
+// retireSurplus retires each warm connection to which a call would prefer as many others as may stay.
 func (p *Pool) retireSurplus(now time.Time) {
 	all := slices.Concat(p.ready, p.fresh)
-	for _, c := range all[:max(len(all)-maxWarm, 0)] {
+	for _, c := range all[:max(len(all)-p.warmLimit(), 0)] {
 		if c.calls == 0 && c.idle(now) >= idleTime {
 			p.retire(c, now)
 		}
@@ -153,6 +171,9 @@ func (p *Pool) end(c *conn) {
 	}
 	c.retired, c.closed = true, true
 	p.ended = append(p.ended, c)
+	if c.answered {
+		p.answered--
+	}
 
 	remove(&p.ready, c)
 	remove(&p.fresh, c)

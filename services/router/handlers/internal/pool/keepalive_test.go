@@ -142,6 +142,37 @@ func TestFewConnectionsStayIfCallsEndOneByOne(t *testing.T) {
 	})
 }
 
+// The backend may have only as many workers as the pool has ever used, and give one to each connection.
+func TestPauseLeavesAPlaceForOtherRequests(t *testing.T) {
+	for name, c := range map[string]struct{ burst, calls, open int }{
+		"three places":        {burst: 2, calls: 64, open: 2},
+		"four places":         {burst: 3, calls: 64, open: 3},
+		"five places":         {burst: 4, calls: 64, open: 4},
+		"many places":         {burst: 9, calls: 64, open: maxWarm + 1},
+		"a limit of one call": {burst: 9, calls: 1, open: 0},
+		"a limit of two":      {burst: 9, calls: 2, open: 0},
+		"a limit of three":    {burst: 9, calls: 3, open: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEachClient(t, func(t *testing.T, start func(...app) *site) {
+				s := start(stating(time.Minute))
+				s.pool.cfg.Calls = func() int { return c.calls }
+				s.pushes(5, 3*second) // the elder takes one place
+
+				var burst sync.WaitGroup
+				for range c.burst {
+					burst.Go(func() { s.call(false, second/10) })
+				}
+				burst.Wait()
+
+				time.Sleep(2 * second) // virtual time
+				expect(t, "open connections", s.count(open), c.open)
+				expect(t, "the next push has waited", s.call(false, 0).waited, c.open == 0)
+			})
+		})
+	}
+}
+
 func TestOnlyWarmConnectionsHaveQuickProbes(t *testing.T) {
 	withEachClient(t, func(t *testing.T, start func(...app) *site) {
 		for _, a := range []app{stating(time.Minute), {keeps: never, http2: true}} {

@@ -51,6 +51,7 @@ type Pool struct {
 	active  int        // calls that have a connection, and are not detached
 	ended   []*conn    // unlock closes them
 
+	answered    int // open connections that have had a response
 	proof       proof
 	traffic     traffic
 	multiplexed bool        // the backend has chosen HTTP/2 for the latest connection

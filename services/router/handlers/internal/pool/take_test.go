@@ -210,6 +210,7 @@ func TestClosingLetsCallsFinish(t *testing.T) {
 // A server with one worker accepts the next connection only after the last one has ended.
 func TestIdleConnectionGivesWayToAStalledCall(t *testing.T) {
 	withEachScript(t, func(s *script) {
+		s.pool.cfg.Calls = func() int { return 3 } // a lower limit leaves no place for an elder
 		result := s.post()
 		idle := <-s.dials
 		receive(idle)

@@ -38,6 +38,7 @@ type proof struct {
 	parallel bool          // the backend has answered calls beside an idle connection, so that did not occupy it
 	kept     time.Duration // for which an elder has stayed open
 	ahead    bool
+	places   int // the most connections that were open together after each had had a response
 
 	youngPassed  bool          // a call has begun and was answered while the young witness was idle
 	unusedPassed bool          // the same for the unused one
@@ -99,7 +100,7 @@ func (p *Pool) observe(c *conn, now time.Time) {
 // suitsAsElder reports whether a retired connection can show something that a call could use.
 func (p *Pool) suitsAsElder(c *conn, now time.Time) bool {
 	f := &p.proof
-	if p.closed || f.elder != nil || f.barred(now) || c.epoch != p.epoch {
+	if p.closed || f.elder != nil || f.barred(now) || c.epoch != p.epoch || p.warmLimit() == 0 {
 		return false
 	}
 
@@ -207,6 +208,12 @@ func (p *Pool) learn(call *Call, r result, now time.Time) {
 		c.roundTrip = took
 	}
 
+	if !c.answered {
+		c.answered = true
+		p.answered++
+	}
+	f.places = max(f.places, p.answered)
+
 	passed := func(witness *conn) bool {
 		return witness != nil && witness != c && witness.calls == 0 && !call.began.Before(witness.idleSince)
 	}
@@ -229,10 +236,11 @@ func mayOccupyWorker(call *Call, r result) bool {
 	return r.closes && !call.alone || strings.HasPrefix(r.header.Get("Server"), "gunicorn")
 }
 
-// forget drops what the elders and the unused witness have shown, because the backend may have restarted with other
-// times.
+// forget drops the places, and what the elders and the unused witness have shown, because the backend may have
+// restarted with other limits.
 func (p *Pool) forget(now time.Time) {
 	f := &p.proof
+	f.places = 0
 	if f.ahead {
 		f.ahead = false
 		f.nextUnused = now
