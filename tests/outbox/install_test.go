@@ -58,7 +58,7 @@ func TestFunctionIsInstalledBesideItsOutbox(t *testing.T) {
 		"public":               {format2, "", "skein", "public"},
 		"public, as told":      {format2 + strings.Replace(migration, "= skein;", "= public;", 1), "", "skein", "public"},
 		"a name with quotes":   {migration, `&schema=It's%20%22B%22`, `"It's ""B"""`, `"It's ""B"""`},
-		"a moved table":        {schema + manual(t, "`(CREATE SCHEMA.*?)`"), "&schema=skein", "skein", "skein"},
+		"a moved table":        {schema + moveTable(t), "&schema=skein", "skein", "skein"},
 		"a renamed schema":     {migration + "ALTER SCHEMA skein RENAME TO b", "&schema=b", "b", "b"},
 		"an outdated function": {migration + outdated, "&schema=skein", "skein", "skein"},
 	} {

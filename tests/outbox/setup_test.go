@@ -19,11 +19,23 @@ import (
 // manual returns the first group of a pattern in the guide.
 func manual(t *testing.T, pattern string) string {
 	t.Helper()
-	page, err := os.ReadFile(process.Root() + "/docs/outbox.md")
+	return quote(t, "docs/outbox.md", pattern)
+}
+
+// moveTable returns the documented statements that move the table out of the schema public.
+func moveTable(t *testing.T) string {
+	t.Helper()
+	return quote(t, "docs/reference/outbox.md", "`(CREATE SCHEMA.*?)`")
+}
+
+// quote returns the first group of a pattern in a file of the repository.
+func quote(t *testing.T, file, pattern string) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(process.Root(), file))
 	must(t, err)
 	match := regexp.MustCompile(pattern).FindSubmatch(page)
 	if match == nil {
-		t.Fatalf("the guide lacks %s", pattern)
+		t.Fatalf("%s lacks %s", file, pattern)
 	}
 	return string(match[1])
 }

@@ -64,7 +64,7 @@ func TestTableSurvivesToolsThatDropUnknownTables(t *testing.T) {
 			case "new":
 				d.followManual(t, r)
 			case "moved":
-				d.exec(manual(t, "`(CREATE SCHEMA.*?)`") + "; GRANT USAGE ON SCHEMA skein TO reader")
+				d.exec(moveTable(t) + "; GRANT USAGE ON SCHEMA skein TO reader")
 				d.reader(r.grpc, "--database", readerURL(d.address)+"?schema=skein")
 			default:
 				d.reader(r.grpc)
