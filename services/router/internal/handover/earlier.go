@@ -6,23 +6,29 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// contentsFor returns the backlog in a form with which the router that takes it keeps the promises of confirm.go.
+// contentsFor returns the backlog in a form with which the router that takes it keeps the promises of confirm.go, as
+// far as it can.
 //
 // A router of 0.12.0 announces no loss. One of 0.13.0 announces only the response Erased, and makes no Resumed.
 func (s *Sessions) contentsFor(se *session, req *meshv1.TakeRequest) contents {
 	c := se.backlog.contents()
 	announcesAll := req.GetAnnouncesResumed() || req.GetAnnouncesErased() && len(c.cursors) == 0
-	if announcesAll {
+	switch {
+	case announcesAll:
 		return c
+	case !req.GetAnnouncesErased():
+		return c.afterLosses()
 	}
 
 	// Unless this router stops, the other one takes the session for a new stream, whose token is in the request.
 	token, _ := parseToken(req.GetRequest().GetResumeToken())
 	knowsPosition := !s.isStopping() && token.id == se.id && c.has(token.seen)
-	if req.GetAnnouncesErased() && knowsPosition {
+	if knowsPosition {
 		return c.confirmedAt(token.seen)
 	}
-	return c.afterLosses()
+
+	// That router reports the loss in its own way. A new session would also lose the messages of the other topics.
+	return c
 }
 
 // has reports whether a reader that has seen a number of responses can continue.

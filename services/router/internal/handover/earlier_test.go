@@ -19,7 +19,7 @@ func TestEarlierRoutersGetWhatTheyCanAnnounce(t *testing.T) {
 		"0.12.0":                    {seen: 3, want: "5 b3"},
 		"0.13.0":                    {erased: true, seen: 3, want: "3 ok:b1 b2 erased:a gap:a3 b3"},
 		"0.13.0, behind the loss":   {erased: true, seen: 5, want: "5 b3"},
-		"0.13.0, without the token": {erased: true, stopping: true, seen: 3, want: "5 b3"},
+		"0.13.0, without the token": {erased: true, stopping: true, seen: 3, want: "0 ok:b0 b1 b2 gap:a3 b3"},
 		"today":                     {erased: true, resumed: true, seen: 3, want: "0 ok:b0 b1 b2 gap:a3 b3"},
 	} {
 		se := &session{id: strings.Repeat("x", idLength)}
