@@ -17,6 +17,7 @@ type canary struct {
 	id      uint64
 	moving  bool
 	ends    time.Time
+	emptied bool   // at some time, no edge had a client left to move
 	stopped string // why it has ended before the limits
 
 	limits  map[string]uint64 // for the counter of moves, by id/incarnation
@@ -75,12 +76,13 @@ func (c *canary) advance(s Sample) {
 	owes := slices.ContainsFunc(s.Edges, func(e *fleetv1.Edge) bool {
 		return e.GetConnections() > 0 && c.left(&node{Edge: e}) > 0
 	})
+	c.emptied = c.emptied || !owes
 	if returned := s.At.Add(lateReturn); !owes && returned.Before(c.ends) {
 		c.ends = returned
 	}
 
 	c.moving = s.At.Before(c.ends)
-	if owes && !c.moving {
+	if !c.emptied && !c.moving {
 		c.stopped = fmt.Sprintf("its %s are over", choice.LongestCanary)
 	}
 }
