@@ -148,14 +148,15 @@ func overrides(f Fleet) []Finding {
 		found("fleet", "rebalancing is paused by "+cmp.Or(Operator(f.Status.GetOverrides().GetPausedBy()), "an operator"), "Continue with: skein rebalance resume")
 	}
 	if r := f.Status.GetOverrides().GetRollout(); r.GetPaused() {
-		advice := "Continue with: skein rollout resume"
-		if choice.Of(f.Status.GetOverrides()).GetAbortable() {
-			advice += ". Or undo it with: skein rollout abort"
-		}
-
 		text := fmt.Sprintf("the rollout from group %q to %q is paused", r.GetFrom(), r.GetTo())
+		advice := "Continue with: skein rollout resume"
 		if c := choice.Canary(r); c != nil {
 			text += " for a canary of " + choice.Share(c)
+			advice = fmt.Sprintf("Once it has passed, continue with: skein rollout --from %s --to %s", r.GetFrom(), r.GetTo())
+		}
+
+		if choice.Of(f.Status.GetOverrides()).GetAbortable() {
+			advice += ". Or undo it with: skein rollout abort"
 		}
 		found("rollout", text, advice)
 	}

@@ -121,6 +121,29 @@ func TestCanaryKeepsItsShareAcrossEdgesAndPlanners(t *testing.T) {
 	})
 }
 
+func TestCanaryWaitsForTheFirstReportOfGreen(t *testing.T) {
+	operate(t, 1, 1, func(o *operator) {
+		o.add("blue", "")
+		o.deploy("blue", 30)
+		o.finishes(o.begin(toGreen+" --canary 5", "green", nil), false, `has not started: no edge in group "green"`)
+
+		done := make(chan int, 1)
+		var out strings.Builder
+		args := append(strings.Fields(toGreen+" --canary 5"), "--presence", o.presenceAddress())
+		go func() { done <- o.main(o.t.Context(), "10.8.2.1", args, &out) }()
+		time.Sleep(time.Second) // virtual time
+		o.add("green", "")
+		for len(done) == 0 {
+			time.Sleep(time.Second) // virtual time
+			o.checkEdges()
+		}
+
+		if status := <-done; status != 0 {
+			o.fail("got the status %d:\n%s", status, out.String())
+		}
+	})
+}
+
 func TestDrainEndsACanary(t *testing.T) {
 	twoGroups(t, 30, flawless, func(o *operator) {
 		j := o.begin(toGreen+" --canary 2", "green", nil)

@@ -132,12 +132,17 @@ func hindrance(s snapshot, rollout *fleetv1.Rollout) string {
 		return e.GetPolled() && e.GetPollAgeMs() < uint64(choice.LongestCanary.Milliseconds()) //nolint:gosec // positive
 	}
 	source, target := s.of(rollout.GetFrom()), s.of(rollout.GetTo())
-	if len(target) > 0 && slices.ContainsFunc(source, isRead) && !slices.ContainsFunc(target, isRead) {
+	if !slices.ContainsFunc(target, isReady) { // the first report can follow the readiness of an edge by a second
+		return fmt.Sprintf("no edge in group %q is ready; start edges with this --group", rollout.GetTo())
+	}
+	if slices.ContainsFunc(source, isRead) && !slices.ContainsFunc(target, isRead) {
 		return fmt.Sprintf("a load balancer reads the weights of %s, but not those of %s; add %[2]s to it",
 			rollout.GetFrom(), rollout.GetTo())
 	}
 	return ""
 }
+
+func isReady(e *fleetv1.Edge) bool { return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY }
 
 // size turns the share of a canary into limits for the edges that have the clients now.
 func size(rollout *fleetv1.Rollout, s snapshot) {

@@ -19,7 +19,8 @@ func TestCanaryNeedsALoadBalancerThatReadsBothGroups(t *testing.T) {
 		"green was removed": {true, true, 60_000, true},
 	} {
 		s := snapshot{edges: []*fleetv1.Edge{
-			{Group: "blue", Polled: c.blue}, {Group: "green", Polled: c.green, PollAgeMs: c.greenAgeMs},
+			{Group: "blue", Polled: c.blue},
+			{Group: "green", State: fleetv1.EdgeState_EDGE_STATE_READY, Polled: c.green, PollAgeMs: c.greenAgeMs},
 		}}
 		reason := hindrance(s, &fleetv1.Rollout{From: "blue", To: "green"})
 		if strings.Contains(reason, "add green to it") != c.waits {

@@ -82,7 +82,6 @@ func (t *trial) doubtAboutEdges(s snapshot) string {
 	if t.canary().GetClients() == 0 {
 		silent = cmp.Or(silent, t.unheardIn(t.from(), s))
 	}
-	isReady := func(e *fleetv1.Edge) bool { return e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY }
 
 	switch {
 	case silent != "":

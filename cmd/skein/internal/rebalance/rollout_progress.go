@@ -183,5 +183,6 @@ func (v rolledView) pause() string {
 	if v.Canary == nil {
 		return "paused; continue with: skein rollout resume"
 	}
-	return fmt.Sprintf("canary of %s; continue with: skein rollout --from %s --to %s", v.Canary.share, v.From, v.To)
+	return fmt.Sprintf("canary of %s; once it has passed, continue with: skein rollout --from %s --to %s",
+		v.Canary.share, v.From, v.To)
 }

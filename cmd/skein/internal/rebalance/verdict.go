@@ -142,7 +142,14 @@ func (v verdict) rejectsConnections() bool {
 	return v.excess(ofConnections) >= max(v.Accepted, 1) && !v.tookOver
 }
 
-func (v verdict) rejectsJoins() bool { return v.excess(ofJoins) >= max(v.Channels, 1) }
+// rejectsJoins lets a canary fail if each of its clients loses one topic, however many others it has.
+func (v verdict) rejectsJoins() bool {
+	limit := v.Channels
+	if v.canary {
+		limit = min(v.Channels, v.Accepted)
+	}
+	return v.excess(ofJoins) >= max(limit, 1)
+}
 
 // failed is the rule. In doubt, a canary fails, and a plain rollout succeeds.
 func (v verdict) failed() bool {

@@ -58,7 +58,11 @@ func TestVerdictOfACanary(t *testing.T) {
 			[]*edge{{}, {Opened: 20, Activity: joins("join_refused", "refused by the handler", 90)}}, false, false,
 		},
 		"one of two joins fails once": {[]*edge{{}, {Opened: 20, Channels: 20, Activity: unmatched}}, true, true},
-		"a wrong path":                {[]*edge{{}, {Activity: sockets("path", 90)}}, true, false},
+		"one of ten joins fails once": {[]*edge{{}, {Opened: 20, Channels: 180, Activity: unmatched}}, true, true},
+		"few clients lose a topic": {
+			[]*edge{{}, {Opened: 20, Channels: 180, Activity: joins("join_unmatched", "unmatched topic", 5)}}, false, true,
+		},
+		"a wrong path": {[]*edge{{}, {Activity: sockets("path", 90)}}, true, false},
 		"rejected clients get a socket": {
 			[]*edge{{}, {Opened: 21, OpenedForRejection: 21, Activity: sockets("token_invalid", 20)}}, true, false,
 		},
