@@ -95,6 +95,7 @@ func TestDoubtfulErrorsOutlastAnOutageButBlockNoSenderForever(t *testing.T) {
 
 		&pgconn.PgError{Severity: "ERROR", Code: "08P01"}: codes.Internal,
 		&pgconn.PgError{Severity: "FATAL", Code: "08P01"}: codes.Unavailable,
+		&pgconn.PgError{Severity: "FATAL", Code: "25P04"}: codes.Internal,
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			service := onAnyPush(func(context.Context, *push) error { return fmt.Errorf("store: %w", cause) })

@@ -36,8 +36,8 @@ import (
 // Each process therefore lets one message retry for two minutes after these errors, and then fails it. The same
 // applies to MySQL's "invalid connection", to a statement that an option of MySQL forbids, to a locked table of SQLite,
 // to EXECABORT of Redis, and to a protocol violation that PostgreSQL reports without closing the connection. It also
-// applies to [sql.ErrTxDone] and its like, which can mean that a deadline has ended a transaction, or that the handler
-// commits twice.
+// applies to PostgreSQL's time limits for transactions, and to [sql.ErrTxDone] and its like, which can mean that a
+// deadline has ended a transaction, or that the handler commits twice.
 func Temporary(err error) error {
 	if err == nil {
 		return nil
@@ -100,8 +100,6 @@ func isTemporaryState(state string) bool {
 	prefixes := []string{
 		"08",    // the connection has failed; PgBouncer reports all its errors in this class
 		"25006", // the server is read-only, as after a failover
-		"25P03", // the transaction has been idle for too long
-		"25P04", // transaction timeout
 		"40001", // serialization failure
 		"40003", // the result of the statement is unknown
 		"40P01", // deadlock
@@ -116,7 +114,13 @@ func isTemporaryState(state string) bool {
 func isAmbiguous(err error) bool {
 	_, unusableConnection := err.(interface{ SafeToRetry() bool }) // "conn closed" of pgx, but also its "conn busy"
 	inStore := isProtocolViolation(err) || isAmbiguousInMySQL(err) || isAmbiguousInSQLite(err) || isAmbiguousInRedis(err)
-	return unusableConnection || inStore || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+	return unusableConnection || inStore || isTransactionTimeout(err) || isAny(err, io.EOF, io.ErrUnexpectedEOF)
+}
+
+// isTransactionTimeout recognizes a transaction that was idle, or open, for longer than PostgreSQL allows. The cause is
+// a stall, or a handler that always needs so long.
+func isTransactionTimeout(err error) bool {
+	return slices.Contains([]string{"25P03", "25P04"}, postgresState(err))
 }
 
 // isProtocolViolation recognizes the error for a NUL in the text of a query, or for a missing parameter. PgBouncer

@@ -128,7 +128,7 @@ func TestPostgresReportsErrors(t *testing.T) {
 			"a statement timeout":  {"SET statement_timeout = 1; " + update, retries},
 			"a read-only session":  {"SET transaction_read_only = on; " + update, retries},
 			"a deadlock":           {"DO $$ BEGIN RAISE deadlock_detected; END $$", retries},
-			"an idle transaction":  {"DO $$ BEGIN RAISE idle_in_transaction_session_timeout; END $$", retries},
+			"an idle transaction":  {"DO $$ BEGIN RAISE idle_in_transaction_session_timeout; END $$", retriesAtFirst},
 			"a protocol violation": {"DO $$ BEGIN RAISE protocol_violation; END $$", retriesAtFirst},
 		} {
 			expect(t, c.want, situation+" with "+name, connect(t, server.source())(c.statement))
