@@ -17,8 +17,8 @@ export class Admission {
      */
     this.refusal = null;
     /**
-     * Whether another user or a logout was found since the latest admitted connection. Unlike the refusal, this
-     * outlasts an outage and a disconnect, because the cookies do.
+     * Whether another user or a logout was found since the latest admitted connection. Unlike the refusal, this stays
+     * set through an outage or a disconnect, because neither changes the page's cookies.
      */
     this.hasLostLogin = false;
     /** The credentials of the latest admitted connection, or an empty string after a refusal. */

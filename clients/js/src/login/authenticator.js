@@ -12,9 +12,10 @@ import { Token } from "./token.js";
 /**
  * LoginLink is what an Authenticator needs of its Identity.
  * @typedef {object} LoginLink
- * @property {() => boolean} isLoggedIn
- * @property {(token: string, mayBeOther: boolean) => void} onToken
- * @property {() => void} onLoggedOut
+ * @property {() => boolean} isLoggedIn It reports whether the application has connected, and not disconnected since.
+ * @property {(token: string, mayBeOther: boolean) => void} onToken It gets each new token. mayBeOther is true if
+ *   another user may have logged in since the previous one.
+ * @property {() => void} onLoggedOut It is called if the URL of the tokens responds with 401 or 403.
  */
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
@@ -24,7 +25,7 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
  * each single request. Authenticator remembers with which token the connection began, and serves four callers:
  *
  *   obtain         A channel's token has failed. Requests are repeated for as long as the connection is open.
- *   confirmLogin   The user may have logged out. It is like obtain, but only a URL can report a logout.
+ *   confirmLogin   The user may have logged out. It is like obtain, but does nothing unless getToken is a URL.
  *   renew          The user's rights may have changed. One request is made, which begins after the call.
  *   refresh        The application asks for a new token. It is like renew, and all channels then get the token.
  *
@@ -74,7 +75,7 @@ export class Authenticator {
      */
     this.obtaining = null;
     /**
-     * It ends the pause between two requests of that series.
+     * This function ends the pause between two requests of that series.
      * @private
      */
     this.endPause = () => {};
@@ -109,7 +110,8 @@ export class Authenticator {
   }
 
   /**
-   * confirmLogin requests the URL until it responds, while the connection continues.
+   * confirmLogin finds out whether the user is still logged in. It requests the URL of the tokens until that responds,
+   * and the connection continues meanwhile.
    * @returns {void}
    */
   confirmLogin() {
@@ -140,7 +142,8 @@ export class Authenticator {
   }
 
   /**
-   * admitted ends a move, and checks the login if the edge advises that.
+   * admitted follows the first frame of a connection. It ends any move between edges, and checks the login if that
+   * frame advises it.
    * @type {(advice: { checkLogin: boolean }) => void}
    */
   admitted(advice) {
@@ -157,8 +160,8 @@ export class Authenticator {
   }
 
   /**
-   * joinToken returns the token for a join, or an empty string if that of the connection will do. An
-   * edge can ignore an expired token of a connection, but it refuses that of a join.
+   * joinToken returns the token for a join, or an empty string if that of the connection will do. A token that was
+   * expired at the handshake is sent again, because an edge can ignore it there, but refuses it in a join.
    * @returns {string}
    */
   joinToken() {

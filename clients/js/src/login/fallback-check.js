@@ -6,10 +6,10 @@ import { claimsOf } from "./token.js";
  * FallbackUserCheck judges from a token whether it can be the expected user's. Its verdict counts only until an edge
  * has checked the user, and on an older edge that does not check it.
  *
- * A connect handler may translate names, so a token need not contain the expected name at all. The check therefore
- * learns what the user's tokens look like, and moves down this list, but never back:
+ * The backend's connect handler may translate names, so a token need not contain the expected name at all. The check
+ * therefore learns what the user's tokens look like, and moves down this list, but never back:
  *
- *   no token has had the name         A token must have the same subject as the reference.
+ *   no token has had the name         A token must have the same subject as an earlier one, the reference.
  *   a token had it in some claim      Each token must have the name in some claim.
  *   a token had it in the claim sub   Each token must have the name in sub.
  */
@@ -75,7 +75,8 @@ export class FallbackUserCheck {
   }
 
   /**
-   * allows judges credentials. The caller passes them to learn first, because a first JWT is its own reference.
+   * allows reports whether credentials can be the expected user's. The caller must pass them to learn first, so that
+   * the very first JWT has a reference to be compared with, namely itself.
    * @type {(credentials: string) => boolean}
    */
   allows(credentials) {
@@ -110,6 +111,8 @@ export class FallbackUserCheck {
   }
 
   /**
+   * hasName reports whether the claims have the expected name: in sub if tokens are known to have it there, and
+   * otherwise in any claim.
    * @private
    * @type {(claims: Record<string, unknown>) => boolean}
    */

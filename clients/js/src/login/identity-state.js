@@ -36,7 +36,8 @@ export class IdentityState {
      */
     this.authenticator = null;
     /**
-     * It judges tokens while no edge checks the user. It is null unless the application has passed expectedUser.
+     * This check judges from the tokens whether the user is the expected one, while no edge does that. It is null
+     * unless the application has passed expectedUser.
      * @protected
      * @type {FallbackUserCheck | null}
      */
@@ -70,7 +71,10 @@ export class IdentityState {
     return this.logins.current;
   }
 
-  /** @returns {string | null} */
+  /**
+   * The option expectedUser, or null.
+   * @returns {string | null}
+   */
   get expectedUser() {
     return this.logins.expected;
   }
@@ -133,7 +137,8 @@ export class IdentityState {
   }
 
   /**
-   * mayJoin is false while a join could be that of another user, which only the first frame can rule out.
+   * mayJoin reports whether a channel may join now. If the credentials do not seem to be the expected user's, joins
+   * wait for the first frame of the connection, which settles the question.
    * @returns {boolean}
    */
   mayJoin() {
@@ -177,7 +182,8 @@ export class IdentityState {
   }
 
   /**
-   * mayShowEarlyData judges data that a page has before its first join, such as data that the server has rendered.
+   * mayShowEarlyData reports whether a page may show data that it has got under a login before its first join, such as
+   * data that the server has rendered.
    * @type {(login: Login) => boolean}
    */
   mayShowEarlyData(login) {
@@ -226,8 +232,8 @@ export class IdentityState {
   }
 
   /**
-   * relearn shows the credentials to the fallback check again before it judges them. The check has seen them when they
-   * arrived, but drops its reference if an edge then confirms an earlier token that is no JWT.
+   * relearn passes the latest credentials to the fallback check again, before the check judges them. The check compares
+   * tokens with a JWT that it remembers, and it forgets that JWT when an edge confirms a token of another kind.
    * @returns {void}
    */
   relearn() {

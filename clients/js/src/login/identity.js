@@ -37,13 +37,14 @@ export function checkedUser(caller, user) {
  *
  *   - A connection keeps its user. So any news of another user ends the connection.
  *   - An edge that names the user overrules the hints of a token.
- *   - With an expected user, the login does not follow such news. Anybody else is refused instead.
+ *   - If the application has passed expectedUser, the user of the login never changes. Anybody else is refused.
  *
  * The methods follow in three groups: the calls of the application, the events of the connection, and private steps.
  */
 export class Identity extends IdentityState {
   /**
-   * expect ties the socket to one user for good. It throws if anybody else could have used the socket or its store.
+   * expect applies the option expectedUser, which ties the socket to one user for good. It throws if anybody else could
+   * have used the socket or its store.
    * @type {(user: string, socket: { hasStore: boolean }) => void}
    */
   expect(user, { hasStore }) {
@@ -76,8 +77,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * useNames takes the function that the application has passed to identify. It returns the name of the user, and is
-   * called before each message and each connection.
+   * useNames takes the function that the application has passed to identify. That function returns the name of the
+   * user, and is called before each message and each connection.
    * @type {(getUser: () => unknown) => void}
    */
   useNames(getUser) {
@@ -86,7 +87,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * nameNextLogin takes the argument of connect. It has no effect on a running login.
+   * nameNextLogin notes the name of the user that the application has passed to connect. It has no effect on a running
+   * login.
    * @type {(name: string | null) => void}
    */
   nameNextLogin(name) {
@@ -126,7 +128,10 @@ export class Identity extends IdentityState {
     this.authenticator?.forget();
   }
 
-  /** @returns {void} */
+  /**
+   * close notes that the application has ended the client for good.
+   * @returns {void}
+   */
   close() {
     this.isClosed = true;
   }
@@ -145,7 +150,7 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * dialed notes the token of the handshake, and waits for a first frame again.
+   * dialed notes the token with which the handshake begins, and that the new connection has had no frame yet.
    * @returns {void}
    */
   dialed() {
@@ -192,11 +197,12 @@ export class Identity extends IdentityState {
       }
     }
 
-    // The state has been open since the handshake, so its listeners would not learn that the refusal has ended.
+    // This frame ends an earlier refusal. The connection's state stays "open", so its listeners need an extra call to
+    // learn of that.
     if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
 
-    // The login of an expected user has nothing left to learn.
+    // Only a socket with an expected user has a fallback check. Its login knows the user from the start.
     if (!fallbackCheck) this.greeted(credentials, greeting);
     else if (greeting) fallbackCheck.confirm(credentials);
     owner.identified();
@@ -227,8 +233,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * reconnectIfTokenDiffers lets a new handshake show whose the latest token is. That is needless if the token differs
-   * from that of the connection only in its times, and useless with an edge that names nobody.
+   * reconnectIfTokenDiffers reconnects, so that the edge names the user of the latest token. That is needless if the
+   * token differs from that of the connection only in its times, and useless with an edge that names nobody.
    * @returns {void}
    */
   reconnectIfTokenDiffers() {
@@ -265,7 +271,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * policyViolated asks for a new token before the next connection, because the old one may be the cause.
+   * policyViolated follows a close for breaking a rule of the edge. The token may be the cause, so the next connection
+   * asks for a new one.
    * @returns {void}
    */
   policyViolated() {
@@ -281,7 +288,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * extraAttemptFailed keeps the token, so that the immediate attempt after a move costs the backend nothing.
+   * extraAttemptFailed follows a failure of the attempt that comes at once after a move to another edge. It keeps the
+   * token, so that this extra attempt causes no request to the backend.
    * @returns {void}
    */
   extraAttemptFailed() {
@@ -313,8 +321,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * noteOffline marks the login as offline, unless the latest attempt was refused. It returns true if that is news,
-   * after which mayShow can allow further messages.
+   * noteOffline marks the login as offline, unless the latest attempt was refused. It returns true if the login was not
+   * marked before, because mayShow can then allow further stored messages.
    * @returns {boolean}
    */
   noteOffline() {
@@ -343,8 +351,8 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * askApp asks the application for the name of its user, and ends the connection if that is another user. A name
-   * that has not changed is no news, and an expected user needs none.
+   * askApp asks the application for the name of its user, and ends the connection if that is another user. It does
+   * nothing if the name has not changed, or if the socket has an expected user.
    * @private
    * @returns {void}
    */
@@ -374,8 +382,8 @@ export class Identity extends IdentityState {
     this.askApp();
     if (logins.current !== before) return;
 
-    // The check learns from each token. But the next edge may know better, so its verdict ends only a connection that
-    // an edge has admitted without checking the user.
+    // With an expected user, the fallback check sees each token. An edge judges more reliably, so the check may end
+    // only a connection that an edge has admitted without checking the user.
     if (fallbackCheck) {
       fallbackCheck.learn(credentials);
       const isUnchecked = owner.isOpen && this.hasFirstFrame && !this.edgeNamesUsers;
@@ -383,7 +391,8 @@ export class Identity extends IdentityState {
       return;
     }
 
-    // After a disconnect, a token cannot show who wrote the earlier messages. An edge's name overrules it anyway.
+    // The token is ignored in two cases. After a disconnect, it says nothing about the login that has ended. And if an
+    // edge has named the user, that name overrules the token.
     const isNamedByEdge = this.edgeNamesUsers && logins.current.knownUser;
     if (logins.isOver || isNamedByEdge) return;
 

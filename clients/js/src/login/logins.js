@@ -68,7 +68,7 @@ export class Logins {
      */
     this.expected = null;
     /**
-     * The argument of the connect that has begun the latest login, or null.
+     * The name of the user that the application has passed to the connect that began the latest login, or null.
      * @type {string | null}
      */
     this.connectName = null;
@@ -143,7 +143,7 @@ export class Logins {
       return isNamelessGuest ? "same" : "other";
     }
 
-    // A change of the user is a fact, whatever is learned later.
+    // Another user has replaced this login, and nothing that is learned later undoes that.
     if (login.isReplaced) return "other";
 
     // The application may tell apart accounts that have one name on the server.
@@ -170,7 +170,7 @@ export class Logins {
 }
 
 /**
- * differ is false unless both values are known.
+ * differ reports whether two values are both known, and are not equal.
  * @type {(a?: string, b?: string) => boolean}
  */
 const differ = (a, b) => a !== undefined && b !== undefined && a !== b;

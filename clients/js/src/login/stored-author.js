@@ -1,12 +1,13 @@
 // A store keeps the author of each message and cursor, because a login does not outlast its page. These functions
-// translate between the two. The field names are part of the stored format.
+// translate between a login and a stored author. The field names are part of the stored format.
 
 import { isBlank, labelOf, storedGuest } from "./logins.js";
 
 /** @import { Login } from "./logins.js" */
 
 /**
- * StoredUser is the label of a login. With null, the login had no label. With false, its user was never known.
+ * StoredUser is the label of a login: the application's name of the user, or else the subject of the token. With null,
+ * the login had no label. With false, its user was never known.
  * @typedef {string | null | false} StoredUser
  */
 
@@ -23,7 +24,7 @@ import { isBlank, labelOf, storedGuest } from "./logins.js";
 export const nobody = {};
 
 /**
- * authorOfLogin returns null for a login of whose user nothing is known.
+ * authorOfLogin returns the author to store for a login, or null if nothing is known about its user.
  * @type {(login: Login) => Author | null}
  */
 export function authorOfLogin(login) {
@@ -36,7 +37,8 @@ export function authorOfLogin(login) {
 }
 
 /**
- * loginOfAuthor returns null for data without any name, which belongs to whoever is logged in next.
+ * loginOfAuthor returns the login of a stored author. It returns null for data without any name, which belongs to
+ * whoever is logged in next.
  * @type {(author: Author) => Login | null}
  */
 export function loginOfAuthor({ user, known }) {

@@ -3,12 +3,12 @@ import { TimeLimit, longestRequest } from "../base/time-limit.js";
 
 /**
  * @typedef {object} SourceOptions
- * @property {string} caller The function of the package that errors name.
+ * @property {string} caller The name of the public function, with which the texts of errors begin.
  * @property {() => number} usual It returns the time limit of a first request, in milliseconds.
  * @property {(error: unknown) => void} report
  * @property {(status: number) => void} onLoggedOut It is called instead of report if the URL responds with 401 or 403.
  * @property {() => void} [onRequest] It is called before each request.
- * @property {"include" | "omit" | "same-origin"} [credentials]
+ * @property {"include" | "omit" | "same-origin"} [credentials] The option of that name for fetch.
  */
 
 /**
@@ -23,7 +23,8 @@ export class TokenSource {
   constructor(getToken, options) {
     /** The URL of the tokens, or null if getToken is a function. */
     this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    // A token in place of the URL would reach the logs of the backend, and the text of an error.
+    // The slash guards against a token that was passed in place of the URL. Requesting it would reveal the token in the
+    // logs of the backend, and in the text of an error.
     if (typeof getToken !== "function" && !this.url?.includes("/")) {
       throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
     }
@@ -32,7 +33,7 @@ export class TokenSource {
     this.options = options;
     this.timeLimit = new TimeLimit(longestRequest);
     /**
-     * It aborts the latest request for the URL.
+     * This controller aborts the latest request for the URL.
      * @type {AbortController | null}
      */
     this.controller = null;

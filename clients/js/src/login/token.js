@@ -24,9 +24,9 @@ export function claimsOf(token) {
  *             uses the old one only if that request fails or is slow.
  *   expired   There is no token, or it has expired. No connection begins without a new one.
  *
- * A token also outlives a logout. The backend then disconnects the user, but a client without a connection misses
- * that. So after a lost connection, loginNeedsCheck stays set until the backend has given another token. After a
- * planned move, the next edge reports whether that check is needed.
+ * A token stays valid after a logout. The backend therefore disconnects the user, but a client without a connection
+ * misses that. So after a lost connection, loginNeedsCheck stays set until the backend has given another token. After a
+ * move, in which an edge sends the client to another edge, the next edge reports whether that check is needed.
  *
  * At most one request counts at a time: the one in renewal. The result of any other request is dropped.
  */
@@ -42,7 +42,7 @@ export class Token {
 
     /** The token itself, or an empty string. */
     this.text = "";
-    /** When the token expires, on the clock of now. */
+    /** When the token expires, as a value of the function now. */
     this.expires = 0;
     /** Whether the next connection asks for a new token, and uses this one only if that fails. */
     this.isRenewalDue = false;
@@ -84,7 +84,7 @@ export class Token {
   }
 
   /**
-   * expire notes that the edge, whose clock counts, has called the token expired.
+   * expire notes that the edge has called the token expired, which overrules the clock of the device.
    * @returns {void}
    */
   expire() {
@@ -102,7 +102,8 @@ export class Token {
   }
 
   /**
-   * recheckLoginLater lets the next connection ask for a token. Only a URL can report a logout, by its status.
+   * recheckLoginLater lets the next connection ask for a token, to find out whether the user is still logged in. It
+   * does nothing if getToken is a function, because only the HTTP status of a URL can report a logout.
    * @returns {void}
    */
   recheckLoginLater() {
@@ -203,8 +204,9 @@ export class Token {
 }
 
 /**
- * expiryOf returns when a new token expires. The clock of the device may be behind, so its lifetime
- * counts too. Only the server can judge a token that is not a JWT.
+ * expiryOf returns when a new token expires. The clock of the device may be behind, so the token also expires when its
+ * lifetime, from iat to exp, has passed. A token that is not a JWT never expires here, because only the server can
+ * judge it.
  * @type {(token: string) => number}
  */
 function expiryOf(token) {
