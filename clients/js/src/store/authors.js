@@ -7,7 +7,8 @@ import { authorOfLogin, loginOfAuthor, nobody } from "../login/stored-author.js"
 /** @import { Item } from "./item.js" */
 
 /**
- * For each login, the stores that have had it as their last user, by the key of that item. All channels share this.
+ * For each login, the stores that are known to have had its user as their last user. The inner map leads from the key
+ * of the item with the last user to its store. All channels share this.
  * @type {WeakMap<Login, Map<string, object>>}
  */
 const savedIn = new WeakMap();
@@ -58,7 +59,8 @@ export class Authors {
   }
 
   /**
-   * loaded takes the value of the item. savedLogin is from before the read, so a different user is another tab's work.
+   * loaded takes the last user that was read from the item, and the value that savedLogin had before the read. If this
+   * page had saved its user by then, and the item has a different one, another tab must have written it.
    * @type {(user: unknown, savedLogin: Login | null) => void}
    */
   loaded(user, savedLogin) {
@@ -84,7 +86,8 @@ export class Authors {
   }
 
   /**
-   * authorOf lets the store's last user stand in for a blank login, but not after a disconnect, which may be a logout.
+   * authorOf returns the author to store for a login. If nothing is known about its user, the store's last user stands
+   * in, but only during the page's first login, because a disconnect may have been a logout.
    * @type {(login: Login) => Author}
    */
   authorOf(login) {

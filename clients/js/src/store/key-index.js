@@ -15,7 +15,7 @@ const checks = 3; // how often the index is checked after the latest message
 const checkInterval = 500; // milliseconds between these checks, on average
 
 /**
- * The runs of all channels that are on their way to an index.
+ * For each store, the runs that have yet to be written to its index, as lengths by their names.
  * @type {WeakMap<Store, Map<string, number>>}
  */
 const unindexedRuns = new WeakMap();
@@ -38,11 +38,13 @@ const keysOfRun = ([run, length]) => Array.from({ length: Math.min(length, runLe
 /**
  * KeyIndex lists the keys of stored messages, because some stores cannot list their keys, and others do it slowly.
  *
- * The index is the only value that several tabs change, so it can be wrong in both directions. A key without a value
- * does no harm, and tidy removes its entry. A missing key could lose a message. It has two causes, with these remedies:
+ * The index is the only value that several tabs change, so it can be wrong in both directions. A listed key without a
+ * value does no harm, and tidy removes its entry. A missing key could lose a message. It has two causes, with these
+ * remedies:
  *
- *   - A page ends before its entry is written. So a store that cannot list its keys gets each new entry in the item
- *     latest first, which needs no read and no lock. In any other store, a KeyScan finds the message.
+ *   - A page ends before its entry is written. So a store that cannot list its keys first gets each new entry in a
+ *     second item, which is named latest and needs no read and no lock. In any other store, a KeyScan finds the
+ *     message.
  *   - Two tabs erase each other's entries. So the index is checked a few times after each message, and repaired.
  */
 export class KeyIndex {
@@ -72,7 +74,7 @@ export class KeyIndex {
      */
     this.added = [];
     /**
-     * The end of that change, or null if none is waiting.
+     * The promise of that change, or null if none is waiting.
      * @type {Promise<void> | null}
      */
     this.nextChange = null;
@@ -84,11 +86,12 @@ export class KeyIndex {
      * @type {Map<string, Runs[0]>}
      */
     this.recent = new Map();
-    /** The entry of the latest stored message, as a text. */
+    /** The index entry that covers the latest stored message, as the text "RUN LENGTH". */
     this.entry = "";
+    /** How many more checks of the index follow the latest message. */
     this.checksLeft = 0;
     /**
-     * It begins the next check.
+     * The timer of the next check.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
@@ -114,7 +117,7 @@ export class KeyIndex {
   }
 
   /**
-   * add stores a message by calling write, and resolves when other pages can find its key.
+   * add stores the message with this number in a run by calling write. It resolves when other pages can find the key.
    * @type {(run: string, number: number, write: () => Promise<void>) => Promise<void>}
    */
   async add(run, number, write) {
@@ -123,8 +126,9 @@ export class KeyIndex {
     const length = number - (number % step) + step;
     const entry = `${run} ${length}`;
 
-    // Another tab can remove an entry at any time, so a store without a list of keys needs it with each message. Where
-    // a scan is known to find the message, the index only saves time, and the next check is early enough.
+    // Another tab can remove an entry at any time, so a store that cannot list its keys records the entry with each
+    // message. Other stores record only a new entry. If a scan is known to find the message, the index only saves time,
+    // so even that can wait for the next check.
     const canList = listerOf(store);
     const needsIndex = !canList || (!keyScan?.listsKeys && entry !== this.entry);
     const needsLatest = !canList && number % step === 0;
@@ -134,8 +138,8 @@ export class KeyIndex {
     this.planCheck();
     keyScan?.expect(key);
 
-    // The item latest comes first, so that the page can end after either write. The index must not depend on its
-    // success, so its error is reported last, unless the message fails too.
+    // The item latest is written before the message, so that no message is lost if the page ends between the two. If
+    // that write fails, the message and the index are still written, and the error is reported after they succeed.
     const announced = needsLatest ? this.writeLatest(run, length) : null;
     announced?.catch(() => {});
 
@@ -228,7 +232,7 @@ export class KeyIndex {
       const rest = runs.filter((_, i) => !empty[i]);
       if (rest.length < runs.length) await latest.writeList(rest);
 
-      // A run of this topic remains, or is on its way to the index.
+      // A later tidy has work to do if a run of this topic remains, or is on its way to the index.
       this.indexed = this.recent.size + this.added.length > 0 || [...lengths].some(([run]) => run.startsWith(start));
     });
 

@@ -8,7 +8,7 @@ const slowScan = 100; // milliseconds from which a scan counts as slow
 const pauseFactor = 100; // the pause after a slow scan, as a multiple of its time
 const quietPeriod = 1000; // milliseconds without a join before a scan that may be slow
 const maxQuietWaits = 5; // the number of such periods after which a scan begins anyway
-const longestSendDelay = 500; // milliseconds for which messages wait for a scan, to follow those that it finds
+const longestSendDelay = 500; // milliseconds for which sending waits for a scan, which may find earlier messages
 
 /**
  * listerOf returns a function that lists the keys of a store, if the store has a way to do so: getAllKeys as in
@@ -72,14 +72,17 @@ export class KeyScan {
      * @type {Set<Promise<unknown>>}
      */
     this.reads = new Set();
-    /** The number of reads so far. Each join begins with one. */
+    /** The number of reads so far. It stands for the number of joins, because each join begins with a read. */
     this.joins = 0;
     /** The time that these reads have taken. A store in memory needs none. */
     this.readTime = 0;
     /** Whether the store lists its keys quickly, as localStorage does. For other stores, a scan shows it. */
     this.isFast = typeof Object(store).length === "number";
 
-    /** The connection that has had its scan, as a value of connection.opens. A fast scan resets it to -1. */
+    /**
+     * The value of connection.opens at the latest scan, which limits each connection to one slow scan. A fast scan
+     * resets it to -1, so that another one may follow.
+     */
     this.opens = -1;
     /** When the pause after a slow scan ends. */
     this.notBefore = 0;
@@ -89,14 +92,15 @@ export class KeyScan {
      */
     this.began = null;
     /**
-     * The end of the scan that is planned or running.
+     * This promise resolves at the end of the scan that is planned or running. It is null if there is none.
      * @type {Promise<void> | null}
      */
     this.ended = null;
-    /** It resolves when that scan has ended, or messages have waited long enough. */
+    /** This promise resolves when that scan has ended, or messages have waited long enough. */
     this.overdue = Promise.resolve();
     /**
-     * It ends the wait for the joins to stop. It is null unless a scan is in that wait.
+     * This function begins the planned scan without waiting any longer for the joins to stop. It is null unless a scan
+     * is in that wait.
      * @type {(() => void) | null}
      */
     this.hurry = null;
@@ -111,7 +115,7 @@ export class KeyScan {
   }
 
   /**
-   * follow lets a read end before the next scan begins.
+   * follow notes a channel's read of the store. The next scan waits until that read has ended.
    * @type {(read: Promise<unknown>) => void}
    */
   follow(read) {
@@ -125,8 +129,8 @@ export class KeyScan {
   }
 
   /**
-   * expect notes a key that the next scan must find. A wrapper can change the keys, and still list those of the store
-   * below it.
+   * expect notes the key of a new message, to test whether scans find it. They may not: an application's wrapper around
+   * a store can change the keys that it writes, and still list the keys of the store below it.
    * @type {(key: string) => void}
    */
   expect(key) {
@@ -149,7 +153,7 @@ export class KeyScan {
   }
 
   /**
-   * plan sets up the next scan, and what follows from its duration.
+   * plan sets up the next scan. When that has ended, its duration decides how soon another one may follow.
    * @returns {void}
    */
   plan() {

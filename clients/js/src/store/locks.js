@@ -12,8 +12,8 @@ import { usualTimeLimit, tooSlow } from "../base/callback.js";
  */
 const locked = new WeakSet();
 /**
- * A visit lasts from the time that the page is shown until it is left, which aborts this controller. A page
- * that returns from the browser's cache has lost its locks, and gets a new one.
+ * A visit lasts from the time that the page is shown until it is left, which aborts this controller. A page that
+ * returns from the browser's cache has lost its locks, and gets a new controller.
  * @type {AbortController | null}
  */
 export let visit = null;

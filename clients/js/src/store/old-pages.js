@@ -5,7 +5,8 @@ import { withLock } from "./locks.js";
 /** @import { Slot, StoredMessage } from "./store.js" */
 
 /**
- * An Edit changes the author of the message with a push key, or removes the message if next is null.
+ * An Edit gives one message of a page another author, or removes it if next is null. key is the message's push key, by
+ * which the backend recognizes duplicates. replied is true if the message is removed because it has its reply.
  * @typedef {{ page: string, key: string, next: Author | null, replied?: boolean }} Edit
  */
 
@@ -44,7 +45,7 @@ export class OldPages {
 
     /** @type {(name: string) => Item} */
     this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, report);
-    /** This is the first page. Its lock, which 0.6.0 takes too, covers all pages. */
+    /** The item of the first page. Its lock, which release 0.6.0 takes too, covers all pages. */
     this.head = this.item("unsent");
     this.topics = new Item(store, `${prefix}:topics`, report);
 
@@ -58,7 +59,7 @@ export class OldPages {
      * @type {Set<Edit>}
      */
     this.edits = new Set();
-    /** Whether the store may have keys to remove. */
+    /** Whether the store may have old items of this topic, which tidy must remove. */
     this.exists = false;
   }
 
@@ -96,8 +97,9 @@ export class OldPages {
       change: (next, replied) => {
         this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
 
-        // Rewriting a long page after each reply would be slow, so replies are saved in batches. If the tab closes
-        // before that, it only causes duplicates, which the push keys reveal.
+        // Rewriting a long page after each reply would be slow, so those removals wait until there is one edit for
+        // every pageLength messages that are left. If the tab closes before that, the messages are only sent again, and
+        // their push keys reveal the duplicates.
         if (replied) left--;
         if (replied && left >= this.edits.size * pageLength) return;
 

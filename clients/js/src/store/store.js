@@ -13,22 +13,23 @@ import { Tabs } from "./tabs.js";
 /** @import { Author } from "../login/stored-author.js" */
 
 /**
- * A StoredCursor has a position in the history of a topic, and the connections whose own messages a replay leaves out.
+ * A StoredCursor has a position in the history of a topic, and the ids of the client's latest connections. When the
+ * edge replays the history, it leaves out the messages that excluded those connections.
  * @typedef {Author & { cursor: string | null, connections: string[] }} StoredCursor
  *
  * @typedef {{ key: string, event: string, payload?: unknown, bytes?: string, params?: object }} StoredContent
  * @typedef {Author & StoredContent & { time: number }} StoredMessage
  *
  * @typedef {object} Slot A slot is the place of a message in the store.
- * @property {string} id
- * @property {StoredMessage} stored
+ * @property {string} id It is unique within the store, and the same in all tabs.
+ * @property {StoredMessage} stored The message in its stored form.
  * @property {(next: StoredMessage | null, replied?: boolean) => void} change It rewrites the message, or removes it
  *   with null. replied is true if the message leaves because it has its reply.
  *
  * @typedef {object} StoreOptions
  * @property {(error: unknown) => void} report
- * @property {string} [prefix]
- * @property {boolean} [cursor]
+ * @property {string} [prefix] The beginning of all keys.
+ * @property {boolean} [cursor] With false, only messages are stored.
  * @property {(message: import("../../index.js").RestoredMessage) => void} [onOrphan] It gets each failed message
  *   whose user nobody can tell, without its payload.
  */
@@ -83,13 +84,17 @@ export class ChannelStore {
     this.sources = [...oldPages.reverse(), ...this.messageSets];
     this.tabs = new Tabs(`${prefix}:${topic}`, report, (ending) => this.endedElsewhere(ending));
 
-    /** Its item has the store's last user. With an expected user that item is null, because the keys name the user. */
+    /**
+     * Authors keeps the store's last user in an item. With an expected user, the keys name the user instead, so
+     * authors.item is null. The methods below test that field to tell the two cases apart.
+     */
     this.authors = new Authors(identity, expected === null ? new Item(store, `${prefix}:user`, report) : null);
 
     /** The cursor under each prefix. Only the first item is written. The list is empty if no cursor is stored. */
     this.cursorItems = cursor ? prefixes.map((start) => new Item(store, `${start}:cursor:${topic}`, report)) : [];
     /**
-     * The item that other clients share, if it has this user's cursor. The first write removes it.
+     * The cursor's item under the shared prefix, if the expected user's cursor was found there. It is removed when the
+     * cursor is first written under that user's own prefix.
      * @type {Item | null}
      */
     this.sharedCursor = null;
@@ -126,12 +131,12 @@ export class ChannelStore {
 
     /** Whether the client has closed, so that messages stay in the store although they leave the queue. */
     this.closed = false;
-    /** Whether the application has discarded the messages during the running read, which then removes its finds. */
+    /** Whether the application has discarded the messages during the running read, which then removes what it finds. */
     this.discarded = false;
     /** When the application last discarded the messages. Older ones that a scan finds later are removed too. */
     this.discardTime = -Infinity;
 
-    /** The end of the first read. */
+    /** This promise resolves at the end of the first read. */
     this.loading = this.read(() => this.load());
     void this.blockDuring(this.search());
     for (const message of owner.outbox.queue) this.add(message);
@@ -143,9 +148,9 @@ export class ChannelStore {
   }
 
   /**
-   * Whether the channel must stay open for the messages that are being read. That applies only to a client with an
-   * expected user, which opens channels just for their stored messages. It does not stay for a scan that has yet to
-   * begin.
+   * Whether a read may still add messages, for which the channel must stay open. That applies only to a client with an
+   * expected user, which opens channels just for their stored messages. A scan that has yet to begin does not keep the
+   * channel open.
    * @returns {boolean}
    */
   get mayAdd() {
@@ -212,7 +217,7 @@ export class ChannelStore {
     // A scan usually lets joins go first, but not while messages wait to be sent or discarded.
     if (this.slots.size > 0 || this.discardTime >= 0) keyScan.hurry?.();
 
-    // While a scan is under way, the wait for it has a limit. Its finds are read later all the same.
+    // While a scan is under way, the wait for it has a limit. What the scan finds after that is still read.
     await (keyScan.ended ? Promise.race([listed, keyScan.overdue]) : listed);
   }
 
@@ -285,8 +290,8 @@ export class ChannelStore {
   }
 
   /**
-   * adopt brings the queue up to date with the result of a read, which is undefined if the read has failed. Found
-   * messages up to discardTime are removed instead.
+   * adopt brings the queue up to date with the result of a read, which is undefined if the read has failed. A found
+   * message whose time is not after discardTime is removed from the store instead of being queued.
    * @type {(found?: Slot[], discardTime?: number) => void}
    */
   adopt(found, discardTime = -Infinity) {
@@ -300,8 +305,8 @@ export class ChannelStore {
     for (const slot of own) if (!isWanted(slot)) slot.change(null);
     if (owner.ended) return this.tidy();
 
-    // Another tab has sent or cancelled a message that has vanished. If the application waits for its reply, the
-    // message stays in the queue, because only a duplicate can get that reply.
+    // If a message has vanished from the store, another tab has sent or cancelled it, so it leaves the queue. But once
+    // onRestore has announced it, the application waits for its reply, which only sending it again can bring.
     if (found) this.seen = new Set(found.map(({ id }) => id));
     for (const [message, { id }] of slots) {
       const hasVanished = seenBefore.has(id) && !this.seen.has(id);
@@ -401,12 +406,13 @@ export class ChannelStore {
     const { event, key, login, payload, stored } = message;
     const [messages] = this.messageSets;
 
-    // Messages of the same time are sorted by their keys, which have an order only within a run of keys. So the first
-    // message of the next run needs a later time.
+    // Messages of the same time are sorted by their keys, which have an order only within one numbered series, called a
+    // run. If the current run is full, this message begins another one, and so needs a later time.
     this.time = Math.max(Date.now(), this.time + Number(messages.isFull));
 
     const content = payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload };
-    // The keys of an expected user name the author already. Such a client joins by itself, so it needs the parameters.
+    // With an expected user, the key names the author already. The message has the parameters of the join instead,
+    // because the next page joins the topic to send it, even if the application does not.
     const sender = this.authors.item ? this.authors.authorOf(login) : { user: null, params: this.joinParams() };
 
     const { slot, written } = messages.add({ time: this.time, key, event, ...content, ...sender }, this.loading);
@@ -415,7 +421,8 @@ export class ChannelStore {
   }
 
   /**
-   * joinParams returns what a page without a screen of the topic needs to join it. Tokens are never stored.
+   * joinParams returns the parameters with which a later page can join the topic without the application's help. Tokens
+   * are never stored.
    * @returns {object | undefined}
    */
   joinParams() {
@@ -437,7 +444,10 @@ export class ChannelStore {
     slot.change(slot.stored);
   }
 
-  /** @type {(message: Outgoing, replied: boolean) => void} */
+  /**
+   * remove deletes a message that has left the queue, unless the client has closed and keeps it for the next page.
+   * @type {(message: Outgoing, replied: boolean) => void}
+   */
   remove(message, replied) {
     if (this.closed) return;
 
@@ -455,7 +465,7 @@ export class ChannelStore {
   }
 
   /**
-   * close leaves the messages in the store.
+   * close notes that the client has closed. From now on, messages stay in the store when they leave the queue.
    * @returns {void}
    */
   close() {
@@ -523,12 +533,13 @@ export class ChannelStore {
   }
 
   /**
-   * saveCursor stores the cursor of the slowest reader. The item writes it in a later microtask, so after the
-   * listeners of phoenix.js have had the message.
+   * saveCursor stores the cursor of the reader that is farthest behind. The write follows in a later microtask, when
+   * the listeners of phoenix.js have had the message.
    * @returns {void}
    */
   saveCursor() {
     const { cursor, login, readers } = this.owner;
+    // A reader counts if it wants its cursor stored, has had a join, and listens to messages.
     const storing = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens());
     const positions = storing.map((reader) => reader.cursor);
     if (this.cursorItems.length === 0 || !cursor || positions.length === 0) return;

@@ -14,7 +14,8 @@ import { KeyIndex, keyOf, runLength, topicOf } from "./key-index.js";
  * StoredMessages keeps each unsent message of a topic under a key of its own, so tabs cannot erase each other's
  * messages. docs/decisions/stored-formats.md describes the keys and their values.
  *
- * Each object is a writer with a random name. It numbers its keys in runs, which KeyIndex lists. These rules hold:
+ * Each instance is a writer with a random name. It numbers its keys in series, called runs, which KeyIndex lists. These
+ * rules hold:
  *
  *   - A writer uses no key twice, and only it creates its keys. Any tab may correct or remove a message.
  *   - load returns only the messages of other writers, because the queue has this writer's already.
@@ -127,8 +128,9 @@ export class StoredMessages {
   }
 
   /**
-   * bulkSlot makes a slot of a text from multiGet. That method is not trusted to destroy anything: if the text seems
-   * damaged, the result is undefined, so that getItem decides. And before any change, getItem must confirm the message.
+   * bulkSlot makes a slot of a text from multiGet. No message is changed or removed on the word of that method alone.
+   * If the text seems damaged, the result is undefined, and the caller reads the key with getItem. Before any change of
+   * the slot, getItem must confirm the message too.
    * @type {(key: string, text: Text) => Slot | undefined}
    */
   bulkSlot(key, text) {
@@ -194,8 +196,8 @@ export class StoredMessages {
       latest = next;
       if (!next) this.keyIndex.recent.delete(item.key);
 
-      // The page may end before a cancellation has its turn, so the key is also removed at once. The removal in turn
-      // repeats that, and reports any error.
+      // A change waits for the earlier writes of its key, and the page may end meanwhile. So a cancelled message is
+      // also removed at once. The regular change below removes it again, and reports any error.
       const isCancelled = !next && !replied;
       if (isCancelled && item.isBusy) item.write(null).catch(() => {});
       this.change(item.key, next);
@@ -266,7 +268,7 @@ function encodeMessage({ time, key, event, payload, user, known, params, bytes }
 }
 
 /**
- * contentOf leaves out the time and the author, which other tabs can correct.
+ * contentOf returns a text for comparing messages. It leaves out the time and the author, which other tabs can correct.
  * @type {(stored?: StoredMessage) => string}
  */
 const contentOf = (stored) => JSON.stringify([stored?.key, stored?.event, stored?.payload, stored?.bytes]);
