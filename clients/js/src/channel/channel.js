@@ -26,8 +26,9 @@ export const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|c
 export const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
 
 /**
- * ChannelState keeps one topic joined. Its wire reports the frames and the results of joins, and ChannelState passes
- * them on in a fixed order to its parts, such as the cursor, the readers and the outbox.
+ * ChannelState keeps one topic joined. Its wire, which is the adapter to a WebSocket or to a channel of phoenix.js,
+ * reports the frames and the results of joins, and ChannelState passes them on in a fixed order to its parts, such as
+ * the cursor, the readers and the outbox.
  *
  * The state is wire.status:
  * - "waiting": no join is under way. The next one waits for the application's call, the connection, the end of a pause,
@@ -106,6 +107,7 @@ export class ChannelState {
     this.failures = 0;
     /** The time limit of a join. */
     this.timeLimit = new TimeLimit();
+    /** The time before which a busy edge has asked the channel not to join again. */
     this.retryAfter = new RetryAfter();
     /**
      * The timer ends the current join, or the pause before the next one.
@@ -118,8 +120,8 @@ export class ChannelState {
      */
     this.response = null;
     /**
-     * The ref of the last heartbeat before that join, or -1 if the join has not resumed. The reply to a later heartbeat
-     * arrives after all the messages that the edge replays.
+     * The ref of the last heartbeat before that join succeeded, or -1 if the join has not resumed from a cursor. The
+     * reply to a later heartbeat arrives after all the messages that the edge replays.
      */
     this.replayMark = -1;
     /**
@@ -230,7 +232,8 @@ export class ChannelState {
     this.wanted = true;
     this.outbox.interrupt();
 
-    // A suspect token must wait for the first frame. An older edge sends none by itself, so a heartbeat asks for one.
+    // If the token may be another user's, the join waits for the first frame of the connection. An older edge sends
+    // none by itself, so a heartbeat asks for one.
     connection.identity.relearn();
     const mayJoin = connection.identity.mayJoin();
     if (!mayJoin && connection.isOpen) connection.probe();
@@ -371,7 +374,8 @@ export class ChannelState {
     this.retryAfter.refused(response);
     this.renewal.joinRejected(response.reason);
 
-    // A rejection is no refusal if the next join can succeed because it omits the token, or comes later.
+    // A rejection is no refusal if the next join can still succeed: because it omits the token and inherits the
+    // connection's user, or because the problem is temporary.
     const triesWithoutToken = this.renewal.inherits && !inherits;
     this.wasRefused = !triesWithoutToken && !isTemporary(response.reason) && response.retry_after_ms === undefined;
   }

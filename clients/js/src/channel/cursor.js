@@ -35,7 +35,7 @@ export class Cursor {
     this.connections = [];
     /** Whether the edge sends every offset. Older edges skip those of binary messages and of the client's own ones. */
     this.everyOffset = false;
-    /** Whether the channel has pushed or has received binary data, so that an older edge may skip an offset. */
+    /** Whether an older edge may skip an offset, because the channel has sent any push, or has received binary data. */
     this.mayJump = false;
   }
 
@@ -112,6 +112,7 @@ export class Cursor {
     const steps = distance(this.position, position);
     if (steps <= 0) return false; // a duplicate
 
+    // An older edge skips offsets although nothing is missing: when mayJump is set, or when it only moves the cursor.
     const isHarmlessJump = steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent);
     if (steps === 1 || isHarmlessJump) {
       this.position = position;

@@ -4,9 +4,10 @@ import { now } from "../base/clock.js";
 import { TimeLimit } from "../base/time-limit.js";
 
 const longestLoad = 320_000; // milliseconds
-// This many requested calls in a row follow the shortest pause, and later ones back off.
+// After a listener has failed, the reader requests a call. This many requested calls in a row follow the shortest
+// pause, and later ones back off.
 const quickRepeats = 3;
-// The row ends after this many milliseconds without a request.
+// After this many milliseconds without a request, the count of calls in a row begins again.
 const calmTime = 20_000;
 
 /**
@@ -106,7 +107,8 @@ export class Loader {
   }
 
   /**
-   * pause gives up the running call, and plans the next one. It backs off, and waits at least the shortest time.
+   * pause gives up the running call, and plans the next one. The pause grows with each failure, and lasts at least the
+   * milliseconds in shortest.
    * @type {(shortest?: number) => void}
    */
   pause(shortest = 0) {

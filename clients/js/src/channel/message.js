@@ -7,22 +7,23 @@ import { utf8 } from "../base/utf8.js";
 /** @import { Login } from "../login/logins.js" */
 
 /**
- * @typedef {object} Content
+ * @typedef {object} Content is what the application sends
  * @property {string} event
- * @property {string} key
+ * @property {string} key is the same in all attempts, so that the backend can recognize a duplicate
  * @property {unknown} payload
- * @property {number} size in bytes, or characters of JSON
+ * @property {number} size is the payload's size in bytes, or in characters of JSON
  *
- * @typedef {object} Delivery
- * @property {Login} login of its author
+ * @typedef {object} Delivery is what the outbox knows about the sending of a message
+ * @property {Login} login is the login under which it was written
  * @property {Outcome} reply settles with the final reply, or with the reason why the client gave up
  * @property {Outcome} stored resolves when the store has the message, or the message needs no store any more
  * @property {string[]} refs has the first part of each attempt's ref, such as "7" for the ref "7;key=abc"
  * @property {number} suspicion grows whenever the message seems to have ended a connection by being too large
  * @property {number} failures counts its failed attempts, so that the application hears of one that keeps failing
- * @property {import("./screen.js").Screen} [sender] the screen that has sent it, which receives its errors
- * @property {boolean} [announced] an onRestore has received it
- * @property {() => void} [unlisten] removes its listener from the signal
+ * @property {import("./screen.js").Screen} [sender] stands for the call of join whose handle has sent it, and receives
+ *   its errors
+ * @property {boolean} [announced] is true once the application knows of it, as through onRestore
+ * @property {() => void} [unlisten] removes its listener from the application's AbortSignal
  *
  * @typedef {Content & Delivery} Outgoing
  * @typedef {{ promise: Promise<any>, resolve(value: unknown): void, reject(error: unknown): void }} Outcome
@@ -61,8 +62,8 @@ export function retryError(topic, { event, key, payload }, reason, cancel) {
 }
 
 /**
- * checkedMessage copies a payload, because the caller may change it before a repetition. It throws
- * a TypeError for a message that no edge accepts.
+ * checkedMessage returns the content of a message with a copy of the payload, because the caller may change the
+ * original before the message is sent again. It throws a TypeError for a message that no edge accepts.
  * @param {string} event
  * @param {string} key
  * @param {unknown} payload
@@ -134,12 +135,12 @@ function snapshot(payload) {
  * checkJSON throws if an edge would close the connection instead of replying. Each repetition of
  * such a message would do that again, and no channel of the socket could continue.
  * @param {unknown} value
- * @param {string} name of the value in the error
- * @param {number} level
+ * @param {string} name names the value in the error
+ * @param {number} level is the depth of the value within the payload
  * @returns {void}
  */
 export function checkJSON(value, name, level = 1) {
-  // With the flag u, a whole pair is one character, and does not match.
+  // With the flag u, a complete surrogate pair counts as one character, so only half a pair matches.
   if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) {
     throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
   }

@@ -29,7 +29,8 @@ export const isTemporary = (reason) => temporaryReasons.includes(String(reason))
 const numberOf = (ref) => String(ref).split(";")[0];
 
 /**
- * abortError returns the error of a cancelled message that has no reason. The signals of React Native never have one.
+ * abortError returns the error for a message that was cancelled without a reason. In React Native, an AbortSignal never
+ * has a reason.
  * @type {(event: string) => Error}
  */
 const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
@@ -37,8 +38,8 @@ const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`
 /**
  * Outbox holds the messages of a channel until each has a final reply, and sends them in order.
  *
- * It sends in rounds. A round begins with the oldest message, and ends with a temporary error or with its join. The
- * next round sends the remaining messages again, with the same keys. The outbox is in one of these states:
+ * It sends in rounds. A round begins with the oldest message, and ends with a temporary error or when the join ends.
+ * The next round sends the remaining messages again, with the same keys. The outbox is in one of these states:
  * - blocked: the channel is not joined, or the store may still find earlier messages.
  * - sending: round has the messages in transit, and each final reply makes room for further ones.
  * - pausing: a temporary error has ended the round, and the timer in pause begins the next one.
@@ -62,7 +63,7 @@ export class Outbox {
     /** The total size of those messages. */
     this.size = 0;
     /**
-     * The messages of all rounds, by the number in the ref of each attempt.
+     * The queued messages that were sent in any round, by the number in the ref of each attempt.
      * @type {Map<string, Outgoing>}
      */
     this.attempts = new Map();
@@ -72,7 +73,7 @@ export class Outbox {
      */
     this.round = new Set();
     /**
-     * The messages that have waited for the latest join.
+     * The messages that were in the queue already when the latest join succeeded.
      * @type {Set<Outgoing>}
      */
     this.backlog = new Set();

@@ -1,6 +1,7 @@
 /** @import { PresenceEntries, PresenceEntry } from "../../index.js" */
 
-// The early diffs need a bound, because a topic without a presence list never gets a state.
+// Diffs that arrive before presence_state are kept until it comes. They need a bound, because a topic without a
+// presence list never gets that event.
 const maxEarlyDiffs = 256;
 
 /**
@@ -12,7 +13,8 @@ const maxEarlyDiffs = 256;
 export class PresenceList {
   constructor() {
     /**
-     * The entries by their keys. Each entry has at least one meta.
+     * The entries by their keys. Each entry has at least one meta, which describes one presence of that user, such as a
+     * tab.
      * @type {Map<string, PresenceEntry>}
      */
     this.users = new Map();

@@ -2,31 +2,34 @@ import { guarded, isPromise, reportIfSlow } from "../base/callback.js";
 import { Loader } from "./loader.js";
 
 /**
- * @typedef {object} Incoming
- * @property {string} [event] absent if only the position moves
+ * @typedef {object} Incoming is a message on its way to the listeners
+ * @property {string} [event] is absent if only the position moves
  * @property {unknown} [payload]
- * @property {string | null} [position] absent if no history stores the message
+ * @property {string | null} [position] is its place in the topic's history, and is absent if no history stores the
+ *   message
  *
  * @typedef {(payload: unknown, cursor: string | null) => unknown} MessageListener
  *
  * @typedef {object} ReaderOptions
  * @property {(error: unknown) => void} report
- * @property {(event: string) => MessageListener[]} [listenersOf]
- * @property {() => boolean} [listens] false if it only sends or shows presence, and so neither misses nor handles
- *   messages
- * @property {() => boolean} [isUserUndecided] the waiting messages may be those of another user
- * @property {() => boolean} [hasLostLogin] the edge has refused another user, whose cookie a load would carry
- * @property {boolean} [ordered] messages wait for a running load, and for the promises of listeners
- * @property {boolean} [stored] the store keeps the cursor
- * @property {() => void} [onProgress] follows whatever may have moved the cursor
+ * @property {(event: string) => MessageListener[]} [listenersOf] returns the application's listeners of an event
+ * @property {() => boolean} [listens] returns false if the application only sends or shows presence, and so neither
+ *   misses nor handles messages
+ * @property {() => boolean} [isUserUndecided] reports whether the waiting messages may be those of another user
+ * @property {() => boolean} [hasLostLogin] reports whether the page's cookie is another user's or nobody's, so that no
+ *   load may begin
+ * @property {boolean} [ordered] makes messages wait for a running load, and for the promises of listeners
+ * @property {boolean} [stored] lets the channel's store keep this reader's cursor
+ * @property {() => void} [onProgress] is called whenever the cursor may have moved
  */
 
-const maxWaiting = 10_000; // messages of one reader; more are a gap
+const maxWaiting = 10_000; // messages of one reader; if more wait, they are dropped, which counts as a gap
 
 /**
- * Reader is one part of the application that receives a topic: a screen, a hook, a channel with resume, or a topic of
- * follow. It calls the listeners in order, knows up to which position that part has everything, and lets it load its
- * state after a gap.
+ * Reader is one part of the application that receives a topic: a call of join, a React hook, a channel that was passed
+ * to resume, or a topic of follow. It calls the listeners in order, and knows up to which position that part has
+ * everything. After a gap, which is a loss of messages that the edge cannot replay, it lets that part load its state
+ * with onLoad or onGap.
  *
  * Its states are:
  * - not placed: no join has told the reader where its messages begin, so it ignores messages.
@@ -137,9 +140,9 @@ export class Reader {
   }
 
   /**
-   * place begins the messages of a join.
-   * @param {string | null} continued the position that they follow without a gap, if there is one
-   * @param {string | null} position of the channel
+   * place tells the reader where the messages of a join begin. If it has missed some before that, it starts a load.
+   * @param {string | null} continued is the position from which the join has resumed, or null if it has not
+   * @param {string | null} position is the channel's position after the join
    * @returns {void}
    */
   place(continued, position) {
@@ -282,7 +285,8 @@ export class Reader {
   }
 
   /**
-   * failed keeps the cursor before a message that was not handled, until a load has succeeded.
+   * failed follows the error of a listener. It keeps the cursor at the position before that message, until a load has
+   * succeeded.
    * @type {(before: string | null) => void}
    */
   failed(before) {
@@ -293,8 +297,8 @@ export class Reader {
   }
 
   /**
-   * reload starts a loader because the application's state may be wrong, and not merely old. No cursor describes such a
-   * state.
+   * reload starts a loader because the application's state may be wrong, and not merely old. Resuming from a position
+   * cannot repair that, so the cursor is null until the load has succeeded.
    * @type {(loader: Loader) => void}
    */
   reload(loader) {
@@ -350,7 +354,7 @@ export class Reader {
   finish() {
     this.finished = true;
     for (const loader of this.loaders) {
-      // A load for which messages wait keeps its time limit.
+      // The timer stays only for a running load of an ordered reader. It is the time limit of the waiting messages.
       if (!loader.call || !this.ordered) clearTimeout(loader.timer);
     }
   }

@@ -10,18 +10,18 @@ import { Reader } from "./reader.js";
 /** @import { MessageListener } from "./reader.js" */
 
 /**
- * Hook is what a hook of React passes to join besides the options. It is no part of the API.
+ * Hook is what a React hook, such as useChannel, passes to join besides the options. It is no part of the API.
  * @typedef {object} Hook
- * @property {string} caller the name of the hook
- * @property {object} options as the application has passed them
- * @property {(event: string) => MessageListener[]} [listenersOf]
- * @property {() => boolean} [listens]
- * @property {(controls: HookControls) => void} [onOpen] is called for a query or a list
- * @property {boolean} stock whether the hook was given a Socket of phoenix.js. Messages then never wait for a load or
- *   a listener, and onRestore gets only stored messages.
+ * @property {string} caller is the name of the hook, for the texts of errors and warnings
+ * @property {object} options are the options as the application has passed them, for the warning of unknown ones
+ * @property {(event: string) => MessageListener[]} [listenersOf] returns the component's listeners of an event
+ * @property {() => boolean} [listens] reports whether the component listens to any event
+ * @property {(controls: HookControls) => void} [onOpen] receives the controls of a new query or list
+ * @property {boolean} stock is true if the hook was given an ordinary ("stock") Socket of phoenix.js in place of a
+ *   SkeinClient. Messages then never wait for a load or a listener, and onRestore gets only stored messages.
  * @property {{ login?: import("../login/logins.js").Login }} component outlasts the screen. A hidden component keeps
  *   its state, so this object remembers the login to which that state belongs.
- * @property {api.Store} [store]
+ * @property {api.Store} [store] replaces the client's store for this channel
  */
 
 /**
@@ -30,7 +30,8 @@ import { Reader } from "./reader.js";
  * @property {() => void} showOptions shows the effect of new options at once
  * @property {(changes: api.QueryChanges) => void} [change] gives a query another URL or other topics
  * @property {(forget: () => void) => (() => void) | null} watchUser calls forget when the present data may no longer
- *   be the user's, even after leave. It returns a function that ends this, or null if that is the case already.
+ *   be the user's, even after leave. It returns a function that ends the watch, or null if the data may be another
+ *   user's already.
  */
 
 /**
@@ -56,6 +57,7 @@ export class Screen {
     this.hook = hook;
     this.options = options;
     this.params = () => currentParams(options.params);
+    /** Whether the application has called leave. */
     this.left = false;
 
     /**
@@ -114,8 +116,8 @@ export class Screen {
       onProgress: () => this.progressed(),
     });
 
-    // A component that was hidden still has its state, so its first join can be a gap. Its cursor counts only if the
-    // user is the same.
+    // A React component that was hidden still has its state, so even the first join of this screen can have missed
+    // messages. The screen resumes at the component's cursor only if the user is the same.
     const earlier = hook?.component.login;
     if (earlier) {
       this.reader.started = true;
@@ -159,7 +161,8 @@ export class Screen {
   }
 
   /**
-   * rejoinUnlessRefused is like rejoin, but a refusal closes the screen again, so that its messages fail.
+   * rejoinUnlessRefused is like rejoin. But if the edge refuses the join, the screen goes back to its closed channel,
+   * so that its messages fail instead of waiting.
    * @returns {void}
    */
   rejoinUnlessRefused() {
@@ -233,7 +236,8 @@ export class Screen {
     if (this.left || (channelIsSame && !this.loadHasChanged)) return;
     this.shown = { status, error, entries, loaded, loadError };
 
-    // An edge that names a time to retry is only busy. A hook returns the error to its component instead.
+    // Two rejections are not reported: that of an edge which names a time to retry, because it is only busy, and that
+    // of a hook, which returns the error to its component.
     const isRejected = status === "waiting" && error && error.retry_after_ms === undefined;
     if (isRejected && error.reason !== shown.error?.reason && !this.hook) {
       this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
@@ -304,8 +308,8 @@ export function subscribe(set, element) {
 }
 
 /**
- * handleOf returns what the application gets of a screen. It has only closures, so a Proxy around
- * it, as in reactive() of Vue, reaches no state.
+ * handleOf returns what the application gets of a screen. The handle has only closures, so a Proxy around it, such as
+ * that of Vue's reactive(), cannot wrap the client's internal objects.
  * @type {(screen: Screen) => api.SkeinChannel}
  */
 export function handleOf(screen) {

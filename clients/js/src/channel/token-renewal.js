@@ -21,7 +21,7 @@ const tokenReasons = [
  * First, it renews a token that the edge has refused, or has called expired. A renewal passes through these states:
  *
  *   idle       Nothing is under way.
- *   paused     A joined channel needs a token, but has asked for one recently. The timer waits for the pace.
+ *   paused     A joined channel needs a token, but has asked for one recently. The timer waits for the next turn.
  *   waiting    The socket is requesting the token. Further reasons to renew it are ignored.
  *   pushed     The token is on its way to the edge, and pushes has its ref. Only a joined channel needs this step,
  *              because the next join carries the latest token anyway.
@@ -42,7 +42,10 @@ export class TokenRenewal {
     /** Whether the latest join began without a connection, and so has waited in a buffer of phoenix.js. */
     this.buffered = false;
 
-    /** The pace keeps a channel that fails again and again from flooding the backend with requests for tokens. */
+    /**
+     * The pace sets a growing pause between this channel's requests for tokens, so that a channel that fails again and
+     * again does not flood the backend.
+     */
     this.pace = new TokenPace();
     /**
      * For the ref of each pushed token, a function that ends the wait for its reply.
@@ -144,7 +147,10 @@ export class TokenRenewal {
     void this.renewNow(tokenExpired);
   }
 
-  /** @type {(reason: unknown) => void} */
+  /**
+   * joinRejected asks for a new token if the edge's reason suggests that another one could help.
+   * @type {(reason: unknown) => void}
+   */
   joinRejected(reason) {
     const tokenMayHelp = tokenReasons.includes(String(reason)) || String(reason).startsWith("private channel:");
     if (!tokenMayHelp) return;
@@ -153,7 +159,10 @@ export class TokenRenewal {
     this.renewUnlessPaused(reason);
   }
 
-  /** @type {(reason: unknown) => void} */
+  /**
+   * channelFailed ends what belongs to the failed join, and asks for a new token if the old one has expired.
+   * @type {(reason: unknown) => void}
+   */
   channelFailed(reason) {
     this.cancel();
     if (reason === tokenExpired) this.renewUnlessPaused(reason);

@@ -9,8 +9,9 @@ import { PresenceList } from "./presence.js";
 const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
 
 /**
- * SharedTopic lets all screens of a topic share one channel, because a socket can join a topic only once. Screens come
- * and go at any time, and reconcile then joins or leaves the channel in a microtask.
+ * SharedTopic lets all screens of a topic share one channel, because a socket can join a topic only once. A screen
+ * stands for one call of join, by the application or by a React hook, a query or a list. Screens come and go at any
+ * time, and reconcile then joins or leaves the channel in a microtask.
  *
  * A closed channel never joins again. A screen that wants to return after the server has closed its channel therefore
  * moves to a new SharedTopic, with takeOver. If the edge refuses that join, sendBack can undo the move.
@@ -38,7 +39,10 @@ export class SharedTopic {
      * @type {Screen[]}
      */
     this.sources = [];
-    /** Whether reconcile must begin a new join, with the cursor and the parameters of a first screen. */
+    /**
+     * Whether reconcile must begin a new join, because a screen has come to a topic that had none. That join has the
+     * screen's cursor and parameters.
+     */
     this.fresh = true;
     /**
      * The reason that reportRejection has reported last.
@@ -46,8 +50,8 @@ export class SharedTopic {
      */
     this.rejection = undefined;
     /**
-     * This function waits for a microtask, so that the caller of join can add its listeners first. React runs all
-     * effects of a commit before that, including the second mount of Strict Mode, so they cause a single join.
+     * This function calls reconcile in a microtask, so that the caller of join can add its listeners first. React runs
+     * all effects of a commit before that, including the second mount of Strict Mode, so they cause a single join.
      */
     this.reconcileSoon = batched(() => this.reconcile());
 
@@ -126,7 +130,8 @@ export class SharedTopic {
   }
 
   /**
-   * settleReturns acts on the result of a join for the screens that have come from a closed topic.
+   * settleReturns acts on the result of a join for the screens that have come from a closed topic. After a success they
+   * stay, and after a refusal those with a closedTopic go back to it.
    * @returns {void}
    */
   settleReturns() {
