@@ -26,13 +26,17 @@ const closeRefused = 4429; // The edge is busy. The reason is JSON with the time
 // A time limit of an edge or a proxy can cause these codes, so a large message on a slow network may be to blame.
 const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone];
 
-/** The edge sends this event directly before the close of a move that it has paced. */
+/**
+ * In a move, an edge closes a connection so that the client goes to another edge. If the edge spreads its moves over
+ * time itself, it sends this event directly before the close, and the client needs no pause of its own.
+ */
 export const moveEvent = "skein:move";
 
 /**
- * Connection owns what the channels of a socket share: the wire, the heartbeats and the identity. The wire reports its
- * events to opened, receive and closed. The Connector holds the state, and calls prepare, dial, redial, probe, offline
- * and suspend to keep the connection open.
+ * Connection owns what the channels of a socket share: the wire, the heartbeats and the identity of the user. The wire
+ * carries the frames, over a WebSocket or a Socket of phoenix.js. It reports its events to opened, receive and closed.
+ * The Connector holds the state, and calls prepare, dial, redial, probe, offline and suspend to keep the connection
+ * open.
  *
  * Invariant: a silent edge never holds the client for ever. The Connector's one timer sees to that:
  * - During a handshake, it ends the attempt at replyDue.
@@ -62,7 +66,7 @@ export class Connection {
     this.userListeners = new Set();
     /** The number of connections that have opened so far. */
     this.opens = 0;
-    /** Whether the edge has announced that it ends this connection in a paced move. */
+    /** Whether this connection has received moveEvent. */
     this.isMoveAnnounced = false;
     this.report = reporter(undefined);
     /** This function is called before the joins of each connection. */
@@ -126,7 +130,10 @@ export class Connection {
     this.wire.dial();
   }
 
-  /** @returns {void} */
+  /**
+   * redial asks the wire for the next attempt, at the end of a pause.
+   * @returns {void}
+   */
   redial() {
     guarded(this.report, () => this.wire.redial());
   }
@@ -273,8 +280,8 @@ export class Connection {
   }
 
   /**
-   * probeIfSlept notices a sleep that no event has reported. The connection may have died in it, and the user may have
-   * changed.
+   * probeIfSlept notices a sleep that no event has reported. The connection may have died meanwhile, and the user may
+   * have changed.
    * @returns {void}
    */
   probeIfSlept() {
@@ -304,7 +311,7 @@ export class Connection {
    * @type {(closing: Closing) => void}
    */
   closed({ code, reason = "" }) {
-    // The reason of a refusal is JSON. If a proxy has changed it, this has no fields, and the usual backoff applies.
+    // The reason of a refusal is JSON. If a proxy has changed it, the object is empty, and the usual backoff applies.
     /** @type {{ reason?: unknown, retry_after_ms?: unknown }} */
     const refusal = Object(jsonIn(reason));
 
@@ -316,7 +323,8 @@ export class Connection {
     if (this.isOpen) {
       if (brokenCodes.includes(Number(code))) this.readTimeout.broken();
 
-      // After a planned close, the token stays. A move that arrives after a sleep can be old, so it counts as a loss.
+      // After a planned close, the token stays. If the device has slept, the edge may have closed long ago, so even a
+      // move counts as a lost connection.
       const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
       if (isPlanned) this.identity.connectionMoved();
       else this.identity.connectionLost();

@@ -10,11 +10,11 @@ import { withoutSecrets } from "../base/secrets.js";
  * @typedef {object} Connectable
  * @property {() => true | Promise<boolean>} prepare gets a token in a limited time, and reports whether dial may follow
  * @property {() => void} dial begins a connection, which opens or fails in a limited time
- * @property {() => void} redial follows a pause, and leads to attempt
+ * @property {() => void} redial is called at the end of a pause, and leads to a call of the method attempt
  * @property {(networkChanged: boolean) => void} probe finds out whether the connection or the attempt still works
- * @property {() => void} [offline] follows the browser's report that it has no network
+ * @property {() => void} [offline] is called when the browser reports that it has no network
  * @property {() => void} suspend ends the connection of a page that the user has left
- * @property {(failures: number) => number} pauseAfter
+ * @property {(failures: number) => number} pauseAfter returns the pause after this many failures in a row
  * @property {(error: unknown) => void} report
  */
 
@@ -47,14 +47,16 @@ export class Connector {
     this.transitions = 0;
     /** The number of failed attempts in a row. */
     this.failures = 0;
+    /** The time before which a busy edge has asked the client not to connect again. */
     this.retryAfter = new RetryAfter();
+    /** The pause that the client has left out after an edge has moved it to another edge. */
     this.skippedPause = new SkippedPause();
     /**
      * The timer belongs to the current state, and ends with it.
      * @type {ReturnType<typeof setTimeout> | undefined}
      */
     this.timer = undefined;
-    /** This function ends the events of the device, which the Connector watches unless it is closed. */
+    /** This function removes the listeners of the device's events, which are in place unless the state is "closed". */
     this.unwatch = () => {};
   }
 
@@ -148,7 +150,8 @@ export class Connector {
   wait(pause) {
     this.enter("waiting");
     this.after(this.retryAfter.extend(pause), () => {
-      // phoenix.js makes no attempt while its page is hidden. This timer then tries again, and an attempt ends it.
+      // phoenix.js makes no attempt while its page is hidden, so the next pause is planned before redial. If an attempt
+      // does begin, it cancels that pause.
       this.wait(longestPause);
       this.target.redial();
     });

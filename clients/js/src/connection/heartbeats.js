@@ -1,10 +1,11 @@
 import { guarded } from "../base/callback.js";
 
 // An edge pauses a long replay while its send queue is half full, and checks again within 200 ms. The reply to a
-// heartbeat can overtake the rest of the replay then. So after this much data, the client pauses and asks again.
+// heartbeat can overtake the rest of the replay then. So after this much data, the client pauses and sends another
+// heartbeat.
 const longReplay = 64 * 2 ** 10; // bytes or characters
 const replayPause = 250; // milliseconds
-// The number of such questions needs a bound, because a busy connection always looks like a long replay.
+// The number of these further heartbeats needs a bound, because a busy connection always looks like a long replay.
 const maxRounds = 8;
 
 /**

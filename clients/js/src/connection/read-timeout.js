@@ -8,8 +8,9 @@ import { TimeLimit, stalledError } from "../base/time-limit.js";
  * connection, and the next connection carries the same message again. So each timeout doubles the limit, until a
  * connection has caught up.
  *
- * While timeLimit has failures, each frame advances a check with three steps:
- * - The connection is behind while a channel waits for the reply to its join or to its backlog. checkRef is null.
+ * After such a timeout, each frame advances a check of whether the connection has caught up. It has three steps:
+ * - The connection is behind while a channel waits for the reply to its join, or to a message that was queued before
+ *   the join. checkRef is null.
  * - Once no channel is behind, the check sends a heartbeat, and keeps its ref in checkRef.
  * - If the reply arrives before the next regular heartbeat, no replay has held it up. The usual limit applies again.
  */

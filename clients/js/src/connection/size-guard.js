@@ -1,7 +1,8 @@
 /** @import { ChannelState } from "../channel/channel.js" */
 /** @import { Outgoing } from "../channel/message.js" */
 
-// A message is given up at this suspicion. A refusal adds 2, and a long-poll request without a response adds 1.
+// Each message has a score, its suspicion, and is given up when that reaches this limit. A refusal as too large adds 2,
+// and a long-poll request without a response adds 1.
 const suspicionLimit = 4;
 const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
 
@@ -75,7 +76,8 @@ export class SizeGuard {
   }
 
   /**
-   * admits reports whether a message may be written now.
+   * admits reports whether a message may be written now. A suspect waits until no channel has a message in transit, and
+   * any other message waits while a suspect is the next one of some channel.
    * @type {(message: Outgoing) => boolean}
    */
   admits(message) {
