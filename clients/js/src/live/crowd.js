@@ -10,7 +10,7 @@
  * @property {number} duration
  */
 
-// A shorter queue is no reason to show changes later.
+// A queue is measured by the wait at its end. One that is shorter than this is no reason to show changes later.
 const shortestQueue = 700;
 // A load that takes this much longer than the fastest one has waited in a queue.
 export const normalVariation = 250;
@@ -20,20 +20,21 @@ const mostSamples = 10;
 // The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
 // from most pages. With more, an uneven network passes for a queue more often.
 const tolerance = 0.1;
-// The app keeps a third of the spread for its other requests.
+// The spread is this many times as long as the app needs for all pages, which leaves a third for its other requests.
 const headroom = 1.5;
 const longestSpread = 30_000;
-// One in this many loads checks whether the crowd is still there. With fewer, the checks would stall the app.
+// One in this many loads checks whether the crowd is still there. More frequent checks would stall the app.
 const loadsPerCheck = 25;
-// A spread that works leaves at most this part of the wait that a load would have if no other page had a spread.
+// A spread counts as helpful if a load waits less than this part of what it would wait if no other page had a spread.
 const partLeftBySpread = 0.8;
-// Prompt pages and the network cause short waits at any place, so this part of the queue never ends a spread.
+// Pages without a spread and the network cause short waits at any place. So a wait below this part of the queue never
+// counts as a sign that the spread is useless.
 const harmlessPart = 0.25;
 
 /**
- * Places gives a page an early, a middle and a late place in each round of changes. Independent places often lie so
- * close together that a small disturbance hides the queue. The order is random, so that the pages still begin evenly,
- * and a network with a rhythm of its own does not keep matching it.
+ * Places gives a page an early, a middle and a late place in each round of three changes. Independent places often lie
+ * so close together that a small disturbance hides the queue. The order is random, so that the pages still begin
+ * evenly, and a network with a rhythm of its own does not keep matching it.
  */
 export class Places {
   constructor() {
@@ -138,11 +139,13 @@ export class Crowd {
     const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
     if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
 
-    // The queue must explain all slow loads, but the other pages may have come after the earlier fast ones.
+    // The evidence begins with the first slow load, because the other pages may not have been there during the earlier
+    // fast ones. It always has at least fewestSamples loads.
     const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
     const evidence = this.samples.slice(first);
 
-    // If the pages have opened together, even the fastest load has waited.
+    // If the pages have opened together, even the fastest load has waited. So the second try counts the whole duration
+    // of each load as a wait.
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
 

@@ -7,8 +7,9 @@ import { isNamed } from "../login/logins.js";
 /** @import { Login } from "../login/logins.js" */
 
 /**
- * The login that first received each object. A page keeps its rendered data for as long as it lives, so it can pass
- * the same object again after its user has changed, and also to another client.
+ * For each object that was passed as initialData, the login under which that first happened. A page keeps its rendered
+ * data for as long as it lives, so it can pass the same object again after its user has changed, and also to another
+ * client.
  * @type {WeakMap<object, Login>}
  */
 const owners = new WeakMap();

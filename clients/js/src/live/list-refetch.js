@@ -1,7 +1,8 @@
 import { now } from "../base/clock.js";
 
 const longestRefillSpread = 30_000;
-// A list that lacks a tenth of its items is refilled within this time, and one that lacks fewer takes longer.
+// A spread is a number of milliseconds within which each page loads at a random moment. This is the spread of a list
+// that has lost a tenth of its items. It is longer for a smaller loss, and shorter for a larger one.
 const refillSpread = 1200;
 const versionCheckSpread = 5000;
 
@@ -15,7 +16,7 @@ const versionCheckSpread = 5000;
 export class ListRefetchRules {
   /**
    * @param {import("./refetcher.js").Refetcher} refetcher
-   * @param {() => number} refresh returns Infinity for a list without one
+   * @param {() => number} refresh returns the option refresh, or Infinity if the list has none
    */
   constructor(refetcher, refresh) {
     /** @private */

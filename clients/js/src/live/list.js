@@ -26,7 +26,8 @@ const longestDelay = 250;
 const burstGap = 50;
 // A list is stale once a message has waited this long for an async listener of its channel.
 const toleratedHold = 250;
-// A refill closely follows a deletion. It must not bring the item back, even if it reads from a replica.
+// A load can closely follow a deletion, and read from a replica that still has the item. So deletions that have arrived
+// within this time before a load are applied again on top of its result.
 const replicaLag = 3000;
 
 /**
@@ -79,20 +80,21 @@ export function initialItems(topic, { initialData, sort }) {
  * It has three kinds of load:
  * - loadInOrder is the onLoad of its channel, which calls it after the first join, after a gap and for reload. It
  *   begins after all earlier messages, and later messages wait until it has ended.
- * - loadInBackground is a refresh or a refill, which the Refetcher runs. Messages apply at once, and again on top of
- *   its result.
+ * - loadInBackground is run by the Refetcher, for the option refresh, or to refill the list after deletions. Messages
+ *   apply at once, and again on top of its result.
  * - loadEarly is for the option of that name, and the Refetcher runs it before the first join.
  *
  * Invariants:
  * - The items belong to loginOfData, and followUser drops them as soon as another user has logged in.
- * - After the first join, a load begins only while the list is live, so that it carries the right user's cookie.
+ * - After the first join, a load begins only while the list is live, which means joined on a connection that is known
+ *   to work. That ensures that it carries the right user's cookie.
  * - The status is not stored. It follows from hasLoaded and cause.
  */
 export class LiveList {
   /**
    * @param {Connection} connection
    * @param {string} topic
-   * @param {api.ListOptions} options those of a hook follow its renders
+   * @param {api.ListOptions} options can change later, because a React hook updates them after each render
    * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
    */
   constructor(connection, topic, options, join) {
@@ -109,13 +111,15 @@ export class LiveList {
     /** The option sort with which those items were sorted. */
     this.sortedBy = options.sort;
     /**
-     * This number grows with each loadInOrder and each change of the user. A load counts only if it is still the same.
+     * This number grows with each loadInOrder and each change of the user. The result of a load counts only if the
+     * number has not changed since its beginning.
      */
     this.loads = 0;
     /** Whether the list has items to show, from a load or from initialData. */
     this.hasLoaded = owner !== null;
     /**
-     * The login to which the items belong. It is that of the latest join, unless they have preceded the first one.
+     * The login to which the items belong. It is that of the latest join. Before the first join, it is the login that
+     * has got the items from initialData or loadEarly.
      * @type {import("../login/logins.js").Login | null}
      */
     this.loginOfData = owner;
@@ -277,7 +281,8 @@ export class LiveList {
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
 
-    // If an outdated load returned, the channel would assume that it has overwritten newer items, and load again.
+    // An outdated load must throw. If it succeeded, the channel would assume that it has overwritten newer items, and
+    // would load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
 
     this.rows.replace(rows);
@@ -329,7 +334,7 @@ export class LiveList {
   }
 
   /**
-   * keepItems puts equal items back, so that an unchanged list does not render.
+   * keepItems replaces the loaded items by the earlier objects that equal them, so that the page does not render.
    * @type {(items: readonly any[]) => void}
    */
   keepItems(items) {
@@ -399,6 +404,7 @@ export class LiveList {
     }
     if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings the item
 
+    // If an item was deleted without a version, only a load can tell whether a later message brings it back.
     const isAmbiguous = rows.isAmbiguous(row);
     const { count } = rows;
     if (!isAmbiguous) rows.put(row);
@@ -482,7 +488,8 @@ export class LiveList {
     const { channel, connection, hasLoaded } = this;
     const { connector, heartbeats } = connection;
 
-    // An attempt to return changes no error, or a page that reloads after each error would never rest.
+    // While the list tries to join a closed channel again, it keeps the error of the close. Otherwise a page that calls
+    // reload after each new error would do so for ever.
     const closed = this.screen.closedTopic?.channel;
     const rejection = rejectionOf(connection, [closed ? { state: "closed", error: closed.error } : channel]);
     if (rejection !== null) return rejection;

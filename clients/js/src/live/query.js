@@ -17,12 +17,12 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
 /** @import { Login } from "../login/logins.js" */
 
 /**
- * @typedef {object} Result
+ * @typedef {object} Result is the data of a query, with what is known about its origin
  * @property {unknown} data
- * @property {string | null} text is equal for equal data
- * @property {Login} login under which its load began
- * @property {boolean} confirmed whether an edge had admitted the user when its load began
- * @property {boolean} isEarly whether it comes from the option initialData or loadEarly
+ * @property {string | null} text is the data as JSON, for comparisons, or null if JSON cannot describe it
+ * @property {Login} login is the login under which its load began
+ * @property {boolean} confirmed says whether an edge had admitted the user when its load began
+ * @property {boolean} isEarly says whether it comes from the option initialData or loadEarly
  */
 
 const changeEvent = "changed";
@@ -94,8 +94,9 @@ export class LiveQuery {
   /**
    * @param {Connection} connection
    * @param {string[]} topics
-   * @param {api.QueryOptions} options those of a hook follow its renders
-   * @param {(topic: string, options: api.JoinOptions) => Screen} join
+   * @param {api.QueryOptions} options can change later, because a React hook updates them after each render
+   * @param {(topic: string, options: api.JoinOptions) => Screen} join joins a topic, and returns the query's share of
+   *   its channel
    */
   constructor(connection, topics, options, join) {
     /** @private */
@@ -132,12 +133,14 @@ export class LiveQuery {
      */
     this.login = connection.identity.current;
     /**
-     * The number of events, such as gaps, after which the result is stale until a later load has succeeded.
+     * The number of invalidations so far. These are events, such as a gap in a topic's messages, after which the result
+     * is stale until a later load has succeeded.
      * @private
      */
     this.invalidations = 0;
     /**
-     * That number at the beginning of the load whose result is shown.
+     * That number at the beginning of the load whose result is shown. The result is stale while it is lower than
+     * invalidations.
      * @private
      */
     this.repaired = 0;
@@ -147,12 +150,13 @@ export class LiveQuery {
      */
     this.wasConfirmed = false;
     /**
-     * Whether a load has begun without a confirmed connection, so that the next connection owes another one.
+     * Whether a load has begun without a confirmed connection, so that another load must follow once there is one.
      * @private
      */
     this.owesLoad = false;
     /**
-     * Whether an attempt to connect has failed before the first result, which then does not wait for another.
+     * Whether an attempt to connect has failed before the first result. The first load then does not wait for a
+     * connection.
      * @private
      */
     this.wasInterrupted = false;
@@ -208,7 +212,8 @@ export class LiveQuery {
   }
 
   /**
-   * The state follows from the connection and the channels, so it cannot get out of step with them.
+   * The state says whether a load may begin. It is derived at each read, so it cannot get out of step with the
+   * connection and the channels.
    * @returns {keyof typeof loadPermissions}
    */
   get state() {
@@ -239,8 +244,8 @@ export class LiveQuery {
   }
 
   /**
-   * change gives the query another route or other topics, and asks for a load. It can follow each key that a user
-   * types, so unlike reload it asks for no token, and skips no pause of a rejected join.
+   * change gives the query another route or other topics, and asks for a load. It can be called at each keystroke in a
+   * search field, so unlike reload it asks for no token, and skips no pause of a rejected join.
    * @type {(argument?: api.QueryChanges) => void}
    */
   change(argument) {
@@ -330,8 +335,9 @@ export class LiveQuery {
   addTopic(topic) {
     const { params } = this.options;
 
-    // The channel calls onLoad after its first join and after each gap. The pause that a moved client has skipped
-    // would also have spread these loads.
+    // The channel calls onLoad after its first join and after each gap. A client that an edge has moved reconnects
+    // without its random pause. That pause would have kept the pages from loading together, so the load is delayed by
+    // it instead.
     const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
@@ -360,6 +366,7 @@ export class LiveQuery {
 
     channel.onChange(() => {
       const isJoined = channel.state === "joined";
+      // The user has lost the topic, or has regained it while the route's refusal is still shown.
       const isRemoved = access === "granted" && deniesAccess(channel.error);
       const outdatesRefusal = access === "lost" && isJoined && this.refusal !== null;
       if (channel.state === "closed" || isRemoved || outdatesRefusal) this.refetcher.changed();
@@ -382,7 +389,8 @@ export class LiveQuery {
   }
 
   /**
-   * restart forgets the failures and the speed of another route or login. A refusal stays with the data that it hides.
+   * restart follows a change of the route or the login, and forgets the failures and durations of the earlier loads. If
+   * the query still has data, a refusal stays, because the page hides that data for as long as it sees the refusal.
    * @private
    * @returns {void}
    */
@@ -456,8 +464,9 @@ export class LiveQuery {
   }
 
   /**
-   * dataToShow returns the previous object if the data is equal, so that the page does not render, and otherwise
-   * another object. It also compares the previous object with its old text, because the page may have modified it.
+   * dataToShow returns the previous object if the new data equals it, so that the page does not render. Otherwise it
+   * returns a different object. The page may have modified the previous object, so both its original text and its
+   * present one must match.
    * @private
    * @type {(data: unknown, text: string | null) => unknown}
    */
@@ -501,7 +510,7 @@ export class LiveQuery {
     }
     this.wasConfirmed = this.isConfirmed;
 
-    // The first load after the joins has no pause, with or without an early one.
+    // An early load must not delay the first load after the joins, so that one is requested without a pause.
     if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
 
     // The reply to a heartbeat marks the end of a replay.

@@ -11,21 +11,22 @@ import { catchingUp } from "./status.js";
  * @typedef {object} RefetchTarget
  * @property {() => string} name names the load in an error
  * @property {() => number} refresh returns the milliseconds between two loads without a change
- * @property {() => "now" | "soon" | "never"} mayLoad with "soon", a load waits a few seconds for "now"
+ * @property {() => "now" | "soon" | "never"} mayLoad says whether a load may begin. With "soon", the load waits a few
+ *   seconds for "now", and then begins anyway.
  * @property {(signal: AbortSignal) => Promise<() => void>} load returns a function that shows the result, or throws
- * @property {() => void} onChange follows whatever may have changed the problem or the data
+ * @property {() => void} onChange is called whenever the status or the data may have changed, and calls update
  * @property {(error: unknown) => void} report receives the error of each failed load
  *
- * @typedef {object} RunningLoad
- * @property {AbortController | undefined} controller
- * @property {number} began
- * @property {number} limit how long it may take
- * @property {number} outdatedAt since when the page has needed it
+ * @typedef {object} RunningLoad has its times in milliseconds, on the clock of the function now
+ * @property {AbortController | undefined} controller is undefined on a platform without that class
+ * @property {number} began is when the load began
+ * @property {number} limit is how long it may take
+ * @property {number} outdatedAt is the time since which the page has needed it
  */
 
 // A page is stale if it has needed a load for this long.
 const toleratedLag = 6000;
-// On a topic that never rests, a page that has fallen behind is current again after this many prompt loads.
+// On a topic that changes all the time, a page that has fallen behind is current again after this many prompt loads.
 const promptLoads = 3;
 // A load is prompt if it ends within this time after the page needed it.
 const promptLag = 4000;
@@ -95,7 +96,7 @@ export class Refetcher {
      */
     this.timer = undefined;
     /**
-     * This function ends the events of the device. It is null while the target may not load.
+     * This function removes the listeners of the device's events. It is null while the target may not load.
      * @private
      * @type {(() => void) | null}
      */
@@ -114,7 +115,7 @@ export class Refetcher {
   /**
    * changed asks for a load that begins later than now, with the pauses that protect the app. It returns whether the
    * target must call update. That is only so for the first change, because further ones do not hasten the load.
-   * @param {number} [delay] precedes those pauses
+   * @param {number} [delay] postpones the load by this many further milliseconds
    * @returns {boolean}
    */
   changed(delay) {
@@ -263,7 +264,8 @@ export class Refetcher {
   }
 
   /**
-   * watch starts or ends the events of the device, after which a hidden or sleeping page makes up for its loads.
+   * watch starts or stops listening to the device. When a hidden or sleeping page wakes, it makes up for the loads that
+   * it has missed.
    * @private
    * @type {(wanted: boolean) => void}
    */

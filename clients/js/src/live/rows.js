@@ -2,14 +2,14 @@ import { failure } from "../base/request.js";
 import { merged, numericOf } from "./order.js";
 
 /**
- * @typedef {object} Row what a list knows about one id
+ * @typedef {object} Row is what a list knows about one id
  * @property {string} id
- * @property {import("./order.js").Numeric} [number] the id, if it is one
- * @property {import("./order.js").Numeric} [version] the highest one that is known
- * @property {any} item null if it is deleted, or a later row has replaced this one
- * @property {number} [putNumber] orders the row among the changes of its list
- * @property {number} [deletedAt] when the message with its deletion arrived
- * @property {boolean} undated whether it is a deletion that came without a version
+ * @property {import("./order.js").Numeric} [number] is the id as a number, if it is numeric
+ * @property {import("./order.js").Numeric} [version] is the highest known version of the item
+ * @property {any} item is null if the item is deleted, or a later row has replaced this one
+ * @property {number} [putNumber] is the value of Rows.puts after the row was applied, so later rows have higher ones
+ * @property {number} [deletedAt] is when the message with its deletion arrived
+ * @property {boolean} undated says whether the row is a deletion that came without a version
  */
 
 // After a load, a list remembers at most this many of the ids that the load lacks.
@@ -143,7 +143,8 @@ export class Rows {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
 
-    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
+    // Only the end of this list is remembered, so the known deletions come last. The other ids may merely have dropped
+    // out of a route that returns only the newest items.
     const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
     this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
     this.sorted = [];

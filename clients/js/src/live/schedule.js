@@ -7,8 +7,9 @@ import { isRefusal } from "./refusal.js";
 const changeSpread = 1200;
 // With this many recent changes, a topic counts as fully busy.
 const busyChanges = 6;
-// A change is recent for as long as the page would rest, within these limits. So a crowd also backs off from a
-// moderately busy topic, but a page on a poor network does not take occasional changes for one.
+// A change counts as recent for about as long as the pause between two loads, within these limits. So the pages of a
+// slow app also back off from a moderately busy topic. The upper limit keeps a page on a poor network from taking
+// occasional changes for a busy topic.
 const shortestRecency = 3000;
 const longestRecency = 15_000;
 // Changes that arrive this close together, such as those of one transaction in several topics, count for less.
@@ -19,9 +20,10 @@ const shortestRest = 2000;
 const longestRest = 40_000;
 // A page of a busy topic rests this many times as long as its loads take.
 const restPerLoad = 3;
-// Two slow loads among this many are no single stall. A cache can make all the loads between them fast.
+// The schedule remembers this many loads. One slow load among them may be chance, but two are a sign of overload, even
+// if a cache has made all the loads between them fast.
 const rememberedLoads = 60;
-// After this long without a change, the other pages may have gone.
+// After this long without a change, the other pages may have gone, so the schedule forgets what it knows of them.
 const crowdMemory = 600_000;
 // The longest pauses after a failed load, after a refused one, and for the header Retry-After.
 const longestRetry = 10_000;
@@ -29,7 +31,8 @@ const longestRetryAfterRefusal = 60_000;
 const longestRetryAfter = 600_000;
 
 /**
- * A load keeps the duration of the fastest one before it. Otherwise, the first fast load after a slow start would turn
+ * A PastLoad has the duration of a load, and that of the fastest load before it. The difference counts as time in a
+ * queue at the app, so the second value is never updated. Otherwise, the first fast load after a slow start would turn
  * all earlier ones into time in a queue, and slow the page down just when its app has recovered.
  * @typedef {{duration: number, fastest: number}} PastLoad
  */
@@ -37,7 +40,7 @@ const longestRetryAfter = 600_000;
 /**
  * LoadSchedule decides when the next load is due. A page cannot know how many other pages share its topic, so it takes
  * slow and failed loads as signs of an overloaded app. They slow it down only as far as the topic is busy, or as its
- * Crowd has found a queue.
+ * Crowd has found that the loads of the pages queue up at the app.
  *
  * The method dueAt combines these times:
  * - wantedAt: this page's random turn after a change, so that the pages of a topic do not load together.
@@ -102,7 +105,8 @@ export class LoadSchedule {
      */
     this.penalty = 0;
     /**
-     * Whether the latest failure was slow or followed another one. An app that sheds load rejects single loads at once.
+     * Whether the latest failure seems to be an outage, because it was slow or followed another one. A single quick
+     * failure suggests an overloaded app that rejects some of its requests.
      * @private
      */
     this.wasOutage = false;
@@ -124,7 +128,8 @@ export class LoadSchedule {
     /** @private */
     this.places = new Places();
     /**
-     * This page's place among all pages until its next load, from 0 to 1.
+     * This page's place: a random number from 0 to 1 that says how late it loads among all pages of the topic. Each
+     * load draws a new one.
      * @private
      */
     this.random = this.places.draw();
@@ -247,7 +252,8 @@ export class LoadSchedule {
     const isInTurn = isPunctual && this.restedAt <= this.turnAt && !this.isRequested;
     this.placeOfLoad = isInTurn ? this.random : null;
 
-    // The first load and refreshes give the Crowd no sample, so they must not use up a round's places.
+    // Places come in rounds of an early, a middle and a late one, so that the Crowd can compare their loads. Only a
+    // load after a change tells it anything, so only such a load uses up a place.
     if (this.hasChanges) this.places.used();
     // A busy topic needs independent places. Rounds would even out the pauses, and so keep the pages in step.
     if (this.isBusy) this.places = new Places();
@@ -299,7 +305,8 @@ export class LoadSchedule {
    * @returns {number}
    */
   get rest() {
-    // The penalty of a single outage falls below the shortest rest with the first successful load.
+    // An outage that has ended must not slow the page down. The penalty of a single outage falls below shortestRest
+    // with the first successful load, and is ignored from then on.
     const hasOutageEnded = this.wasOutage && this.penalty < shortestRest;
     const penalty = hasOutageEnded ? 0 : this.penalty;
     return Math.min(shortestRest + this.slowdown + penalty, longestRest);
@@ -350,7 +357,8 @@ export class LoadSchedule {
   }
 
   /**
-   * The spread grows during a burst, before any page has seen a slow load.
+   * The time within which the pages load after a change, unless they have found a queue. It grows up to twofold on a
+   * busy topic, even before any page has seen a slow load.
    * @private
    * @returns {number}
    */
@@ -366,8 +374,9 @@ export class LoadSchedule {
   get restedAt() {
     if (this.endedAt === Infinity) return -Infinity;
 
-    // The shortest rest applies early, but the extra for a slow app only on a really busy topic. A few changes after
-    // one slow load are no reason for a long pause.
+    // The square root lets most of the shortest rest apply even on a slightly busy topic. The square lets the extra
+    // pause for a slow app apply only on a really busy one. A few changes after one slow load are no reason for a long
+    // pause.
     const pause = Math.sqrt(this.busyness) * shortestRest + this.busyness ** 2 * (this.rest - shortestRest);
     return this.endedAt + pause * (0.7 + 0.6 * this.random);
   }
@@ -393,8 +402,9 @@ export class LoadSchedule {
 }
 
 /**
- * withoutSingleStall counts the slowest load as no slower than the second slowest, once another load has followed it.
- * A later slow load restores it, because a cache or a healthy replica can serve most requests of an overloaded app.
+ * withoutSingleStall keeps one slow load from slowing the page down for long. Once another load has followed it, the
+ * slowest load counts as no slower than the second slowest. A later slow load makes it count again, because a cache or
+ * a healthy replica can serve most requests of an overloaded app.
  * @type {(loads: PastLoad[]) => PastLoad[]}
  */
 function withoutSingleStall(loads) {

@@ -55,7 +55,8 @@ export class StatusReporter {
    * @param {object} subject the query or the list
    * @param {boolean} subject.hasLoaded
    * @param {() => unknown} subject.cause returns why the data may differ from the backend's, or null
-   * @param {unknown} subject.refusal the route's refusal, whose status is part of every error, or null
+   * @param {unknown} subject.refusal is the error with which the route has refused a load, or null. While it is set,
+   *   every error carries the HTTP status of that refusal.
    * @param {unknown} subject.data
    * @param {(error: unknown) => void} subject.report
    */
