@@ -1,5 +1,6 @@
-// React hooks for channels, queries, lists and presence. Each hook is a screen of a SkeinClient.
-// Rendering has no effect on the client: a hook only creates a member, which joins when React subscribes to it.
+// React hooks for channels, queries, lists and presence. Rendering has no effect on the client. A hook only creates a
+// member: an object that joins the topic when React subscribes to it, and leaves when React unsubscribes. The argument
+// source of each hook is a SkeinClient, or a Socket of phoenix.js.
 
 import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
@@ -17,8 +18,9 @@ import { catchingUp, firstQueryState, idle, joining } from "./state.js";
 
 const nobody = /** @type {List} */ ([]);
 
-// Versions without <Activity> never need a view's data after its subscription. They also skip the cleanup of an
-// insertion effect if its component unmounts behind the fallback of <Suspense>, so the data would stay in memory.
+// <Activity> can hide a component, whose data is then kept for its return. Versions of React without it never need
+// that. They also skip the cleanup of an insertion effect if its component unmounts behind the fallback of <Suspense>,
+// so the data would stay in memory.
 const canHideComponents = "Activity" in React || "unstable_Activity" in React;
 
 /**
@@ -46,7 +48,8 @@ export function useList(source, topic, given) {
   const initialData = /** @type {ListOptions["initialData"]} */ (useInitialData(source, topic, given));
   const options = { ...given, initialData };
 
-  // A list drops its initial data when the user changes. Without a list, a new member has to do that.
+  // A list drops its initial data when the user changes. Without a source or a topic there is no list to do that, so
+  // the data becomes a dependency of the member, which is replaced when the data changes.
   const dataWithoutList = source && topic ? undefined : initialData;
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
@@ -71,7 +74,7 @@ export function useQuery(source, topics, given) {
   const initialData = useInitialData(source, topics, given);
   const options = { ...given, initialData };
 
-  // A query drops its initial data when the user changes. Without a query, a new member has to do that.
+  // As in useList, the member depends on the initial data only while there is no query that could drop it.
   const dataWithoutQuery = source && topics ? undefined : initialData;
   const member = useMemo(() => {
     return new QueryMember(topics ? source : null, topics ?? [], options);

@@ -11,7 +11,7 @@ import { existingClientOf, keyOf, urlOf } from "./arguments.js";
  * @typedef {object} Render
  * @property {Source | null | undefined} source
  * @property {string | null} key stands for the topics and the URL, and is null while there are no topics
- * @property {unknown} given the option initialData
+ * @property {unknown} given is the option initialData, as the component has passed it
  */
 
 const subscribeToNothing = () => () => {};

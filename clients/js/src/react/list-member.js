@@ -25,9 +25,10 @@ export class ListMember extends Member {
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
+    /** What the component shows. It begins with initialData, and falls back to loading when it must drop its items. */
     this.view = new View(loading, firstListState(topic, options));
     /**
-     * What the latest list offers to its hook.
+     * The functions that the latest list offers only to its hook, such as one that applies new options at once.
      * @type {HookControls | null}
      */
     this.controls = null;
@@ -48,16 +49,19 @@ export class ListMember extends Member {
       this.channel = list.channel;
       this.view.render = render;
       list.onChange(() => {
-        // The items can now be newer, so the next list begins without these. Strict Mode's first list ends earlier.
+        // The items can now be newer than initialData, so the next list gets none. Strict Mode ends its first list
+        // before this call, so the second one still gets it.
         this.listOptions.initialData = undefined;
         this.copyState(list);
       });
 
-      // Waiting for that call would let the items vanish for a moment in Strict Mode.
+      // Initial items are shown at once. In Strict Mode, they would otherwise vanish until the first call of onChange.
       if (this.listOptions.initialData !== undefined) this.copyState(list);
 
       return () => {
         this.list = this.channel = null;
+        // React also unsubscribes when it only hides the component. The view then keeps the items, and uses the
+        // controls to learn of a change of the user.
         this.view.keep(this.controls);
         this.throttle.cancel();
         list.leave();
@@ -86,6 +90,8 @@ export class ListMember extends Member {
 
     /** @type {Hook["onOpen"]} */
     const onOpen = (controls) => (this.controls = controls);
+    // The field component is empty, because the view guards old items, and no earlier login need be remembered. The
+    // field stock is false, because a list behaves the same on a stock Socket of phoenix.js as on a SkeinClient.
     return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
   }
 
@@ -113,7 +119,7 @@ export class ListMember extends Member {
     const url = urlOf(options?.load);
     this.throttle.rendered(url, url !== urlOf(this.listOptions.load));
 
-    // Another order or period takes effect at once.
+    // A new value of sort or refresh takes effect at once.
     if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
   }
 

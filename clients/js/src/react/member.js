@@ -11,8 +11,9 @@ import { joining, keptIfEqual } from "./state.js";
  * client and its topic.
  *
  * React can subscribe and unsubscribe it several times, as in Strict Mode or while <Activity> hides the component. Each
- * subscription is a new screen of the channel. In between, the member keeps the position and the login of the
- * component's state, so that the next screen resumes there.
+ * subscription calls the client's join, and so opens a new screen, which is one caller's share of the topic's channel.
+ * In between, the member keeps the position and the login of the component's state, so that the next screen resumes
+ * there.
  */
 export class Member {
   /**
@@ -22,6 +23,7 @@ export class Member {
    * @param {Options} options
    */
   constructor(call, source, topic, options) {
+    /** The name of the hook and the options as the application has passed them, for errors and warnings. */
     this.call = call;
     /** The options of the latest render. */
     this.options = options;
@@ -98,7 +100,9 @@ export class Member {
   }
 
   /**
-   * join opens a screen whose listeners follow the latest render.
+   * join opens a screen whose listeners are always those of the latest render. Its third argument has what only hooks
+   * pass to the client. There, stock means that the source is an ordinary Socket of phoenix.js, and component is where
+   * the screen notes its login for the next one.
    * @type {(source: Source, topic: string) => Channel}
    */
   join(source, topic) {
@@ -137,7 +141,7 @@ function statusOf({ state, error }) {
 }
 
 /**
- * optionsOf returns options that follow the latest render.
+ * optionsOf returns the options for a member's join. Its getters read the functions of the latest render.
  * @type {(member: Member) => JoinOptions}
  */
 export function optionsOf(member) {

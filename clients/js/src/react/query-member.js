@@ -30,7 +30,7 @@ export class QueryMember {
      */
     this.latest = { topics, options };
     /**
-     * The topics that the query has.
+     * The topics that the query has, as a text from keyOf.
      * @private
      */
     this.topicsKey = keyOf(topics);
@@ -54,7 +54,7 @@ export class QueryMember {
     this.controls = null;
     /**
      * Whether a query has reported its state. Its data can be newer than initialData, so the next query for the same
-     * data begins without that. The first query of Strict Mode ends before its report.
+     * data gets no initialData. Strict Mode ends its first query before that reports, so the second one still gets it.
      * @private
      */
     this.hasReported = false;
@@ -173,7 +173,7 @@ export class QueryMember {
       this.copyState();
     });
 
-    // Waiting for the report would let the data vanish for a moment in Strict Mode.
+    // Initial data is shown at once. In Strict Mode, it would otherwise vanish until the first call of onChange.
     if (this.options.initialData !== undefined) this.copyState();
   }
 

@@ -1,4 +1,4 @@
-// The states that the hooks return. React renders whenever a state is another object.
+// The states that the hooks return. React compares them by identity, and renders whenever it gets a new object.
 
 import { SkeinClient } from "../../index.js";
 

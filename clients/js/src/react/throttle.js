@@ -3,9 +3,10 @@ const immediateChanges = 3;
 const changesUntilWarning = 8;
 
 /**
- * ChangeThrottle applies another URL at once, unless it differs in every render, as it does if it contains the time.
- * Each load would then cause a render, and each render a load. A URL that follows a text field is not slowed down
- * for long, because the render after a load repeats it.
+ * ChangeThrottle decides when a hook applies a new URL or new topics. Usually that happens at once. But a URL that
+ * contains the time differs in every render, so each load would cause a render, and each render a load. Such changes
+ * are delayed more and more. A URL that follows a text field is not slowed down for long, because the render after a
+ * load has the same URL again.
  */
 export class ChangeThrottle {
   /**

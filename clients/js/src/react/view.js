@@ -3,7 +3,10 @@ import { catchingUp, keptIfEqual } from "./state.js";
 /** @import { HookControls } from "../channel/screen.js" */
 /** @import { ListState, QueryState } from "./state.js" */
 
-/** @type {(error: ListState["error"]) => boolean} */
+/**
+ * deniesData reports whether the route has said that the data is forbidden, missing or gone.
+ * @type {(error: ListState["error"]) => boolean}
+ */
 const deniesData = (error) => [403, 404, 410].includes(error?.status);
 
 /**
@@ -64,7 +67,9 @@ export class View {
   }
 
   /**
-   * keep precedes the end of the list or query. It keeps the data if there is some, and the component is only hidden.
+   * keep is called before the list or query ends. It keeps the data if there is some, and the component is only hidden.
+   * controls are the functions that the list or query offers to its hook, of which watchUser reports a change of the
+   * user.
    * @type {(controls: HookControls | null) => void}
    */
   keep(controls) {
@@ -95,8 +100,8 @@ export class View {
   }
 
   /**
-   * keptState returns the kept data as stale. The status of a refusal stays in its error, because the component would
-   * otherwise show the data again.
+   * keptState returns the kept data as stale. If the route has denied the data, that HTTP status stays in the error,
+   * because a component hides its data only for as long as it sees the status.
    * @private
    * @returns {S}
    */
