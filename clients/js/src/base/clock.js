@@ -12,7 +12,7 @@ export function now() {
   const nextWall = Date.now();
   const nextUptime = Math.round(globalThis.performance?.now() ?? 0);
 
-  // The wall clock counts, unless somebody has set it back.
+  // The time that has passed is measured with Date.now, or with performance.now if somebody has set the clock back.
   elapsed += nextWall >= wall ? nextWall - wall : nextUptime - uptime;
   wall = nextWall;
   uptime = nextUptime;

@@ -1,6 +1,7 @@
 /**
- * returnableFromEffect returns a promise that is also a harmless function. After useEffect(() => reload()), React
- * calls the result as the effect's cleanup, and would unmount the whole app if that failed.
+ * returnableFromEffect wraps a promise in a harmless function that can still be awaited. The reason is a call such as
+ * useEffect(() => reload()): React calls the result as the effect's cleanup, and would unmount the whole app if that
+ * failed.
  * @type {(promise: Promise<void>) => Promise<void>}
  */
 export function returnableFromEffect(promise) {

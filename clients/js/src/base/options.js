@@ -31,7 +31,7 @@ const optionNames = {
 };
 
 /**
- * These words mean an option, but are not spelled like it.
+ * An unknown name that matches one of these patterns probably means the option beside it, despite its spelling.
  * @type {[RegExp, string][]}
  */
 const synonyms = [

@@ -1,5 +1,6 @@
 /**
- * The random 32-bit words that are left. A call of getRandomValues costs about as much for 256 words as for four.
+ * A supply of random 32-bit words, which is filled in batches. A call of getRandomValues costs about as much for 256
+ * words as for four.
  * @type {number[]}
  */
 const randomWords = [];

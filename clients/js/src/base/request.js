@@ -25,7 +25,7 @@ export const withoutQuery = (url) => url.split(/[?#]/)[0];
 export const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
 
 /**
- * unseen returns a URL that no cache has seen.
+ * unseen adds a random parameter to a URL, so that no cache has seen it.
  * @type {(url: string) => string}
  */
 const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
@@ -45,8 +45,9 @@ const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includ
  * @template T
  * @param {string} url
  * @param {RequestOptions} options
- * @param {string} expected describes the body in an error
- * @param {(text: string, status: number) => T | undefined} read returns undefined for another body
+ * @param {string} expected describes the expected body, for the text of an error
+ * @param {(text: string, status: number) => T | undefined} read parses the body, and returns undefined if it is not the
+ *   expected kind
  * @returns {Promise<T>}
  */
 export async function requestFresh(url, options, expected, read) {
@@ -82,7 +83,7 @@ function retryAfterOf({ headers }) {
 
 /**
  * fetchPastCaches gets a response that no cache has stored. With no-store, a browser skips its cache and asks proxies
- * to do the same. A header of our own would cause a CORS preflight.
+ * to do the same. Setting Cache-Control here instead would cause a CORS preflight.
  *
  * Service workers, CDNs and Expo can ignore no-store. A new URL gets past them, but some backends reject its parameter.
  * So that URL is used only where the platform may ignore the option, or after a response with the header Age.
@@ -95,7 +96,10 @@ async function fetchPastCaches(url, options) {
   return Number(result.response.headers.get("age")) > 0 ? fetchJSON(unseen(url), options) : result;
 }
 
-/** @returns {boolean} */
+/**
+ * mayIgnoreNoStore reports whether the code runs in React Native, or behind a service worker.
+ * @returns {boolean}
+ */
 function mayIgnoreNoStore() {
   try {
     const { navigator } = globalThis;

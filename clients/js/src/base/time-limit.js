@@ -18,7 +18,7 @@ export class TimeLimit {
     this.factor = 1;
     /** The number of failures in a row. */
     this.failures = 0;
-    /** This function leaves the latest call of within no more than the usual time from now on. */
+    /** This function cuts the time that is left for the latest call of within down to the usual limit. */
     this.shorten = () => {};
   }
 
@@ -56,8 +56,8 @@ export class TimeLimit {
   /**
    * within rejects if a function of the application has no result within the limit.
    * @template T
-   * @param {number} usual
-   * @param {string} name of the function in the error
+   * @param {number} usual is the limit before any timeout has doubled it
+   * @param {string} name names the function in the error
    * @param {T | Promise<T>} result
    * @returns {Promise<T>}
    */
