@@ -29,12 +29,13 @@ export function useStoredMessages(chat: UseChatHelpers<Message>, { sent, accepte
   const mayBeOlder = stored?.at(-1)?.id !== streamed?.id && query.data?.after !== accepted;
 
   const messages = useMemo(() => {
+    if (!stored && !isBusy) return []; // a logout can drop the loaded chat, and useChat has only an older one
     if (!stored || mayBeOlder || isSending) return chat.messages;
 
     const last = stored.at(-1);
     const isStreamAhead = streamed && last?.id === streamed.id && lengthOf(streamed) > lengthOf(last);
     return isStreamAhead ? [...stored.slice(0, -1), streamed] : stored;
-  }, [stored, mayBeOlder, isSending, chat.messages, streamed]);
+  }, [stored, mayBeOlder, isBusy, isSending, chat.messages, streamed]);
 
   const running = messages.findLast(isRunning)?.id;
   const progress = lengthOf(messages.at(-1));
