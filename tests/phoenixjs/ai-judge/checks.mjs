@@ -52,6 +52,7 @@ export class Checks {
     const [before, after] = [rowsBefore.map(readRow), rowsAfter.map(readRow)];
     const find = (rows, id) => rows.find(({ exchange }) => exchange.id === id)?.exchange;
     this.#remember(after);
+    this.#samples.push({ time: clock.now, rows: after }); // a page can load a state that ends before the next sample
     this.count(kind === "Ask" && after.length <= before.length ? "Edit" : kind);
     this.world.note(`${tab.name}: ${kind} commits`);
 
