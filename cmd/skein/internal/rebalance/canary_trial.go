@@ -104,7 +104,7 @@ func (t *trial) doubtAboutClients(v verdict, s snapshot) string {
 
 	switch {
 	case t.canary().GetClients() == 0 && overlooked:
-		return fmt.Sprintf("%s has got its clients only after the start; repeat the canary", t.from())
+		return t.from() + " has got its clients only after the start; repeat the canary"
 	case t.canary().GetClients() == 0:
 		return ""
 	case v.Moved == 0 && (prevented || v.Accepted == 0):
