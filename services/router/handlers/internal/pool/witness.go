@@ -38,7 +38,7 @@ type proof struct {
 	parallel bool          // the backend has answered calls beside an idle connection, so that did not occupy it
 	kept     time.Duration // for which an elder has stayed open
 	ahead    bool
-	places   int // the most connections that were open together after each had had a response
+	places   int // the most connections with a response that were open together
 
 	youngPassed  bool          // a call has begun and was answered while the young witness was idle
 	unusedPassed bool          // the same for the unused one
