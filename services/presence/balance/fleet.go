@@ -68,6 +68,7 @@ type pool struct {
 	handing bool    // a rollout is active
 
 	sourceIsLow bool // load balancers have had time to read the minimum weight of the group from
+	finishing   bool // only the last clients of that group move in this step
 }
 
 // fleet is the input and the intermediate result of one step.

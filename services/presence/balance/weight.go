@@ -97,7 +97,7 @@ func (p *pool) weightsPending(wait time.Duration) (late *node) {
 	for _, n := range p.nodes {
 		age := time.Duration(n.GetWeightAgeMs()) * time.Millisecond //nolint:gosec // bounded where it is received
 		mayBeUnread := n.GetWeight() != floor || age < wait
-		trusted := p.sourceIsLow && n.GetGroup() == p.from
+		trusted := p.finishing || p.sourceIsLow && n.GetGroup() == p.from
 		if n.hinted() && n.weight == floor && mayBeUnread && !trusted {
 			return n
 		}
@@ -126,6 +126,22 @@ func (p *Planner) trustSourceWeights(f *fleet) {
 	for _, pool := range f.pools {
 		since, isLow := low[pool.from]
 		pool.sourceIsLow = pool.handing && isLow && f.at.Sub(since) >= p.settings.WeightWait+lateReturn
+		pool.finishFirst(p.settings.WeightWait)
+	}
+}
+
+// finishFirst lets the last few clients of the source move while the target waits for its own weights. If visitors come
+// and go, one of its edges after the other gets the minimum weight, and that wait does not end.
+func (p *pool) finishFirst(wait time.Duration) {
+	targets := slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return n.GetGroup() == p.from })
+	left := movesOf(p.nodes) - movesOf(targets)
+	p.finishing = p.sourceIsLow && left > 0 && left < fewMoves && p.weightsPending(wait) != nil
+	if !p.finishing {
+		return
+	}
+
+	for _, n := range targets {
+		n.moves = 0
 	}
 }
 
