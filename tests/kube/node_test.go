@@ -28,7 +28,7 @@ const nodeName = "node-1"
 
 // maxPods is the number of pods that can run during a test. No pod gets the address of an
 // earlier one.
-const maxPods = 32
+const maxPods = 96
 
 // node replaces the scheduler and the kubelet: it runs every pod of the namespace skein.
 type node struct {

@@ -93,6 +93,7 @@ func TestPipeline(t *testing.T) {
 		}
 		pages.Check(t, step.values, mostHarmed)
 	}
+	f.awaitStopped(t, f.all("skein-edge-green"))
 }
 
 // TestAppliedChartKeepsOneAutoscaler removes each group with a plain kubectl apply, and with the manual's command.
