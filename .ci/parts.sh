@@ -225,8 +225,8 @@ part_releases() {
 
 part_manual() {
   quietly .ci/tool grpcurl --version # installs it, because tests/docs has no network
-  suite -p 3 -parallel 3 -skip "$untagged" ./tests/{docs,outbox,inbox,ports,recipe,uwsgi,workspace}
-  suite ./tests/site # its builds need both cores
+  suite -p 3 -parallel 3 -skip "$untagged" ./tests/{docs,outbox,inbox,internal/ports,recipe,uwsgi,workspace}
+  suite ./tests/internal/site # its builds need both cores
 }
 
 # make test has the first seeds of the JavaScript client. Each Go test starts compilers, and then dozens of clients.

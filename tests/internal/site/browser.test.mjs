@@ -5,8 +5,8 @@ import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import path from "node:path";
 import { after, afterEach, test } from "node:test";
-import { Browser, Tab } from "../phoenixjs/lib/browser.mjs";
-import { eventually } from "../phoenixjs/lib/wait.mjs";
+import { Browser, Tab } from "../../phoenixjs/lib/browser.mjs";
+import { eventually } from "../../phoenixjs/lib/wait.mjs";
 import { built, root, serve } from "./server.mjs";
 
 const { url, missing } = await serve(built);

@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
-import { anchors, links } from "../../site/repository.mjs";
+import { anchors, links } from "../../../site/repository.mjs";
 import { built, root } from "./server.mjs";
 
 const read = (file) => readFileSync(path.join(built, file), "utf8");

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
-import { Browser } from "../phoenixjs/lib/browser.mjs";
+import { Browser } from "../../phoenixjs/lib/browser.mjs";
 import { root, serve } from "./server.mjs";
 
 const index = "# Skein\n\nIt is small.\n\n## Guides\n\n- [Guide](guide.md)\n- [Client](../clients/js/README.md)\n";

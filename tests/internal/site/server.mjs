@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import path from "node:path";
 
-export const root = path.resolve(import.meta.dirname, "../..");
+export const root = path.resolve(import.meta.dirname, "../../..");
 export const built = process.env.SKEIN_SITE ?? path.join(root, "site/.build/html");
 
 const prefix = "/some/prefix/";
