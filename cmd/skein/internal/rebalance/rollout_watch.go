@@ -25,6 +25,7 @@ type watch struct {
 
 	inEffect bool // the latest snapshot had this rollout
 	emptied  time.Time
+	waiting  time.Time // since the old group was first empty; only a crash resets it
 	stalled  time.Time
 	unsure   time.Time // since when presence lacks the reports or the overrides that a result needs
 }
@@ -52,6 +53,9 @@ func (w *watch) rollout(s snapshot) output.Update {
 	}
 	if u.Done && w.emptied.IsZero() {
 		w.emptied = s.at
+	}
+	if w.waiting.IsZero() || w.waiting.Before(w.evidence.lastCrash()) {
+		w.waiting = w.emptied
 	}
 
 	// After the last move, rejected connections get the whole wait, in which their clients may fetch new tokens.
@@ -81,10 +85,12 @@ func (w *watch) hasWaited(v verdict, now time.Time) bool {
 	fewRejected := v.rejectsConnections() || v.rejectsJoins() // they need longer to show more than a forgotten page
 	mayRetry := w.evidence.rejectedEarlier()                  // clients that were rejected earlier retry only every 10 s
 
+	// Rejected clients keep reaching the old group through its small weight, which must not prolong the wait for ever.
+	isOver := now.Sub(w.waiting) >= choice.LongestCanary
 	if arriving || !v.failed() && (allAway || fewRejected || mayRetry) {
-		return now.Sub(w.emptied) >= choice.LongestCanary
+		return isOver
 	}
-	return now.Sub(w.emptied) >= afterMoves
+	return isOver || now.Sub(w.emptied) >= afterMoves
 }
 
 // abort returns the update of a rollout that has nowhere else to go. It succeeds if the old group is empty.

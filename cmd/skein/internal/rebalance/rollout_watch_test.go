@@ -42,6 +42,27 @@ func rolled(t *testing.T, clients uint64, green ...*fleetv1.Edge) output.Update 
 	return output.Update{}
 }
 
+func TestPlainRolloutEndsAlthoughRejectedClientsKeepReachingTheOldGroup(t *testing.T) {
+	const ready = fleetv1.EdgeState_EDGE_STATE_READY
+	stored := &fleetv1.Overrides{Seq: 1, Rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
+	look := func(second uint64) snapshot {
+		edges := []*fleetv1.Edge{
+			{Id: "b1", Group: "blue", State: ready, Connections: (second + 1) % 2, Moved: (second + 1) / 2},
+			{Id: "g1", Group: "green", State: ready},
+		}
+		at := time.Unix(1, 0).Add(time.Duration(second) * time.Second)
+		return snapshot{at: at, edges: edges, status: &fleetv1.Status{Overrides: stored}}
+	}
+
+	w := newWatch(stored, look(0))
+	for second := range uint64(30) {
+		if w.rollout(look(second + 1)).Done {
+			return
+		}
+	}
+	t.Error("the rollout does not end")
+}
+
 func TestPlainRolloutFailsOnlyIfClientsStayRejected(t *testing.T) {
 	type edge = fleetv1.Edge
 	sockets := func(accepted, rejected uint64) *edge {
