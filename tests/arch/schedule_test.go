@@ -223,7 +223,8 @@ func scripts(t *testing.T) (all []script) {
 func TestEveryScriptIsCalled(t *testing.T) {
 	t.Parallel()
 	var running []string // the text of files
-	for _, name := range slices.Concat(glob(t, ".github/workflows/*"), glob(t, "tests/*/*_test.go")) {
+	suites := slices.Concat(glob(t, "tests/*/*_test.go"), glob(t, "tests/internal/*/*_test.go"))
+	for _, name := range slices.Concat(glob(t, ".github/workflows/*"), suites) {
 		if path.Dir(name) != "tests/arch" {
 			running = append(running, fileText(t, name))
 		}
