@@ -70,7 +70,7 @@ func TestPipeline(t *testing.T) {
 		{`{"image": {"tag": "next-1"}}`, true, "blue has no connections left", "skein-edge-green"},
 		{`{"image": {"tag": "next-2"}}`, true, "green has no connections left", "skein-edge"},
 	} {
-		earlier := len(f.all("skein"))
+		earlier, oldEdges := len(f.all("skein")), f.of("skein-edge")
 		script := `TOOL=$0 PATH=$1:$PATH sh deploy.sh "$2"`
 		out, err := f.command(t, "sh", "-c", script, tools(), folder, step.values).CombinedOutput()
 
@@ -89,11 +89,11 @@ func TestPipeline(t *testing.T) {
 		}
 		mostHarmed := 20
 		if step.good {
+			f.awaitStopped(t, oldEdges)
 			mostHarmed = -1 // the load of this machine decides how long a healthy reconnect takes
 		}
 		pages.Check(t, step.values, mostHarmed)
 	}
-	f.awaitStopped(t, f.all("skein-edge-green"))
 }
 
 // TestAppliedChartKeepsOneAutoscaler removes each group with a plain kubectl apply, and with the manual's command.
