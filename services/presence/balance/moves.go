@@ -63,7 +63,8 @@ func (p *pool) planMoves(away int) {
 	for i, target := range apportion(p.count+away, weights, have) {
 		n := p.nodes[i]
 		n.target = target
-		if n.filling && n.close() {
+		leaves := p.handing && n.GetGroup() == p.from // an abort can reverse the plan that has filled it
+		if n.filling && n.close() && !leaves {
 			n.gives = false
 		}
 	}
