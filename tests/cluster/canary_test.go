@@ -186,7 +186,12 @@ func TestRolloutNoticesAnAbortBetweenTwoUpdates(t *testing.T) {
 		j := o.begin(toGreen, "green", nil)
 		o.command("rollout abort")
 		o.command(toGreen)
-		o.finishes(j, false, "was reversed")
+		o.finishes(j, false, "")
+
+		// The command looks once a second, so it may or may not see the abort itself.
+		if out := j.output(); !strings.Contains(out, "was reversed") && !strings.Contains(out, "was aborted") {
+			o.fail("the command does not name the abort:\n%s", out)
+		}
 	})
 }
 
