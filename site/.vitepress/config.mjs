@@ -22,6 +22,7 @@ export default defineConfig({
     nav: [
       { text: "Tutorial", link: "/getting-started" },
       { text: "Options", link: "/configuration" },
+      { text: "Commands", link: "/reference/commands" },
       { text: read("pkg/version/VERSION").trim(), link: addressOf("CHANGELOG.md") },
     ],
     socialLinks: [{ icon: "github", link: addressOf(".") }],
