@@ -1,5 +1,5 @@
-// Package display writes names that clients have chosen so that they stay text: they cannot
-// control a terminal, reverse a line or change the meaning of a command.
+// Package display writes text so that it stays text. A name that a client has chosen cannot control a terminal,
+// reverse a line or change the meaning of a command, and a help text cannot become markup in the manual.
 package display
 
 import (

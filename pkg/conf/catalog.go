@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/markdown"
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 // Program is one of the programs in a [Catalog].
@@ -21,7 +21,7 @@ type Program struct {
 func Catalog(programs ...Program) string {
 	var b, below strings.Builder
 	for _, subject := range sections(entries(programs), func(e *entry) string { return e.name }) {
-		fmt.Fprintf(&b, "\n## %s\n\n%s", subject.title, markdown.Table("Option", "Programs", "Default", "Meaning"))
+		fmt.Fprintf(&b, "\n## %s\n\n%s", subject.title, display.TableHead("Option", "Programs", "Default", "Meaning"))
 		for _, e := range subject.options {
 			b.WriteString(e.row())
 			if first := e.uses[0].option; first.isTable() {
@@ -85,13 +85,13 @@ func (o *option) variants() []*option {
 const longestDefault = 40
 
 func (e *entry) row() string {
-	defaults := e.byProgram(func(o *option) string { return markdown.Code(o.shown()) })
+	defaults := e.byProgram(func(o *option) string { return display.CodeSpan(o.shown()) })
 	meanings := e.meanings()
 	if slices.ContainsFunc(e.uses, func(u use) bool { return len(u.option.shown()) > longestDefault }) {
 		meanings += "<br>**Default:** " + defaults
 		defaults = "after the meaning"
 	}
-	return markdown.Row(e.spellings(), e.programs(everywhere), defaults, meanings)
+	return display.TableRow(e.spellings(), e.programs(everywhere), defaults, meanings)
 }
 
 func everywhere(use) bool { return true }
@@ -108,12 +108,12 @@ func (e *entry) programs(condition func(use) bool) string {
 }
 
 func (e *entry) spellings() string {
-	spellings := markdown.Code("--"+e.name) + "<br>" + markdown.Code(envName(e.name))
+	spellings := display.CodeSpan("--"+e.name) + "<br>" + display.CodeSpan(envName(e.name))
 	inFile := slices.ContainsFunc(e.uses, func(u use) bool { return !u.program.NoFile })
 	if !inFile {
 		return spellings
 	}
-	return markdown.Code(e.uses[0].option.key) + "<br>" + spellings
+	return display.CodeSpan(e.uses[0].option.key) + "<br>" + spellings
 }
 
 func (e *entry) meanings() string {
@@ -161,7 +161,7 @@ func (o *option) meaning() string {
 
 // description returns the help text as Markdown.
 func (o *option) description() string {
-	text := withKeys(markdown.Text(o.usage))
+	text := withKeys(display.Markdown(o.usage))
 	if o.isTable() {
 		text += fmt.Sprintf(" ([keys of an element](#the-keys-of-%s))", o.key)
 	}
@@ -172,7 +172,7 @@ func (o *option) description() string {
 func withKeys(usage string) string {
 	return regexp.MustCompile(`[\w-]+`).ReplaceAllStringFunc(usage, func(word string) string {
 		if key := snake(word); key != word && slices.Contains(strings.Fields(fleetKeys), key) {
-			return markdown.Code(key)
+			return display.CodeSpan(key)
 		}
 		return word
 	})

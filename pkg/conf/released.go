@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/markdown"
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 // Markdown returns the tables of all options of one program.
@@ -34,13 +34,13 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 		var rows strings.Builder
 		shared := map[string][]string{}
 		for _, o := range section.options {
-			row := markdown.Row(markdown.Code("--"+o.name), markdown.Code(envName(o.name)), markdown.Code(o.key),
-				markdown.Code(o.shown()), o.meaning())
+			row := display.TableRow(display.CodeSpan("--"+o.name), display.CodeSpan(envName(o.name)),
+				display.CodeSpan(o.key), display.CodeSpan(o.shown()), o.meaning())
 			first := r.claim(row, program)
 			if first == program {
 				rows.WriteString(row)
 			} else {
-				shared[first] = append(shared[first], markdown.Code("--"+o.name))
+				shared[first] = append(shared[first], display.CodeSpan("--"+o.name))
 			}
 
 			if o.isTable() {

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/skein-mesh/skein/internal/markdown"
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 // isTable reports whether the option is a list of structs.
@@ -191,18 +191,18 @@ func block(table reflect.Value) *yaml.Node {
 func (o *option) markdown(level string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s The keys of `%s`\n\nEach element of `%[2]s` has:\n\n", level, o.key)
-	b.WriteString(markdown.Table("Key", "Default", "Meaning"))
+	b.WriteString(display.TableHead("Key", "Default", "Meaning"))
 
 	element := blank(o.field.Type())
 	for _, c := range columns(element) {
-		value := markdown.Code(cmp.Or(c.tag.Get("default"), c.shown()))
+		value := display.CodeSpan(cmp.Or(c.tag.Get("default"), c.shown()))
 		if leavesOut(element, c) {
 			value = ""
 		}
 		if o.reload == reloadAll {
 			c.reload = reloadAll
 		}
-		b.WriteString(markdown.Row(markdown.Code(c.key), value, c.meaning()))
+		b.WriteString(display.TableRow(display.CodeSpan(c.key), value, c.meaning()))
 	}
 	return b.String()
 }

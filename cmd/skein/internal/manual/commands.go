@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/internal/markdown"
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 var (
@@ -63,11 +63,11 @@ func subcommands(parent *cobra.Command, group string) []*cobra.Command {
 }
 
 func (p *commandPage) overview(parent *cobra.Command, groups []*cobra.Group) {
-	p.text.WriteString("\n" + markdown.Table("Command", "Purpose"))
+	p.text.WriteString("\n" + display.TableHead("Command", "Purpose"))
 	for _, group := range groups {
 		for _, cmd := range subcommands(parent, group.ID) {
 			link := fmt.Sprintf("[`%s`](#%s)", cmd.CommandPath(), anchor(cmd.CommandPath()))
-			p.text.WriteString(markdown.Row(link, markdown.Text(cmd.Short)))
+			p.text.WriteString(display.TableRow(link, display.Markdown(cmd.Short)))
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (p *commandPage) description(cmd *cobra.Command) {
 	}
 
 	for paragraph := range strings.SplitSeq(text, "\n\n") {
-		fmt.Fprintf(&p.text, "\n%s\n", markdown.Text(strings.ReplaceAll(paragraph, "\n", " ")))
+		fmt.Fprintf(&p.text, "\n%s\n", display.Markdown(strings.ReplaceAll(paragraph, "\n", " ")))
 	}
 }
 
@@ -150,7 +150,7 @@ func (p *commandPage) options(server Server) {
 	var names []string
 	for _, f := range visible(server.Flags) {
 		if f.Name != "config" { // is no option
-			names = append(names, markdown.Code("--"+f.Name))
+			names = append(names, display.CodeSpan("--"+f.Name))
 		}
 	}
 	slices.Sort(names)
@@ -160,23 +160,24 @@ func (p *commandPage) options(server Server) {
 }
 
 func (p *commandPage) flags(flags []*pflag.Flag) {
-	p.text.WriteString(markdown.Table("Flag", "Default", "Meaning"))
+	p.text.WriteString(display.TableHead("Flag", "Default", "Meaning"))
 	for _, f := range flags {
 		valueName, usage := pflag.UnquoteUsage(f)
-		p.text.WriteString(markdown.Row(spellings(f, valueName), markdown.Code(defaultOf(f)), markdown.Text(usage)))
+		row := display.TableRow(spellings(f, valueName), display.CodeSpan(defaultOf(f)), display.Markdown(usage))
+		p.text.WriteString(row)
 	}
 }
 
 func spellings(f *pflag.Flag, valueName string) string {
-	text := markdown.Code("--" + f.Name)
+	text := display.CodeSpan("--" + f.Name)
 	if f.Shorthand != "" {
-		text += ", " + markdown.Code("-"+f.Shorthand)
+		text += ", " + display.CodeSpan("-"+f.Shorthand)
 	}
 	if valueName != "" {
-		text += " *" + markdown.Text(valueName) + "*"
+		text += " *" + display.Markdown(valueName) + "*"
 	}
 	if _, ok := f.Annotations[command.FromEnvironment]; ok {
-		text += "<br>" + markdown.Code("SKEIN_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
+		text += "<br>" + display.CodeSpan("SKEIN_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
 	}
 	return text
 }
