@@ -18,9 +18,11 @@ type Program struct {
 
 // Catalog returns the options of several programs as Markdown. Each subject has a heading and a table, in which each
 // option has one row. The row names the programs that have the option, and says where they differ.
+// A flag that only programs with [Program.NoFile] have is no key of a file, and has no row.
 func Catalog(programs ...Program) string {
 	var b, below strings.Builder
-	for _, subject := range sections(entries(programs), func(e *entry) string { return e.name }) {
+	rows := slices.DeleteFunc(entries(programs), (*entry).isOnlyAFlag)
+	for _, subject := range sections(rows, func(e *entry) string { return e.name }) {
 		fmt.Fprintf(&b, "\n## %s\n\n%s", subject.title, display.TableHead("Option", "Programs", "Default", "Meaning"))
 		for _, e := range subject.options {
 			b.WriteString(e.row())
@@ -61,6 +63,10 @@ func entries(programs []Program) []*entry {
 		}
 	}
 	return all
+}
+
+func (e *entry) isOnlyAFlag() bool {
+	return !slices.ContainsFunc(e.uses, func(u use) bool { return !u.program.NoFile })
 }
 
 // variants returns one option for each meaning. In a program that includes several services, a name can have a
@@ -108,12 +114,7 @@ func (e *entry) programs(condition func(use) bool) string {
 }
 
 func (e *entry) spellings() string {
-	spellings := display.CodeSpan("--"+e.name) + "<br>" + display.CodeSpan(envName(e.name))
-	inFile := slices.ContainsFunc(e.uses, func(u use) bool { return !u.program.NoFile })
-	if !inFile {
-		return spellings
-	}
-	return display.CodeSpan(e.uses[0].option.key) + "<br>" + spellings
+	return fmt.Sprintf("`%s`<br>`--%s`<br>`%s`", e.uses[0].option.key, e.name, envName(e.name))
 }
 
 func (e *entry) meanings() string {

@@ -40,10 +40,21 @@ func TestCatalogSaysWhereProgramsDiffer(t *testing.T) {
 			"*g, w:* admin port<br>*both:* the only admin port |\n",
 		"| g, w, both | *g, both:* `5`<br>*w, both:* `7` | **Reloadable** in g, both.<br>" +
 			`*g, both:* calls of room:\* \| \*<br>*w, both:* calls of a worker |` + "\n",
-		"| `--poll`<br>`SKEIN_POLL` | w |  | time between reads |\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no\n%s\nin\n%s", want, got)
+		}
+	}
+}
+
+func TestCatalogOmitsFlagsThatNoFileHas(t *testing.T) {
+	for _, noFile := range []bool{false, true} {
+		got := Catalog(
+			Program{Name: "g", Configs: []Config{&gateway{}}},
+			Program{Name: "w", Configs: []Config{&worker{}}, NoFile: noFile},
+		)
+		if hasRow := strings.Contains(got, "`--poll`"); hasRow == noFile {
+			t.Errorf("NoFile is %t, and that --poll has a row is %t:\n%s", noFile, hasRow, got)
 		}
 	}
 }

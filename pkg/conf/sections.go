@@ -18,7 +18,7 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins
 		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime`},
 	{"Topics and backends", "tenant-claim connect-* handler-* events-* history-* presence-interval"},
-	{"Outbox", "database notify-database poll router presence timeout api-key api-key-file"},
+	{"Outbox", "database notify-database poll"},
 	{"Reloading", "watch-config"},
 	{"Fleet", "compatibility failure-timeout cluster site bridge redis-fleet gossip-* *-bytes"},
 	{"TLS", "tls-* public-tls-* insecure"},

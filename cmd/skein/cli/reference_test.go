@@ -40,7 +40,7 @@ func TestListOfOptionsNamesTheProgramsThatHaveEach(t *testing.T) {
 	}
 
 	listed := map[string][]string{}
-	row := regexp.MustCompile("(?m)^\\| (?:`\\w+`<br>)?`--([\\w-]+)`<br>`\\w+` \\| ([a-z, ]+) \\|")
+	row := regexp.MustCompile("(?m)^\\| `\\w+`<br>`--([\\w-]+)`<br>`\\w+` \\| ([a-z, ]+) \\|")
 	for _, cells := range row.FindAllStringSubmatch(page, -1) {
 		if n := strings.Count(page, "`--"+cells[1]+"`<br>"); n != 1 {
 			t.Errorf("--%s has %d rows", cells[1], n)
@@ -50,9 +50,11 @@ func TestListOfOptionsNamesTheProgramsThatHaveEach(t *testing.T) {
 		}
 	}
 
+	noOptions := []string{"config", "help", "help-all", "version"}
+	onlyOfCommands := []string{"api-key", "api-key-file", "presence", "router", "timeout"} // see the next test
 	for program, help := range helpOfPrograms(t) {
 		want := slices.DeleteFunc(flagsOfHelp(help), func(name string) bool {
-			return slices.Contains([]string{"config", "help", "help-all", "version"}, name)
+			return slices.Contains(noOptions, name) || program == "outbox" && slices.Contains(onlyOfCommands, name)
 		})
 		slices.Sort(want)
 		slices.Sort(listed[program])
@@ -103,5 +105,13 @@ func TestReferenceHasEveryCommandAndFlag(t *testing.T) {
 	helps := helpOfPrograms(t)
 	for _, c := range configurations() {
 		check(c.command, helps[c.name], "The programs of a fleet")
+	}
+
+	// The list of options lacks some of these variables.
+	for _, flag := range flagsOfHelp(helps["outbox"]) {
+		variable := "`SKEIN_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")) + "`"
+		if flag != "help" && !strings.Contains(section("skein outbox")+section("Global flags"), variable) {
+			t.Errorf("the reference lacks %s of skein outbox", variable)
+		}
 	}
 }

@@ -103,8 +103,8 @@ func (p *commandPage) command(cmd *cobra.Command) {
 		p.flags(own)
 	}
 	if i := slices.IndexFunc(p.servers, func(s Server) bool { return s.Command == cmd.CommandPath() }); i >= 0 {
-		p.text.WriteString("\nIt has the subcommands `check`, `healthcheck` and `reload`, and the flag `--config`, of " +
-			"[the programs of a fleet](#the-programs-of-a-fleet).\n")
+		p.text.WriteString("\nLike [the programs of a fleet](#the-programs-of-a-fleet), it has the flag `--config` " +
+			"and the subcommands `check`, `healthcheck` and `reload`.\n")
 		p.options(p.servers[i])
 	}
 
