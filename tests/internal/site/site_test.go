@@ -30,6 +30,7 @@ func TestRulesOfTheBuild(t *testing.T) { nodeTest(t, "build.test.mjs") }
 
 func TestMakeDocs(t *testing.T) {
 	docs := process.New(t, "make docs", "make", "", "docs").In(process.Root()).AsGroup()
+	docs.With("GOTOOLCHAIN=go1.99.0", "GOPROXY=off") // it needs no Go that works
 	docs.Launch(t)
 	process.Eventually(t, 20*process.Patience, "make docs serves", func() bool {
 		docs.Alive(t)
