@@ -33,7 +33,11 @@ func documented(t *testing.T) map[string][]port {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "| option | default address (programs) |")
+	const columns = "| option | default address (programs) |"
+	_, table, found := strings.Cut(string(page), columns)
+	if !found {
+		t.Fatalf("docs/security.md has no table that begins with %s", columns)
+	}
 	table, _, _ = strings.Cut(table, "\n\n")
 
 	row := regexp.MustCompile("^\\| `(\\w+)`, ([A-Za-z ]+) \\| ([^|]+) \\|")
