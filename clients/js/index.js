@@ -995,7 +995,7 @@ var SharedTopic = class {
     this.onClosed = onClosed;
     this.screens = /* @__PURE__ */ new Set();
     this.sources = [];
-    this.fresh = true;
+    this.mustJoin = true;
     this.rejection = void 0;
     this.reconcileSoon = batched(() => this.reconcile());
     this.channel = wire.channel(name, () => this.params());
@@ -1019,7 +1019,7 @@ var SharedTopic = class {
       this.sources.push(screen);
     } else if (this.screens.size === 0) {
       this.sources = [screen];
-      this.fresh = true;
+      this.mustJoin = true;
       if (this.channel.isJoined) this.channel.abandon("another screen");
     } else {
       screen.expectParams(() => this.params());
@@ -1030,7 +1030,7 @@ var SharedTopic = class {
   }
   takeOver(screen) {
     const closed = screen.topic;
-    const isNew = this.fresh && this.screens.size === 0;
+    const isNew = this.mustJoin && this.screens.size === 0;
     const companions = [...closed.screens].filter(showsOnlyPresence);
     for (const each of [screen, ...companions]) {
       closed.remove(each);
@@ -1059,15 +1059,14 @@ var SharedTopic = class {
     }
   }
   sendBack(screen, closed) {
-    const { outbox } = this.channel;
     if (screen.left) return;
     this.remove(screen);
     screen.closedTopic = null;
     screen.moveTo(closed);
     screen.reader.finish();
     closed.screens.add(screen);
-    for (const message of [...outbox.queue]) {
-      if (message.sender === screen) outbox.giveUp(message, "channel closed");
+    for (const message of [...this.channel.outbox.queue]) {
+      if (message.sender === screen) this.channel.outbox.giveUp(message, "channel closed");
     }
     screen.notify();
   }
@@ -1101,7 +1100,7 @@ var SharedTopic = class {
       this.sources = this.sources.filter((screen) => !screen.hook || !screen.left);
     }
     if (isQueueEmpty && screens.size === 0) return;
-    if (this.fresh) this.join();
+    if (this.mustJoin) this.join();
     for (const screen of [...screens]) {
       screen.notify();
       if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
@@ -1109,19 +1108,17 @@ var SharedTopic = class {
     channel.outbox.announce();
   }
   join() {
-    const { channel } = this;
-    this.fresh = false;
-    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
-    channel.store?.rewind();
-    channel.abandon("another screen");
-    channel.join();
+    this.mustJoin = false;
+    this.cursor.position = [...this.channel.readers].find(({ received }) => received !== null)?.received ?? null;
+    this.channel.store?.rewind();
+    this.channel.abandon("another screen");
+    this.channel.join();
   }
   close() {
-    const { channel } = this;
-    channel.store?.close();
-    channel.outbox.clear("client closed");
+    this.channel.store?.close();
+    this.channel.outbox.clear("client closed");
     for (const screen of this.screens) screen.reader.close();
-    channel.wire.leave();
+    this.channel.wire.leave();
   }
 };
 
@@ -1206,6 +1203,7 @@ function claimInitialData(identity, data) {
   const key = Object(data);
   const owner = owners.get(key) ?? identity.current;
   owners.set(key, owner);
+  if (!identity.hasLostLogin) identity.pinToken();
   if (!identity.mayShowEarlyData(owner)) return null;
   return isNamed(owner) ? owner : identity.current;
 }
@@ -1529,7 +1527,7 @@ var Places = class {
     this.drawn = 0;
   }
   draw() {
-    if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
+    if (this.sections.length === 0) this.sections = [...Array(fewestSamples).keys()];
     const position = Math.random() * this.sections.length;
     this.drawn = Math.floor(position);
     const withinSection = position - this.drawn;
@@ -1557,10 +1555,10 @@ var Crowd = class {
   loaded(sample, fastest, usualSpread) {
     if (this.spread > 0) return this.reconsider(sample.duration - fastest, sample.place, usualSpread);
     this.samples = [...this.samples, sample].slice(-mostSamples);
-    const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
-    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
-    const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
+    const waits = this.samples.map(({ duration }) => duration - fastest);
+    const slow = waits.filter((wait) => wait > normalVariation);
+    if (waits.length < fewestSamples || slow.length < 2 || Math.max(...slow) < shortestQueue) return;
+    const first = Math.min(waits.indexOf(slow[0]), waits.length - fewestSamples);
     const evidence = this.samples.slice(first);
     this.queue = queueIn(evidence, fastest) || queueIn(evidence, 0);
     if (this.queue === 0) return;
@@ -2388,6 +2386,7 @@ var LiveList = class {
     const { channel, connection, channelState, screen } = this;
     const { state } = channel;
     this.followUser();
+    if (this.loginOfData && !this.hasJoined || this.mayLoadEarly) connection.identity.pinToken();
     if (state === "joined") this.loginOfData = screen.channel.login;
     const lostJoin = state === "waiting" && channelState !== "waiting";
     this.interrupted ||= lostJoin || connection.connector.state === "waiting";
@@ -2805,8 +2804,7 @@ var LiveQuery = class {
     return isOpen && !heartbeats.awaitsProof && isAdmitted;
   }
   get hasOtherLogin() {
-    const { identity } = this.connection;
-    return identity.hasLostLogin || !this.isConfirmed && identity.hasTokenOfAnotherUser();
+    return this.connection.identity.hasOtherLogin(this.isConfirmed);
   }
   setTopics(topics) {
     for (const [topic, { channel }] of this.joins) {
@@ -2907,6 +2905,8 @@ var LiveQuery = class {
     if (this.hasOtherLogin) {
       this.owesLoad = true;
       if (this.result?.confirmed === false) this.result = null;
+    } else if (!this.isConfirmed) {
+      connection.identity.pinToken();
     }
     if (this.isConfirmed && !this.wasConfirmed) {
       refetcher.reconnected();
@@ -3250,7 +3250,7 @@ var FallbackUserCheck = class {
     if (this.wasRefused) return false;
     if (!claims) return true;
     if (this.expected === "") return !claims.sub;
-    return hintsOf(credentials).subject === this.reference?.subject;
+    return !this.reference || hintsOf(credentials).subject === this.reference.subject;
   }
   learn(credentials) {
     const claims = claimsOf(credentials);
@@ -3326,9 +3326,8 @@ var IdentityState = class {
   }
   mayShowEarlyData(login) {
     const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
-    const hasOtherCookie = this.hasLostLogin || !isAdmitted && this.hasTokenOfAnotherUser();
     const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
-    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
+    return !this.isClosed && !this.hasOtherLogin(isAdmitted) && !hasEndedUnknown && !this.mustForget(login);
   }
   isCertainlyOther(login) {
     return login.isReplaced || isNamed(login) || isNamed(this.current);
@@ -3342,12 +3341,9 @@ var IdentityState = class {
     if (known !== void 0) return known === expected;
     return user === expected || connectName !== null && user === connectName;
   }
-  relearn() {
-    this.fallbackCheck?.learn(this.credentials);
-  }
-  hasTokenOfAnotherUser() {
-    this.relearn();
-    return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  hasOtherLogin(isAdmitted) {
+    if (this.hasLostLogin) return true;
+    return !isAdmitted && this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
   needsDisconnectFor(name) {
     const { current, expected, isActive } = this.logins;
@@ -3465,6 +3461,9 @@ var Identity = class extends IdentityState {
     const token = this.token?.text;
     if (!this.edgeNamesUsers || !token) return;
     if (hintsOf(token).fingerprint !== hintsOf(this.credentials).fingerprint) this.reconnect();
+  }
+  pinToken() {
+    this.fallbackCheck?.learn(this.credentials);
   }
   hurry() {
     this.authenticator?.hurry();
@@ -5141,7 +5140,7 @@ var ChannelState = class {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    connection.identity.relearn();
+    connection.identity.pinToken();
     const mayJoin = connection.identity.mayJoin();
     if (!mayJoin && connection.isOpen) connection.probe();
     this.deferred = !mayJoin || store !== null && !store.restoreCursor();
@@ -5811,8 +5810,9 @@ var SkeinClient = class {
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
-    const acceptsInitialData = (data) => claimInitialData(identity, data) !== null;
-    Object.defineProperty(this, "acceptsInitialData", { value: acceptsInitialData });
+    Object.defineProperty(this, "claimData", {
+      value: (data) => claimInitialData(identity, data) !== null
+    });
   }
   static initialItems(topic, options) {
     return initialItems(topic, options);

@@ -52,7 +52,7 @@ function seemEqual(a, b) {
 function offer(source, data) {
   if (!source || data === void 0) return true;
   const client = Object(existingClientOf(source));
-  return client.acceptsInitialData?.(data) ?? true;
+  return client.claimData?.(data) ?? true;
 }
 
 // src/react/state.js
@@ -276,21 +276,25 @@ var ListMember = class extends Member {
       if (!source || !topic) return () => {
       };
       const list = this.open(source, topic);
-      this.list = list;
-      this.channel = list.channel;
-      this.view.render = render;
-      list.onChange(() => {
-        this.listOptions.initialData = void 0;
-        this.copyState(list);
-      });
-      if (this.listOptions.initialData !== void 0) this.copyState(list);
-      return () => {
-        this.list = this.channel = null;
-        this.view.keep(this.controls);
-        this.throttle.cancel();
-        list.leave();
-      };
+      this.attach(list, render);
+      return () => this.detach(list);
     };
+  }
+  attach(list, render) {
+    this.list = list;
+    this.channel = list.channel;
+    this.view.render = render;
+    list.onChange(() => {
+      this.listOptions.initialData = void 0;
+      this.copyState(list);
+    });
+    if (this.listOptions.initialData !== void 0) this.copyState(list);
+  }
+  detach(list) {
+    this.list = this.channel = null;
+    this.view.keep(this.controls);
+    this.throttle.cancel();
+    list.leave();
   }
   copyState({ items, status, error }) {
     const isBlank = status === "loading" && items.length === 0;
@@ -298,27 +302,35 @@ var ListMember = class extends Member {
   }
   open(source, topic) {
     const client = clientOf(source);
-    this.follow();
+    this.copyOptions();
     this.listOptions.load = /** @type {ListOptions} */
     this.options.load;
-    const onOpen = (controls) => this.controls = controls;
-    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
+    const hook = {
+      ...this.call,
+      component: {},
+      stock: false,
+      onOpen: (controls) => this.controls = controls
+    };
+    return client.list(topic, this.listOptions, hook);
   }
-  follow() {
+  copyOptions() {
     const { load, sort, refresh, headers, credentials, onError } = (
       this.options
     );
     const { params, onRestore } = optionsOf(this);
     Object.assign(this.listOptions, { sort, refresh, headers, credentials, onError, params, onRestore });
-    if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
+    const isNewURL = urlOf(load) !== urlOf(this.listOptions.load);
+    if (!this.list || !isNewURL) this.listOptions.load = load;
   }
   rendered(options) {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
-    this.follow();
+    this.copyOptions();
     const url = urlOf(options?.load);
-    this.throttle.rendered(url, url !== urlOf(this.listOptions.load));
-    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
+    const isNewURL = url !== urlOf(this.listOptions.load);
+    this.throttle.rendered(url, isNewURL);
+    if (!this.list) return;
+    if (options.sort !== sort || !Object.is(options.refresh, refresh)) this.controls?.showOptions();
   }
   applyURL() {
     this.listOptions.load = /** @type {ListOptions} */

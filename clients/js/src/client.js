@@ -48,12 +48,14 @@ export class SkeinClient {
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
 
-    /**
-     * The hooks ask this while they render. It is no part of the API.
-     * @type {(data: unknown) => boolean}
-     */
-    const acceptsInitialData = (data) => claimInitialData(identity, data) !== null;
-    Object.defineProperty(this, "acceptsInitialData", { value: acceptsInitialData });
+    Object.defineProperty(this, "claimData", {
+      /**
+       * The hooks call this while they render. It gives initial data to the current login, unless the data has an
+       * owner, and returns whether the page may show it. It is no part of the API.
+       * @type {(data: unknown) => boolean}
+       */
+      value: (data) => claimInitialData(identity, data) !== null,
+    });
   }
 
   /**

@@ -234,7 +234,7 @@ export class ChannelState {
 
     // If the token may be another user's, the join waits for the first frame of the connection. An older edge sends
     // none by itself, so a heartbeat asks for one.
-    connection.identity.relearn();
+    connection.identity.pinToken();
     const mayJoin = connection.identity.mayJoin();
     if (!mayJoin && connection.isOpen) connection.probe();
 

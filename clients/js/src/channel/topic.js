@@ -5,20 +5,33 @@ import { PresenceList } from "./presence.js";
 
 /** @import { Screen } from "./screen.js" */
 
-/** @type {(screen: Screen) => boolean} */
+/**
+ * usePresence cannot ask for a return, so its screens follow the others from topic to topic.
+ * @type {(screen: Screen) => boolean}
+ */
 const showsOnlyPresence = ({ hook }) => hook?.caller === "usePresence";
 
 /**
  * SharedTopic lets all screens of a topic share one channel, because a socket can join a topic only once. A screen
  * stands for one call of join, by the application or by a React hook, a query or a list. Screens come and go at any
- * time, and reconcile then joins or leaves the channel in a microtask.
+ * time, through add and remove, and reconcile then joins or leaves the channel in a microtask.
  *
- * A closed channel never joins again. A screen that wants to return after the server has closed its channel therefore
- * moves to a new SharedTopic, with takeOver. If the edge refuses that join, sendBack can undo the move.
+ * Its state follows from its screens and its channel:
+ *
+ *   in use     It has screens, and the channel is joined or tries to join.
+ *   draining   The last screen has left, but the channel stays open for unsent messages, including stored ones.
+ *   closed     The client has left the channel, or the server has closed it. This is final.
+ *
+ * A screen of a closed topic can try to join again, for example because its user may have regained access. That is
+ * called a return, and it needs a new SharedTopic:
+ *
+ *   1. takeOver moves the screen to the new topic.
+ *   2. settleReturns sees the result of the join. After a success, the screen stays.
+ *   3. After a refusal, sendBack moves it back if it has set closedTopic, so that its messages fail instead of waiting.
  *
  * Invariants:
  * - The channel stays open while it has a screen, or a message without a final reply.
- * - While the channel is open, its readers are those of the screens.
+ * - While the channel is open, its readers are those of the screens. A reader passes messages to one screen.
  */
 export class SharedTopic {
   /**
@@ -43,9 +56,9 @@ export class SharedTopic {
      * Whether reconcile must begin a new join, because a screen has come to a topic that had none. That join has the
      * screen's cursor and parameters.
      */
-    this.fresh = true;
+    this.mustJoin = true;
     /**
-     * The reason that reportRejection has reported last.
+     * The reason that reportRejection has reported last, so that it does not repeat itself.
      * @type {unknown}
      */
     this.rejection = undefined;
@@ -89,18 +102,20 @@ export class SharedTopic {
   }
 
   /**
-   * add attaches a screen. A hook adds its parameters to those of the channel. Another screen sets them if it is the
-   * first one, and otherwise has to accept them.
+   * add attaches a screen. A join has only one set of parameters, so the screens must agree on them.
    * @type {(screen: Screen) => void}
    */
   add(screen) {
     if (screen.hook) {
+      // A hook adds its parameters to those of the channel.
       this.sources.push(screen);
     } else if (this.screens.size === 0) {
+      // The first screen sets them. A draining channel is joined with those of an earlier screen, so it starts over.
       this.sources = [screen];
-      this.fresh = true;
-      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
+      this.mustJoin = true;
+      if (this.channel.isJoined) this.channel.abandon("another screen");
     } else {
+      // A later screen has to accept them, and reports an error if its own differ.
       screen.expectParams(() => this.params());
     }
 
@@ -110,13 +125,13 @@ export class SharedTopic {
   }
 
   /**
-   * takeOver moves a screen here from a topic that the server has closed. The hooks that only show presence come
-   * along, because they cannot ask for that themselves. A new channel joins with the parameters of the closed one.
+   * takeOver begins a return: it moves a screen here from its closed topic, together with the screens of usePresence.
+   * If nobody has used this topic yet, it joins with the parameters of the closed one.
    * @type {(screen: Screen) => void}
    */
   takeOver(screen) {
     const closed = screen.topic;
-    const isNew = this.fresh && this.screens.size === 0;
+    const isNew = this.mustJoin && this.screens.size === 0;
     const companions = [...closed.screens].filter(showsOnlyPresence);
 
     for (const each of [screen, ...companions]) {
@@ -130,20 +145,23 @@ export class SharedTopic {
   }
 
   /**
-   * settleReturns acts on the result of a join for the screens that have come from a closed topic. After a success they
-   * stay, and after a refusal those with a closedTopic go back to it.
+   * settleReturns ends the returns once the join has a result. A refusal is a rejection that waiting does not cure.
    * @returns {void}
    */
   settleReturns() {
     const { channel, screens } = this;
+
+    // After a success, or if this channel has closed too, the screens stay here.
     if (channel.isJoined || channel.ended) {
       for (const screen of screens) screen.closedTopic = null;
     }
     if (!channel.wasRefused || channel.wire.status !== "waiting") return;
 
+    // Each refusal counts once. If its join began before the latest request to return, one more attempt follows.
     channel.wasRefused = false;
     if (channel.owesAttempt) return channel.askToReturn();
 
+    // The refusal is final. Screens without a closedTopic stay, and wait for a later join.
     for (const screen of [...screens]) {
       const { closedTopic } = screen;
       if (!closedTopic) continue;
@@ -163,7 +181,6 @@ export class SharedTopic {
    * @type {(screen: Screen, closed: SharedTopic) => void}
    */
   sendBack(screen, closed) {
-    const { outbox } = this.channel;
     if (screen.left) return;
 
     this.remove(screen);
@@ -172,13 +189,16 @@ export class SharedTopic {
     screen.reader.finish();
     closed.screens.add(screen);
 
-    for (const message of [...outbox.queue]) {
-      if (message.sender === screen) outbox.giveUp(message, "channel closed");
+    for (const message of [...this.channel.outbox.queue]) {
+      if (message.sender === screen) this.channel.outbox.giveUp(message, "channel closed");
     }
     screen.notify();
   }
 
-  /** @type {(screen: Screen) => void} */
+  /**
+   * remove detaches a screen. The channel stays open until reconcile, so that the next screen can still use it.
+   * @type {(screen: Screen) => void}
+   */
   remove(screen) {
     this.screens.delete(screen);
     this.channel.readers.delete(screen.reader);
@@ -186,13 +206,14 @@ export class SharedTopic {
   }
 
   /**
-   * changed follows each event of the channel.
+   * changed is called after each event of the channel, and passes the news on to the screens.
    * @returns {void}
    */
   changed() {
     this.settleReturns();
     if (this.channel.ended) this.onClosed();
 
+    // A draining topic may have sent its last message, and has no screen that could report a rejected join.
     if (this.screens.size === 0) {
       this.reconcileSoon();
       this.reportRejection();
@@ -223,6 +244,7 @@ export class SharedTopic {
     const { channel, cursor, screens } = this;
     if (channel.ended) return;
 
+    // Without unsent messages, in the outbox or still to come from the store, only the present screens matter.
     const isQueueEmpty = channel.outbox.queue.size === 0;
     if (isQueueEmpty && !channel.store?.mayAdd) {
       if (screens.size === 0) return channel.wire.leave();
@@ -232,7 +254,7 @@ export class SharedTopic {
     }
     if (isQueueEmpty && screens.size === 0) return; // the store may still find messages
 
-    if (this.fresh) this.join();
+    if (this.mustJoin) this.join();
     for (const screen of [...screens]) {
       screen.notify();
 
@@ -247,13 +269,12 @@ export class SharedTopic {
    * @returns {void}
    */
   join() {
-    const { channel } = this;
-    this.fresh = false;
-    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
-    channel.store?.rewind();
+    this.mustJoin = false;
+    this.cursor.position = [...this.channel.readers].find(({ received }) => received !== null)?.received ?? null;
+    this.channel.store?.rewind();
 
-    channel.abandon("another screen");
-    channel.join();
+    this.channel.abandon("another screen"); // ends any earlier join
+    this.channel.join();
   }
 
   /**
@@ -261,10 +282,9 @@ export class SharedTopic {
    * @returns {void}
    */
   close() {
-    const { channel } = this;
-    channel.store?.close();
-    channel.outbox.clear("client closed");
+    this.channel.store?.close();
+    this.channel.outbox.clear("client closed");
     for (const screen of this.screens) screen.reader.close();
-    channel.wire.leave();
+    this.channel.wire.leave();
   }
 }

@@ -1,8 +1,18 @@
-// Whether a page's loads wait behind those of other pages. This file only calculates.
+// Keeps the pages of a popular topic from overloading the application's backend. This file only calculates, and
+// schedule.js applies its results. All times are in milliseconds.
 //
-// All pages of a topic receive a change at the same moment. Each page then waits for a random part of a time, which is
-// called the spread. That part, from 0 to 1, is the page's place. If the app cannot serve the pages as fast as they
-// come, a queue forms, and they need a longer spread. All times are in milliseconds.
+// All pages of a topic, its crowd, receive a change at the same moment, and each then loads its data again. To keep the
+// requests apart, each page first waits for place * spread. Pages cannot talk to each other, so each one must infer
+// from the durations of its own loads whether the usual spread is long enough.
+//
+//   spread   The period over which the pages begin their loads.
+//   place    A random number from 0 to 1, which says where in that period this page begins.
+//   wait     How much longer a load has taken than the page's fastest one.
+//   queue    The wait of the last page, if requests arrive faster than the backend serves them.
+//
+// For example, loads at the places 0.2, 0.5 and 0.9 wait for 400, 1,000 and 1,800 ms. The wait grows with the place,
+// which reveals a queue of 2,000 ms. With a usual spread of 1,200 ms, the backend thus needs 3,200 ms for all pages,
+// and the page raises its spread to 1.5 times that.
 
 /**
  * @typedef {object} Sample a load that has followed a change
@@ -10,7 +20,7 @@
  * @property {number} duration
  */
 
-// A queue is measured by the wait at its end. One that is shorter than this is no reason to show changes later.
+// A shorter queue than this is no reason to show changes later.
 const shortestQueue = 700;
 // A load that takes this much longer than the fastest one has waited in a queue.
 export const normalVariation = 250;
@@ -20,21 +30,22 @@ const mostSamples = 10;
 // The part of the durations' variance that a queue need not explain. With less, one disturbed change hides the queue
 // from most pages. With more, an uneven network passes for a queue more often.
 const tolerance = 0.1;
-// The spread is this many times as long as the app needs for all pages, which leaves a third for its other requests.
+// The spread is this many times as long as the backend needs for all pages, which leaves a third for other requests.
 const headroom = 1.5;
 const longestSpread = 30_000;
-// One in this many loads checks whether the crowd is still there. More frequent checks would stall the app.
+// One in this many loads checks whether the crowd is still there. More frequent checks would stall the backend.
 const loadsPerCheck = 25;
-// A spread counts as helpful if a load waits less than this part of what it would wait if no other page had a spread.
+// A spread counts as helpful if a load waits less than this part of what it would wait if no page were spreading.
 const partLeftBySpread = 0.8;
-// Pages without a spread and the network cause short waits at any place. So a wait below this part of the queue never
+// Watching pages and the network cause short waits at any place. So a wait below this part of the queue never
 // counts as a sign that the spread is useless.
 const harmlessPart = 0.25;
 
 /**
- * Places gives a page an early, a middle and a late place in each round of three changes. Independent places often lie
- * so close together that a small disturbance hides the queue. The order is random, so that the pages still begin
- * evenly, and a network with a rhythm of its own does not keep matching it.
+ * Places draws the places of a page. It divides the spread into an early, a middle and a late section, and uses each
+ * once in a round of three changes. Independent places often lie so close together that a small disturbance hides the
+ * queue. The order is random, so that the pages still begin evenly, and a network with a rhythm of its own does not
+ * keep matching it.
  */
 export class Places {
   constructor() {
@@ -56,7 +67,9 @@ export class Places {
    * @returns {number}
    */
   draw() {
-    if (this.sections.length === 0) this.sections = Array.from({ length: fewestSamples }, (_, section) => section);
+    if (this.sections.length === 0) this.sections = [...Array(fewestSamples).keys()];
+
+    // One random number chooses both the section, with its whole part, and the place within it, with its fraction.
     const position = Math.random() * this.sections.length;
     this.drawn = Math.floor(position);
     const withinSection = position - this.drawn;
@@ -70,20 +83,27 @@ export class Places {
 }
 
 /**
- * Crowd finds the time over which the pages of a topic must spread their loads. A slow load alone proves nothing,
- * because the route or the network may be slow. But each page begins at a random place after a change, and only in a
- * queue does a later place mean a longer wait. The page spreads its loads once its latest ones show that pattern.
+ * Crowd decides whether a page needs a longer spread than the usual one. It has two states:
  *
- * A spread hides the queue, so fast loads do not prove that the crowd has gone. A check is a load that begins directly
- * after those of the pages without a spread. Unless it waits, the app has room for one more such page.
+ *   watching    spread is 0, so the page uses the usual spread. loaded collects samples until they show a queue. A slow
+ *               load alone proves nothing, because the route or the network may be slow. Only in a queue does a later
+ *               place mean a longer wait.
+ *   spreading   spread is above 0. After each load, reconsider returns to watching if the spread has not helped, or if
+ *               a check has found that it is no longer needed.
  *
- * So a Crowd has two states. While spread is 0, it collects samples and looks for a queue. Above 0, it reconsiders the
- * spread after each load.
+ * A spread hides the queue, so fast loads do not prove that the crowd has gone. A spreading page therefore makes an
+ * occasional load a check, which begins directly after the loads of the watching pages. If the check does not wait, the
+ * backend has room for one more watching page. So the loads after a change begin in this order:
+ *
+ *   0                  usualSpread                               spread
+ *   | watching pages   | checks | other loads of spreading pages |
+ *
+ * Invariant: samples is empty while the page is spreading, and the other fields matter only then.
  */
 export class Crowd {
   constructor() {
     /**
-     * The time over which this page spreads its loads, or 0 while it knows of no queue.
+     * The longer spread of this page, or 0 while it is watching.
      * @private
      */
     this.spread = 0;
@@ -93,7 +113,7 @@ export class Crowd {
      */
     this.queue = 0;
     /**
-     * The latest loads without a spread, oldest first.
+     * The latest loads while watching, oldest first.
      * @private
      * @type {Sample[]}
      */
@@ -117,7 +137,7 @@ export class Crowd {
   delayAt(place, usualSpread) {
     if (this.spread <= usualSpread) return place * usualSpread;
 
-    // The pages without a spread come first, then the checks, and then all others.
+    // The checks are one in loadsPerCheck of the loads, so they get that share of the time.
     const timeForChecks = Math.min(this.queue, this.spread - usualSpread) / loadsPerCheck;
     if (this.loadsBeforeCheck === 0) return usualSpread + place * timeForChecks;
 
@@ -126,7 +146,7 @@ export class Crowd {
   }
 
   /**
-   * loaded takes a load, the duration of the fastest one, and the spread that pages have without a queue.
+   * loaded learns from a finished load, and can change the state. fastest is the duration of the page's fastest load.
    * @type {(sample: Sample, fastest: number, usualSpread: number) => void}
    */
   loaded(sample, fastest, usualSpread) {
@@ -135,13 +155,13 @@ export class Crowd {
     this.samples = [...this.samples, sample].slice(-mostSamples);
 
     // One slow load can be chance, and a short queue is not worth a delay.
-    const slow = this.samples.filter(({ duration }) => duration - fastest > normalVariation);
-    const hasWaitedLong = slow.some(({ duration }) => duration - fastest >= shortestQueue);
-    if (this.samples.length < fewestSamples || slow.length < 2 || !hasWaitedLong) return;
+    const waits = this.samples.map(({ duration }) => duration - fastest);
+    const slow = waits.filter((wait) => wait > normalVariation);
+    if (waits.length < fewestSamples || slow.length < 2 || Math.max(...slow) < shortestQueue) return;
 
     // The evidence begins with the first slow load, because the other pages may not have been there during the earlier
     // fast ones. It always has at least fewestSamples loads.
-    const first = Math.min(this.samples.indexOf(slow[0]), this.samples.length - fewestSamples);
+    const first = Math.min(waits.indexOf(slow[0]), waits.length - fewestSamples);
     const evidence = this.samples.slice(first);
 
     // If the pages have opened together, even the fastest load has waited. So the second try counts the whole duration
@@ -157,15 +177,18 @@ export class Crowd {
   }
 
   /**
-   * reconsider ends a spread that does not help, or that the app no longer needs.
+   * reconsider returns to watching if the spread does not help, or if the backend no longer needs it.
    * @private
    * @type {(wait: number, place: number, usualSpread: number) => void}
    */
   reconsider(wait, place, usualSpread) {
-    // A queue drains after the usual spread. So a long wait at a late place has another cause, such as the network.
+    // Even if no other page were spreading, the queue would shrink from the end of the usual spread on, and this load
+    // would wait for queue - drained. A wait of about that length or more shows that the spread achieves nothing, or
+    // that the waits have another cause, such as the network.
     const drained = this.delayAt(place, usualSpread) - usualSpread;
     const hasHelped = wait < Math.max(partLeftBySpread * (this.queue - drained), harmlessPart * this.queue);
 
+    // A check is compared with the best load since the previous check, so that a slow route does not look like a queue.
     const isCheck = this.loadsBeforeCheck === 0;
     const hasFoundRoom = isCheck && wait - this.shortestWait <= normalVariation;
     if (!hasHelped || hasFoundRoom || this.spread <= usualSpread) this.spread = 0;

@@ -36,6 +36,7 @@ export function claimInitialData(identity, data) {
   const key = Object(data); // a number or a string gets a new key each time, and so has no earlier owner
   const owner = owners.get(key) ?? identity.current;
   owners.set(key, owner);
+  if (!identity.hasLostLogin) identity.pinToken();
   if (!identity.mayShowEarlyData(owner)) return null;
 
   // A login without a name cannot be compared with later ones, so the current login takes its place.

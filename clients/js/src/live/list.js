@@ -529,6 +529,9 @@ export class LiveList {
     const { channel, connection, channelState, screen } = this;
     const { state } = channel;
     this.followUser();
+
+    // Items and loads from before the first join rely on the token.
+    if ((this.loginOfData && !this.hasJoined) || this.mayLoadEarly) connection.identity.pinToken();
     if (state === "joined") this.loginOfData = screen.channel.login;
 
     const lostJoin = state === "waiting" && channelState !== "waiting";

@@ -308,8 +308,7 @@ export class LiveQuery {
    * @returns {boolean}
    */
   get hasOtherLogin() {
-    const { identity } = this.connection;
-    return identity.hasLostLogin || (!this.isConfirmed && identity.hasTokenOfAnotherUser());
+    return this.connection.identity.hasOtherLogin(this.isConfirmed);
   }
 
   /**
@@ -500,6 +499,8 @@ export class LiveQuery {
     if (this.hasOtherLogin) {
       this.owesLoad = true;
       if (this.result?.confirmed === false) this.result = null;
+    } else if (!this.isConfirmed) {
+      connection.identity.pinToken(); // the query relies on the token until an edge confirms the user
     }
 
     // A newly confirmed connection repeats the load that began without one.

@@ -75,8 +75,7 @@ export class FallbackUserCheck {
   }
 
   /**
-   * allows reports whether credentials can be the expected user's. The caller must pass them to learn first, so that
-   * the very first JWT has a reference to be compared with, namely itself.
+   * allows reports whether credentials can be the expected user's. They must have passed through learn at some time.
    * @type {(credentials: string) => boolean}
    */
   allows(credentials) {
@@ -93,7 +92,8 @@ export class FallbackUserCheck {
     // The token of a guest has no subject.
     if (this.expected === "") return !claims.sub;
 
-    return hintsOf(credentials).subject === this.reference?.subject;
+    // Without a reference, nothing speaks against this token.
+    return !this.reference || hintsOf(credentials).subject === this.reference.subject;
   }
 
   /**

@@ -187,14 +187,12 @@ export class IdentityState {
    * @type {(login: Login) => boolean}
    */
   mayShowEarlyData(login) {
-    // Until an edge has admitted the socket, only the token can reveal that somebody else has logged in.
     const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
-    const hasOtherCookie = this.hasLostLogin || (!isAdmitted && this.hasTokenOfAnotherUser());
 
     // A login that has ended before anybody named its user can never be compared with the next one.
     const hasEndedUnknown = login.isFollowed && !isNamed(login) && !login.isGreeted;
 
-    return !this.isClosed && !hasOtherCookie && !hasEndedUnknown && !this.mustForget(login);
+    return !this.isClosed && !this.hasOtherLogin(isAdmitted) && !hasEndedUnknown && !this.mustForget(login);
   }
 
   /**
@@ -232,22 +230,13 @@ export class IdentityState {
   }
 
   /**
-   * relearn passes the latest credentials to the fallback check again, before the check judges them. The check compares
-   * tokens with a JWT that it remembers, and it forgets that JWT when an edge confirms a token of another kind.
-   * @returns {void}
+   * hasOtherLogin reports whether the page has lost its user's cookie. An edge or the backend says so. Until an edge
+   * has admitted the socket, the only other sign is that the latest attempt had credentials that cannot be the user's.
+   * @type {(isAdmitted: boolean) => boolean}
    */
-  relearn() {
-    this.fallbackCheck?.learn(this.credentials);
-  }
-
-  /**
-   * hasTokenOfAnotherUser reports whether the latest attempt to connect had credentials that cannot be the expected
-   * user's. That is the only sign of another login while no edge is reachable.
-   * @returns {boolean}
-   */
-  hasTokenOfAnotherUser() {
-    this.relearn();
-    return this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
+  hasOtherLogin(isAdmitted) {
+    if (this.hasLostLogin) return true;
+    return !isAdmitted && this.credentials !== "" && this.fallbackCheck?.allows(this.credentials) === false;
   }
 
   /**

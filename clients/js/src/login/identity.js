@@ -245,6 +245,16 @@ export class Identity extends IdentityState {
   }
 
   /**
+   * pinToken notes that a join or some data relies on the credentials of the latest attempt. If the fallback check has
+   * no JWT to compare later tokens with, it takes this one. That happens after an edge has confirmed a token of another
+   * kind.
+   * @returns {void}
+   */
+  pinToken() {
+    this.fallbackCheck?.learn(this.credentials);
+  }
+
+  /**
    * hurry shortens the pause and the time limit of a request for a token, because the network may be back.
    * @returns {void}
    */

@@ -80,7 +80,7 @@ function seemEqual(a, b) {
 function offer(source, data) {
   if (!source || data === undefined) return true;
 
-  /** @type {{ acceptsInitialData?(data: unknown): boolean }} */
+  /** @type {{ claimData?(data: unknown): boolean }} */
   const client = Object(existingClientOf(source));
-  return client.acceptsInitialData?.(data) ?? true;
+  return client.claimData?.(data) ?? true;
 }

@@ -10,11 +10,20 @@ import { View } from "./view.js";
 /** @import { Source } from "./arguments.js" */
 
 /**
- * ListMember connects one call of useList to its topic. Each subscription of React opens a new list, which loads again.
- * The View keeps the items in between.
+ * ListMember connects one call of useList to a list of the client. It opens the list, passes it the options of each
+ * render, and copies the list's state into a View, which the component shows. From Member it inherits send and push,
+ * and it replaces subscribe.
  *
- * It has two sets of options: options are those of the latest render, and listOptions are those that the list reads.
- * They differ while the throttle holds back another URL.
+ * It has two states, between which React can switch many times, as in Strict Mode or with <Activity>:
+ *
+ *   subscribed     list and channel are set. Each subscription opens a new list, which loads its items again.
+ *   unsubscribed   list and channel are null. If the component is only hidden, the view keeps the last items.
+ *
+ * Invariants:
+ * - options are those of the latest render. listOptions is the one object that each list reads, so it changes in place.
+ * - A render updates listOptions at once, except for a new URL in load. That waits for the throttle, because a URL that
+ *   differs in each render would otherwise cause endless loads.
+ * - Once a list has reported a change, initialData is outdated, and no later list gets it.
  */
 export class ListMember extends Member {
   /**
@@ -45,28 +54,39 @@ export class ListMember extends Member {
       if (!source || !topic) return () => {};
 
       const list = this.open(source, topic);
-      this.list = list;
-      this.channel = list.channel;
-      this.view.render = render;
-      list.onChange(() => {
-        // The items can now be newer than initialData, so the next list gets none. Strict Mode ends its first list
-        // before this call, so the second one still gets it.
-        this.listOptions.initialData = undefined;
-        this.copyState(list);
-      });
-
-      // Initial items are shown at once. In Strict Mode, they would otherwise vanish until the first call of onChange.
-      if (this.listOptions.initialData !== undefined) this.copyState(list);
-
-      return () => {
-        this.list = this.channel = null;
-        // React also unsubscribes when it only hides the component. The view then keeps the items, and uses the
-        // controls to learn of a change of the user.
-        this.view.keep(this.controls);
-        this.throttle.cancel();
-        list.leave();
-      };
+      this.attach(list, render);
+      return () => this.detach(list);
     };
+  }
+
+  /**
+   * attach begins the state "subscribed", in which the view follows the list.
+   * @type {(list: SkeinList, render: () => void) => void}
+   */
+  attach(list, render) {
+    this.list = list;
+    this.channel = list.channel;
+    this.view.render = render;
+    list.onChange(() => {
+      // Strict Mode ends its first list before any change, so its second list still gets initialData.
+      this.listOptions.initialData = undefined;
+      this.copyState(list);
+    });
+
+    // Initial items are shown at once. In Strict Mode, they would otherwise vanish until the first call of onChange.
+    if (this.listOptions.initialData !== undefined) this.copyState(list);
+  }
+
+  /**
+   * detach ends the list. React also unsubscribes when it only hides the component. The view then keeps the items, and
+   * uses the controls to learn of a change of the user.
+   * @type {(list: SkeinList) => void}
+   */
+  detach(list) {
+    this.list = this.channel = null;
+    this.view.keep(this.controls);
+    this.throttle.cancel();
+    list.leave();
   }
 
   /**
@@ -85,25 +105,32 @@ export class ListMember extends Member {
   open(source, topic) {
     /** @type {{ list(topic: string, options: ListOptions, hook: Hook): SkeinList }} */
     const client = clientOf(source);
-    this.follow();
+    this.copyOptions();
     this.listOptions.load = /** @type {ListOptions} */ (this.options).load;
 
-    /** @type {Hook["onOpen"]} */
-    const onOpen = (controls) => (this.controls = controls);
-    // The field component is empty, because the view guards old items, and no earlier login need be remembered. The
-    // field stock is false, because a list behaves the same on a stock Socket of phoenix.js as on a SkeinClient.
-    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onOpen });
+    /** @type {Hook} */
+    const hook = {
+      ...this.call,
+      /** No earlier login need be remembered here, because the view guards the old items. */
+      component: {},
+      /** A list behaves the same on an ordinary Socket of phoenix.js as on a SkeinClient. */
+      stock: false,
+      onOpen: (controls) => (this.controls = controls),
+    };
+    return client.list(topic, this.listOptions, hook);
   }
 
   /**
-   * follow gives the list the options of the latest render, except for another URL.
+   * copyOptions copies the options of the latest render into listOptions. It leaves a new URL to applyURL.
    * @returns {void}
    */
-  follow() {
+  copyOptions() {
     const { load, sort, refresh, headers, credentials, onError } = /** @type {ListOptions} */ (this.options);
     const { params, onRestore } = optionsOf(this);
     Object.assign(this.listOptions, { sort, refresh, headers, credentials, onError, params, onRestore });
-    if (!this.list || urlOf(load) === urlOf(this.listOptions.load)) this.listOptions.load = load;
+
+    const isNewURL = urlOf(load) !== urlOf(this.listOptions.load);
+    if (!this.list || !isNewURL) this.listOptions.load = load;
   }
 
   /**
@@ -114,18 +141,20 @@ export class ListMember extends Member {
   rendered(options) {
     const { sort, refresh } = this.listOptions;
     this.options = options ?? {};
-    this.follow();
+    this.copyOptions();
 
     const url = urlOf(options?.load);
-    this.throttle.rendered(url, url !== urlOf(this.listOptions.load));
+    const isNewURL = url !== urlOf(this.listOptions.load);
+    this.throttle.rendered(url, isNewURL); // calls applyURL, now or later
 
     // A new value of sort or refresh takes effect at once.
-    if (this.list && (options.sort !== sort || !Object.is(options.refresh, refresh))) this.controls?.showOptions();
+    if (!this.list) return;
+    if (options.sort !== sort || !Object.is(options.refresh, refresh)) this.controls?.showOptions();
   }
 
   /**
-   * applyURL loads from the URL of the latest render. It does not call the list's own reload, because a render must not
-   * join a closed channel again.
+   * applyURL loads from the URL of the latest render. It reloads the channel instead of the list. The list's reload
+   * would also rejoin a channel that the server has closed, which a render must not do.
    * @returns {void}
    */
   applyURL() {
