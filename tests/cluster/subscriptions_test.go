@@ -66,6 +66,16 @@ func (f *follower) confirm(s *routerv1.Subscribed) {
 	})
 }
 
+// record notes a response of a generated client, and returns its token.
+func (f *follower) record(r *routerv1.SubscribeResponse) (token string) {
+	if s := r.GetSubscribed(); s != nil {
+		f.confirm(s)
+	} else if m := r.GetMessage(); m != nil {
+		f.receive(m.GetTopic(), m.GetEvent())
+	}
+	return r.GetResumeToken()
+}
+
 func (f *follower) router() (id string) {
 	f.with(func() {
 		if len(f.routers) > 0 {
@@ -187,12 +197,7 @@ func (b *backends) loop(name string, stub routerv1.RouterServiceClient, work fun
 				if r, err = stream.Recv(); err != nil {
 					break
 				}
-				if s := r.GetSubscribed(); s != nil {
-					f.confirm(s)
-				} else if m := r.GetMessage(); m != nil {
-					f.receive(m.GetTopic(), m.GetEvent())
-				}
-				token = r.GetResumeToken()
+				token = f.record(r)
 				work()
 			}
 		}

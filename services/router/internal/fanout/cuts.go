@@ -101,15 +101,42 @@ func (cs *Cuts) pass(id uint64, from string) {
 // routers returns this router and the connected ones that order messages or may begin to.
 func (cs *Cuts) routers() []string {
 	ids := []string{cs.owners.Self}
-	for id, p := range cs.peers {
+	for id := range cs.peers {
 		state := cs.members.Router(id).GetState()
 		serves := state == meshv1.State_STATE_READY || state == meshv1.State_STATE_JOINING || cs.owners.Active(id)
-		if serves && p.Link != nil && p.Edges != nil {
+		if serves && cs.connected(id) {
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
 	return ids
+}
+
+// leaving returns the connected routers that have released their topics. They still flood the publishes of peers that
+// have not heard of their stop, so a cut needs their marks too.
+//
+// Both ends of a cut need not agree on them, because a leaving router accepts no new link once it has nothing to flood.
+func (cs *Cuts) leaving(routers []string) (ids []string) {
+	if slices.ContainsFunc(routers, cs.ignoresLeaving) {
+		return nil
+	}
+
+	for id, state := range cs.members.Others() {
+		hasReleased := state == meshv1.State_STATE_LEAVING && !slices.Contains(routers, id)
+		if hasReleased && cs.connected(id) && !cs.isOld(id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (cs *Cuts) connected(id string) bool { return cs.peers[id].Link != nil && cs.peers[id].Edges != nil }
+
+func (cs *Cuts) isOld(id string) bool { return id != cs.owners.Self && !cs.peers[id].Hello.GetCuts() }
+
+// ignoresLeaving reports whether a router would close its gate without the marks of leaving routers.
+func (cs *Cuts) ignoresLeaving(id string) bool {
+	return id != cs.owners.Self && !cs.peers[id].Hello.GetLeavingCuts()
 }
 
 // Gated is a sink that can begin and end at a cut. All its filters share the gate.
@@ -147,23 +174,25 @@ func (g *Gate) admits(from string) bool {
 }
 
 // Expect opens the gate at a cut, instead of any earlier one. It returns the routers whose marks it
-// waits for. Other routers connect later, so their messages are after the cut.
-func (g *Gate) Expect(id uint64) (routers []string) {
+// waits for, with the leaving ones apart. Other routers connect later, so their messages are after the cut.
+func (g *Gate) Expect(id uint64) (routers, leaving []string) {
 	cs := g.cuts
 	cs.Lock(func() {
 		g.forget()
 		g.sink.Discard() // a router may have connected since an earlier cut, which never began
 
 		routers = cs.routers()
-		g.Shut, g.early = false, setOf(routers)
-		cs.open[id] = &cut{gate: g, waiting: setOf(routers)}
+		leaving = cs.leaving(routers)
+		all := slices.Concat(routers, leaving)
+		g.Shut, g.early = false, setOf(all)
+		cs.open[id] = &cut{gate: g, waiting: setOf(all)}
 	})
-	return routers
+	return routers, leaving
 }
 
 // Close begins a cut that a gate at another router expects from these routers. The channel is closed
 // when the sink has received all messages before the cut.
-func (g *Gate) Close(id uint64, routers []string) (closed <-chan struct{}, err error) {
+func (g *Gate) Close(id uint64, routers, leaving []string) (closed <-chan struct{}, err error) {
 	cs := g.cuts
 	cs.Lock(func() {
 		switch {
@@ -172,23 +201,32 @@ func (g *Gate) Close(id uint64, routers []string) (closed <-chan struct{}, err e
 		case !slices.Equal(routers, cs.routers()):
 			err = ErrOtherRouters
 		default:
-			c := &cut{gate: g, waiting: setOf(routers), closed: make(chan struct{})}
-			g.until = setOf(routers)
-			for router, state := range cs.members.Others() {
-				if state == meshv1.State_STATE_LEAVING { // it can still flood, and a duplicate is better than a loss
-					g.until[router] = true
-				}
-			}
-
-			cs.open[id] = c
-			closed = c.closed
-			cs.Mark(cs.owners.Self, id)
+			isGone := func(router string) bool { return !cs.connected(router) }
+			stillHere := slices.DeleteFunc(slices.Clone(leaving), isGone)
+			closed = g.close(id, slices.Concat(routers, stillHere))
 		}
 	})
 	return closed, err
 }
 
-func (cs *Cuts) isOld(id string) bool { return id != cs.owners.Self && !cs.peers[id].Hello.GetCuts() }
+// close ends the gate at the marks of these routers.
+func (g *Gate) close(id uint64, routers []string) (closed <-chan struct{}) {
+	cs := g.cuts
+	g.until = setOf(routers)
+
+	// The other gate may not know a leaving router, or be of an earlier release. Without a mark, a duplicate is better
+	// than a loss.
+	for router, state := range cs.members.Others() {
+		if state == meshv1.State_STATE_LEAVING {
+			g.until[router] = true
+		}
+	}
+
+	c := &cut{gate: g, waiting: setOf(routers), closed: make(chan struct{})}
+	cs.open[id] = c
+	cs.Mark(cs.owners.Self, id)
+	return c.closed
+}
 
 // forget stops waiting for cuts.
 func (g *Gate) forget() {

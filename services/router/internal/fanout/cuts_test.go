@@ -32,7 +32,7 @@ func (g *gated) Control(m *meshv1.PeerRequest) { g.marks = append(g.marks, m.Get
 func newGated(t *testing.T, shut bool, stateOfB meshv1.State) (*gated, *Cuts) {
 	t.Helper()
 	g := &gated{t: t, gate: Gate{Shut: shut}, now: time.Unix(0, 0)}
-	peer := publish.Peer{Link: g, Hello: &meshv1.Hello{Cuts: true}, Edges: publish.Edges{}}
+	peer := publish.Peer{Link: g, Hello: &meshv1.Hello{Cuts: true, LeavingCuts: true}, Edges: publish.Edges{}}
 	peers := publish.Peers{"a": peer, "b": peer}
 	members := ownership.NewMembers("self", peers)
 	members.Now = func() time.Time { return g.now }
@@ -76,7 +76,8 @@ func isClosed(c <-chan struct{}) bool {
 func TestGateOpensForEachRouterAtItsMark(t *testing.T) {
 	g, cuts := newGated(t, true, meshv1.State_STATE_READY)
 	g.admits("")
-	if got, want := g.gate.Expect(7), []string{"a", "b", "self"}; !slices.Equal(got, want) {
+	got, _ := g.gate.Expect(7)
+	if want := []string{"a", "b", "self"}; !slices.Equal(got, want) {
 		t.Errorf("it expects %q, want %q", got, want)
 	}
 	g.admits("new")
@@ -111,7 +112,7 @@ func TestGateShutsForEachRouterAtItsMark(t *testing.T) {
 	} {
 		g, cuts := newGated(t, false, meshv1.State_STATE_JOINING)
 		g.admits("a b new self")
-		closed, err := g.gate.Close(7, []string{"a", "b", "self"})
+		closed, err := g.gate.Close(7, []string{"a", "b", "self"}, nil)
 		g.admits("a b")
 		cuts.Mark("a", 7)
 		g.admits("b")
@@ -125,15 +126,63 @@ func TestGateShutsForEachRouterAtItsMark(t *testing.T) {
 	}
 }
 
-func TestLeavingRouterDeliversUntilTheGateIsShut(t *testing.T) {
+func TestLeavingRouterThatTheOtherGateOmitsDeliversUntilTheGateIsShut(t *testing.T) {
 	g, cuts := newGated(t, false, meshv1.State_STATE_LEAVING)
-	if _, err := g.gate.Close(7, []string{"a", "self"}); err != nil {
+	if _, err := g.gate.Close(7, []string{"a", "self"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	cuts.Mark("b", 7)
 	g.admits("a b")
 	cuts.Mark("a", 7)
 	g.admits("")
+}
+
+func TestBothGatesDivideTheMessagesOfALeavingRouterAtItsMark(t *testing.T) {
+	taker, takerCuts := newGated(t, true, meshv1.State_STATE_LEAVING)
+	holder, holderCuts := newGated(t, false, meshv1.State_STATE_LEAVING)
+	routers, leaving := taker.gate.Expect(7)
+	closed, err := holder.gate.Close(7, routers, leaving)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	takerCuts.Mark("a", 7)
+	holderCuts.Mark("a", 7)
+	taker.admits("a new self")
+	holder.admits("b")
+
+	takerCuts.Mark("b", 7)
+	holderCuts.Mark("b", 7)
+	taker.admits("a b new self")
+	holder.admits("")
+	if !isClosed(closed) {
+		t.Error("the gate is still open after the last mark")
+	}
+}
+
+func TestGateOpensAtOnceForALeavingRouterThatCannotTakePartInTheCut(t *testing.T) {
+	for name, change := range map[string]func(*Cuts){
+		"the other gate may be of 0.13.0": func(cs *Cuts) { cs.peers["a"].Hello.LeavingCuts = false },
+		"it sets no marks":                func(cs *Cuts) { cs.peers.SetInbound("b", &meshv1.Hello{}) },
+		"it has no link":                  func(cs *Cuts) { cs.peers.SetLink("b", nil, time.Time{}) },
+	} {
+		g, cuts := newGated(t, true, meshv1.State_STATE_LEAVING)
+		change(cuts)
+		if _, leaving := g.gate.Expect(7); len(leaving) > 0 {
+			t.Errorf("%s: it waits for %q, want no leaving router", name, leaving)
+		}
+		g.admits("b new")
+	}
+}
+
+func TestGateShutsWithoutALeavingRouterThatOnlyTheOtherGateReaches(t *testing.T) {
+	g, cuts := newGated(t, false, meshv1.State_STATE_LEAVING)
+	cuts.peers.SetInbound("b", nil)
+	closed, err := g.gate.Close(7, []string{"a", "self"}, []string{"b"})
+	cuts.Mark("a", 7)
+	if err != nil || !isClosed(closed) {
+		t.Errorf("got %v, and it closed: %t; want it closed", err, isClosed(closed))
+	}
 }
 
 func TestCutWaitsForConnectedRoutersThatMayOrderMessages(t *testing.T) {
@@ -153,7 +202,7 @@ func TestCutWaitsForConnectedRoutersThatMayOrderMessages(t *testing.T) {
 	} {
 		g, cuts := newGated(t, true, tc.state)
 		tc.change(cuts)
-		if got := g.gate.Expect(7); slices.Contains(got, "b") != tc.waits {
+		if got, _ := g.gate.Expect(7); slices.Contains(got, "b") != tc.waits {
 			t.Errorf("%s: it waits for %q, want b: %t", name, got, tc.waits)
 		}
 	}
@@ -161,11 +210,11 @@ func TestCutWaitsForConnectedRoutersThatMayOrderMessages(t *testing.T) {
 
 func TestRejectedCutLeavesTheGateOpen(t *testing.T) {
 	g, cuts := newGated(t, false, meshv1.State_STATE_READY)
-	if _, err := g.gate.Close(7, []string{"a", "self"}); !errors.Is(err, ErrOtherRouters) {
+	if _, err := g.gate.Close(7, []string{"a", "self"}, nil); !errors.Is(err, ErrOtherRouters) {
 		t.Errorf("got %v, want %v", err, ErrOtherRouters)
 	}
 	cuts.peers["b"].Hello.Cuts = false
-	if _, err := g.gate.Close(7, []string{"a", "b", "self"}); !errors.Is(err, ErrOldRouter) {
+	if _, err := g.gate.Close(7, []string{"a", "b", "self"}, nil); !errors.Is(err, ErrOldRouter) {
 		t.Errorf("got %v, want %v", err, ErrOldRouter)
 	}
 	g.admits("a b new self")

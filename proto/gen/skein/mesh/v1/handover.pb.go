@@ -140,8 +140,11 @@ type TakeRequest struct {
 	// AnnouncesResumed is set by routers since 0.14.0, which do the same for a Resumed with recovered
 	// false, and follow each such confirmation with one Resumed for each cursor.
 	AnnouncesResumed bool `protobuf:"varint,6,opt,name=announces_resumed,json=announcesResumed,proto3" json:"announces_resumed,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Leaving are further routers from which the caller expects the cut. They own no topics any
+	// more, and the receiver waits only for those that are still connected to it.
+	Leaving       []string `protobuf:"bytes,7,rep,name=leaving,proto3" json:"leaving,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TakeRequest) Reset() {
@@ -214,6 +217,13 @@ func (x *TakeRequest) GetAnnouncesResumed() bool {
 		return x.AnnouncesResumed
 	}
 	return false
+}
+
+func (x *TakeRequest) GetLeaving() []string {
+	if x != nil {
+		return x.Leaving
+	}
+	return nil
 }
 
 // TakeResponse is a part of the state of a subscription.
@@ -502,14 +512,15 @@ const file_skein_mesh_v1_handover_proto_rawDesc = "" +
 	"\x06router\x18\x01 \x01(\tR\x06router\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x03 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\"\x0f\n" +
-	"\rAdoptResponse\"\xde\x01\n" +
+	"\rAdoptResponse\"\xf8\x01\n" +
 	"\vTakeRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12;\n" +
 	"\arequest\x18\x02 \x01(\v2!.skein.router.v1.SubscribeRequestR\arequest\x12\x10\n" +
 	"\x03cut\x18\x03 \x01(\x06R\x03cut\x12\x18\n" +
 	"\arouters\x18\x04 \x03(\tR\arouters\x12)\n" +
 	"\x10announces_erased\x18\x05 \x01(\bR\x0fannouncesErased\x12+\n" +
-	"\x11announces_resumed\x18\x06 \x01(\bR\x10announcesResumed\"\xd2\x01\n" +
+	"\x11announces_resumed\x18\x06 \x01(\bR\x10announcesResumed\x12\x18\n" +
+	"\aleaving\x18\a \x03(\tR\aleaving\"\xd2\x01\n" +
 	"\fTakeResponse\x12@\n" +
 	"\tresponses\x18\x01 \x03(\v2\".skein.router.v1.SubscribeResponseR\tresponses\x12:\n" +
 	"\tpositions\x18\x02 \x03(\v2\x1c.skein.mesh.v1.TopicPositionR\tpositions\x12\x12\n" +

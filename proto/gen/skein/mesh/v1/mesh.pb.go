@@ -105,7 +105,9 @@ type Hello struct {
 	// KeepsInterests is set by routers that understand Interest.routers.
 	KeepsInterests bool `protobuf:"varint,8,opt,name=keeps_interests,json=keepsInterests,proto3" json:"keeps_interests,omitempty"`
 	// Cuts is set by routers that understand PeerRequest.cuts.
-	Cuts          bool `protobuf:"varint,9,opt,name=cuts,proto3" json:"cuts,omitempty"`
+	Cuts bool `protobuf:"varint,9,opt,name=cuts,proto3" json:"cuts,omitempty"`
+	// LeavingCuts is set by routers that understand TakeRequest.leaving.
+	LeavingCuts   bool `protobuf:"varint,10,opt,name=leaving_cuts,json=leavingCuts,proto3" json:"leaving_cuts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +201,13 @@ func (x *Hello) GetKeepsInterests() bool {
 func (x *Hello) GetCuts() bool {
 	if x != nil {
 		return x.Cuts
+	}
+	return false
+}
+
+func (x *Hello) GetLeavingCuts() bool {
+	if x != nil {
+		return x.LeavingCuts
 	}
 	return false
 }
@@ -3051,7 +3060,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xb6\x02\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1askein/fleet/v1/fleet.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xd9\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -3061,7 +3070,9 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\x12\x16\n" +
 	"\x06chains\x18\a \x01(\bR\x06chains\x12'\n" +
 	"\x0fkeeps_interests\x18\b \x01(\bR\x0ekeepsInterests\x12\x12\n" +
-	"\x04cuts\x18\t \x01(\bR\x04cuts\"<\n" +
+	"\x04cuts\x18\t \x01(\bR\x04cuts\x12!\n" +
+	"\fleaving_cuts\x18\n" +
+	" \x01(\bR\vleavingCuts\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
