@@ -72,22 +72,14 @@ func commands(t *testing.T, programs string, path ...string) []string {
 }
 
 // options returns the flags of each service with their variables and YAML keys, and the keys
-// within lists such as namespaces. Until 0.13.0, the reference had a section for each service, and
-// described a shared option only in the first one.
+// within lists such as namespaces. The reference describes a shared option only once.
 func options(t *testing.T, programs string) []string {
 	t.Helper()
 	var names []string
 	var service, list string
 	described := map[string]string{}
-	row := regexp.MustCompile("^\\| (`\\w+`)<br>(`--\\S+`)<br>(`\\w+`) \\| ([a-z, ]+) \\|")
-	commandOf := strings.NewReplacer("edge", "skein-edge", "router", "skein-router", "presence", "skein-presence", "dev", "skein dev", "serve", "skein serve")
 	for line := range strings.SplitSeq(run(t, programs+"/skein", "config", "docs"), "\n") {
 		switch words := strings.Fields(line); {
-		case row.MatchString(line):
-			cells := row.FindStringSubmatch(line)
-			for program := range strings.SplitSeq(cells[4], ", ") {
-				names = append(names, fmt.Sprintf("%s %s | %s | %s", commandOf.Replace(program), cells[2], cells[3], cells[1]))
-			}
 		case strings.HasPrefix(line, "## "):
 			service = line[3:]
 		case strings.HasPrefix(line, "| `--"):

@@ -261,7 +261,7 @@ func TestHelpVersionAndCompletion(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	docs := skein(t, nil, "", "config", "docs").stdout
-	for _, want := range []string{`<a id="skein-edge">`, `<a id="tls-3">`, "`--max-moves-per-second`", "| `listen`<br>`--listen`<br>`SKEIN_LISTEN` | edge, dev, serve | `127.0.0.1:4000` |"} {
+	for _, want := range []string{"## skein-edge\n", "## skein-router\n", "## skein-presence\n", "## skein dev\n", "`--max-moves-per-second`", "| `--listen` | `SKEIN_LISTEN` | `listen` | `127.0.0.1:4000` |"} {
 		if !strings.Contains(docs, want) {
 			t.Errorf("no %q in\n%s", want, docs)
 		}

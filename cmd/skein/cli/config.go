@@ -65,6 +65,12 @@ func configCommand(out *output.Printer, api *command.Client, env *command.Env) *
 		Args:  command.Exactly(),
 		RunE:  out.Printing(configDocs),
 	}, &cobra.Command{
+		Use:    "catalog",
+		Short:  "Print the manual's list of options as Markdown",
+		Hidden: true, // for make gen
+		Args:   command.Exactly(),
+		RunE:   out.Printing(configCatalog),
+	}, &cobra.Command{
 		Use:    "commands",
 		Short:  "Print the reference of all commands as Markdown",
 		Hidden: true, // for make gen
@@ -174,8 +180,22 @@ func configShowCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// configDocs is docs/configuration.md.
+// configDocs has a section for each program. Scripts read its tables, so their layout stays.
 func configDocs() string {
+	var b strings.Builder
+	b.WriteString("# Configuration\n\n" +
+		"Each option is a flag, an environment variable and a key of the YAML file `--config` (or `SKEIN_CONFIG`).\n" +
+		"[The manual](configuration.md) explains their values, and lists the options by subject.\n")
+
+	var reference conf.Reference
+	for _, c := range configurations() {
+		fmt.Fprintf(&b, "\n## %s\n\n%s", c.command, reference.Markdown(c.command, c.config))
+	}
+	return b.String()
+}
+
+// configCatalog is docs/configuration.md.
+func configCatalog() string {
 	var programs []conf.Program
 	for _, c := range configurations() {
 		programs = append(programs, conf.Program{Name: c.name, Configs: []conf.Config{c.config}})

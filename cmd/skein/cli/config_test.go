@@ -56,6 +56,18 @@ func TestEveryOptionHasAHeading(t *testing.T) {
 	}
 }
 
+func TestReferenceDescribesEachOptionOnce(t *testing.T) {
+	page := configDocs()
+	sections := strings.Split(page, "\n## ")[1:]
+	for i, c := range configurations() {
+		for _, row := range regexp.MustCompile("(?m)^\\| (`--\\S+`).*$|^Each element.*$").FindAllStringSubmatch(new(conf.Reference).Markdown("", c.config), -1) {
+			if n := strings.Count(page, row[0]); n != 1 || !strings.Contains(sections[i], row[1]) {
+				t.Errorf("%s: the page has this line %d times, or the section does not name it: %s", c.command, n, row[0])
+			}
+		}
+	}
+}
+
 // Documentation names commands between backquotes and in blocks of code.
 func TestDocumentedCommandsExist(t *testing.T) {
 	pages, err := filepath.Glob("../../../docs/*.md")

@@ -100,7 +100,7 @@ tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-
 
 // A name of several words must occur in the help, the reference or the public protos.
 func TestDocumentedOptionsExist(t *testing.T) {
-	sources := []string{notOptions, outbox.Schema, configDocs(), allFlags(idleRoot())}
+	sources := []string{notOptions, outbox.Schema, configCatalog(), allFlags(idleRoot())}
 	for _, service := range []string{"handler", "router", "presence"} {
 		text, err := os.ReadFile("../../../proto/skein/" + service + "/v1/" + service + ".proto")
 		if err != nil {

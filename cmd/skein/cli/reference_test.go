@@ -34,7 +34,7 @@ func helpOfPrograms(t *testing.T) map[string]string {
 }
 
 func TestListOfOptionsNamesTheProgramsThatHaveEach(t *testing.T) {
-	page := configDocs()
+	page := configCatalog()
 	if strings.Contains(page, "## "+conf.OtherOptions) {
 		t.Error("an option has no subject: add it to pkg/conf/sections.go")
 	}
