@@ -10,7 +10,7 @@ const list = (folder) => readdirSync(path.join(root, folder), { recursive: folde
 
 /** The files of the site. Editors and file managers leave others in the same folders. */
 const files = [
-  ...list("docs").filter((name) => /^[^.]+\..*(md|json|png|svg)$/.test(name)).map((name) => `docs/${name}`),
+  ...list("docs").filter((name) => /^[^.]+\..*(md|json|png|svg|gif|jpe?g|webp)$/.test(name)).map((name) => `docs/${name}`),
   ...list("clients").map((name) => `clients/${name}/README.md`).filter(exists),
 ].sort();
 

@@ -30,7 +30,8 @@ export function terms(text, field) {
   const withoutAddresses = text.toLowerCase().replace(/\d+(\.\d+){3}(:\d+)?/g, field ? "$2" : "");
   const found = withoutAddresses.match(/\d+(?:[.,]\d+)+|[\p{L}\d]+(?:[-_.][\p{L}\d]+)*/gu) ?? [];
   const tokens = found.map((token) => token.replace(/^skein_|,/g, "").replace(/(?<!\d)\.|-/g, "_"));
-  const names = tokens.filter((token) => token.includes("_")).map((name) => `_${name}`);
+  const oneWordOptions = withoutAddresses.match(/(?<=(?:^|[^\w-])(?:--|skein_))[a-z]+(?![\w-])/g) ?? [];
+  const names = [...tokens.filter((token) => token.includes("_")), ...oneWordOptions].map((name) => `_${name}`);
   const words = tokens.flatMap((token) => token.split("_"));
   const stems = words.filter((word) => !common.has(word)).map(stem);
   const pairs = field === "text" ? [] : stems.slice(1).map((second, i) => stems[i] + second);

@@ -91,6 +91,8 @@ for (const [screen, options] of Object.entries(screens)) {
       ["max_joins", /configuration.html#row-max_joins/],
       ["--idle-timeout", /configuration.html#row-idle_timeout/],
       ["SKEIN_DRAIN_SPREAD", /configuration.html#row-drain_spread/],
+      ["--listen", /configuration.html#row-listen$/],
+      ["SKEIN_ROUTER", /commands.html#row---router$/],
       ["unmatched topic", /#row-unmatched-topic/],
       ["port 127.0.0.1:4000 is in use", /troubleshooting.html#.*port/],
       ["useQuery", /clients\/js\/.*#usequery/],
