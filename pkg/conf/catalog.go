@@ -95,7 +95,7 @@ func (e *entry) row() string {
 	meanings := e.meanings()
 	if slices.ContainsFunc(e.uses, func(u use) bool { return len(u.option.shown()) > longestDefault }) {
 		meanings += "<br>**Default:** " + defaults
-		defaults = "after the meaning"
+		defaults = "see Meaning"
 	}
 	return display.TableRow(e.spellings(), e.programs(everywhere), defaults, meanings)
 }
