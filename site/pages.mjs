@@ -8,9 +8,12 @@ import { addressOf, anchors, exists, read, replaceLinks, root, shownBy } from ".
 /** @param {string} folder */
 const list = (folder) => readdirSync(path.join(root, folder), { recursive: folder === "docs", encoding: "utf8" });
 
-/** The files of the site. Editors and file managers leave others in the same folders. */
+/** The names of pages, data and pictures. Editors and file managers leave other files in the same folders. */
+const published = /^[^.]+\..*(md|json|png|svg|gif|jpe?g|webp)$/;
+
+/** The files of the site. */
 const files = [
-  ...list("docs").filter((name) => /^[^.]+\..*(md|json|png|svg|gif|jpe?g|webp)$/.test(name)).map((name) => `docs/${name}`),
+  ...list("docs").filter((name) => published.test(name)).map((name) => `docs/${name}`),
   ...list("clients").map((name) => `clients/${name}/README.md`).filter(exists),
 ].sort();
 

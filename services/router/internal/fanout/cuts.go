@@ -130,7 +130,9 @@ func (cs *Cuts) leaving(routers []string) (ids []string) {
 	return ids
 }
 
-func (cs *Cuts) connected(id string) bool { return cs.peers[id].Link != nil && cs.peers[id].Edges != nil }
+func (cs *Cuts) connected(id string) bool {
+	return cs.peers[id].Link != nil && cs.peers[id].Edges != nil
+}
 
 func (cs *Cuts) isOld(id string) bool { return id != cs.owners.Self && !cs.peers[id].Hello.GetCuts() }
 
