@@ -334,9 +334,8 @@ export class LiveQuery {
   addTopic(topic) {
     const { params } = this.options;
 
-    // The channel calls onLoad after its first join and after each gap. A client that an edge has moved reconnects
-    // without its random pause. That pause would have kept the pages from loading together, so the load is delayed by
-    // it instead.
+    // The channel calls onLoad after its first join and after each gap. Pages that an edge has moved must not all load
+    // at once. They reconnect without their random pause, so the load waits for as long as that pause instead.
     const onLoad = () => this.invalidate(this.connection.connector.skippedPause.lead);
     const screen = this.join(topic, { params, onLoad, onError: this.report, storeCursor: false });
     const channel = handleOf(screen);
@@ -514,7 +513,8 @@ export class LiveQuery {
     // An early load must not delay the first load after the joins, so that one is requested without a pause.
     if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
 
-    // The reply to a heartbeat marks the end of a replay.
+    // After a join, the edge replays the events that the page has missed, and no frame marks their end. So the query
+    // requests a heartbeat, whose reply arrives behind them.
     for (const { screen, channel } of this.joins.values()) {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }

@@ -198,7 +198,7 @@ export class Identity extends IdentityState {
     }
 
     // This frame ends an earlier refusal. The connection's state stays "open", so its listeners need an extra call to
-    // learn of that.
+    // learn of that. They are called in a microtask, and so after the next line.
     if (this.refusal !== null) owner.connector.announce();
     this.admission.admit(credentials);
 
@@ -245,9 +245,9 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * pinToken notes that a join or some data relies on the credentials of the latest attempt. If the fallback check has
-   * no JWT to compare later tokens with, it takes this one. That happens after an edge has confirmed a token of another
-   * kind.
+   * pinToken notes that a join or some data relies on the credentials of the latest attempt. The fallback check compares
+   * later tokens with one JWT, its reference. It has none if the last token that an edge confirmed was no JWT, and then
+   * takes these credentials as the reference.
    * @returns {void}
    */
   pinToken() {

@@ -126,9 +126,10 @@ export class KeyIndex {
     const length = number - (number % step) + step;
     const entry = `${run} ${length}`;
 
-    // Another tab can remove an entry at any time, so a store that cannot list its keys records the entry with each
-    // message. Other stores record only a new entry. If a scan is known to find the message, the index only saves time,
-    // so even that can wait for the next check.
+    // Whether the message waits for its entry in the index depends on the store:
+    //   - If it has no method that lists keys, each message waits, because another tab can remove an entry at any time.
+    //   - If it has one, but no scan has found a message with it yet, the first message of each entry waits.
+    //   - If a scan has found one (listsKeys), no message waits. The next check writes the entry.
     const canList = listerOf(store);
     const needsIndex = !canList || (!keyScan?.listsKeys && entry !== this.entry);
     const needsLatest = !canList && number % step === 0;
