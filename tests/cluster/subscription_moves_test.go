@@ -65,3 +65,23 @@ func TestSubscriptionThatMovesWhileAThirdRouterLeavesGetsEachMessageOnce(t *test
 		})
 	})
 }
+
+// The cut waits for the mark of a leaving router until its stream times out, which is within the time for a move.
+func TestSubscriptionMovesWhileALeavingRouterIsFrozen(t *testing.T) {
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		withBackends(t, size{seed: seed, routers: 3}, func(b *backends) {
+			leaver, holder, taker := b.routers[0], b.routers[1], b.routers[2]
+			b.first(taker, requestFor("", "room:*")) // the filter needs no acknowledgement later, so only the cut waits
+			subscribed, _ := b.first(holder, requestFor("", "room:*"))
+
+			leaver.cancel()
+			time.Sleep(150 * time.Millisecond) // virtual time: it is leaving, and still has its streams
+			b.pause(slowProcess{leaver.id, leaver.host, leaver.gossip}, 30*time.Second)
+
+			got, _ := b.first(taker, requestFor(subscribed.GetResumeToken(), "room:*"))
+			if !got.GetSubscribed().GetContinued() {
+				t.Errorf("got %v, want it continued", got)
+			}
+		})
+	})
+}
