@@ -171,6 +171,15 @@ func (r *Reader) Ready(ctx context.Context) error {
 	return r.routers.ready(ctx)
 }
 
+// Failure is like Ready, but returns nil until the database has responded or failed for the first time.
+func (r *Reader) Failure(ctx context.Context) error {
+	problem := r.Ready(ctx)
+	if errors.Is(problem, errUnread) {
+		return nil
+	}
+	return problem
+}
+
 // Tried reports whether the first round has ended, either with success or with an error that the reader retries.
 func (r *Reader) Tried() bool {
 	problem := r.fresh.problem.Load()

@@ -39,6 +39,16 @@ func TestADelayHidesNoProblem(t *testing.T) {
 	if err := r.Ready(ctx); err == nil || !strings.Contains(err.Error(), "connect") {
 		t.Errorf("the problem is %v", err)
 	}
+	if err := r.Failure(ctx); err == nil {
+		t.Error("it reports no failure")
+	}
+}
+
+func TestAReaderThatHasNotTriedYetIsNeitherReadyNorFailing(t *testing.T) {
+	r := withoutServer(t)
+	if problem, failure := r.Ready(t.Context()), r.Failure(t.Context()); problem == nil || failure != nil {
+		t.Errorf("got the problem %v and the failure %v, want only a problem", problem, failure)
+	}
 }
 
 func TestAStopLeavesAStuckConnectionBehind(t *testing.T) {

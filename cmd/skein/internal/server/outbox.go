@@ -46,7 +46,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 	s.outbox = reader
 
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
-		problem := reader.Ready(ctx)
+		problem := reader.Failure(ctx)
 		advice := "Check the database, and the option database."
 		if problem == nil {
 			problem = reader.Stuck()
