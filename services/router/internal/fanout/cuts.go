@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// Errors of [Gate.Close].
+// Errors of [Gate.CloseAt].
 var (
 	ErrOtherRouters = errors.New("the two routers are not connected to the same routers yet")
 	ErrOldRouter    = errors.New("a router of a release before 0.7.0 cannot move subscriptions")
@@ -175,16 +175,21 @@ func (g *Gate) admits(from string) bool {
 	return begun && !ended
 }
 
-// Expect opens the gate at a cut, instead of any earlier one. It returns the routers whose marks it
+// OpenAt opens the gate at a cut, instead of any earlier one. It returns the routers whose marks it
 // waits for, with the leaving ones apart. Other routers connect later, so their messages are after the cut.
-func (g *Gate) Expect(id uint64) (routers, leaving []string) {
+func (g *Gate) OpenAt(id uint64) (routers, leaving []string) { return g.open(id, true) }
+
+func (g *Gate) open(id uint64, withLeaving bool) (routers, leaving []string) {
 	cs := g.cuts
 	cs.Lock(func() {
 		g.forget()
 		g.sink.Discard() // a router may have connected since an earlier cut, which never began
 
 		routers = cs.routers()
-		leaving = cs.leaving(routers)
+		if withLeaving {
+			leaving = cs.leaving(routers)
+		}
+
 		all := slices.Concat(routers, leaving)
 		g.Shut, g.early = false, setOf(all)
 		cs.open[id] = &cut{gate: g, waiting: setOf(all)}
@@ -192,9 +197,9 @@ func (g *Gate) Expect(id uint64) (routers, leaving []string) {
 	return routers, leaving
 }
 
-// Close begins a cut that a gate at another router expects from these routers. The channel is closed
+// CloseAt begins a cut that a gate at another router expects from these routers. The channel is closed
 // when the sink has received all messages before the cut.
-func (g *Gate) Close(id uint64, routers, leaving []string) (closed <-chan struct{}, err error) {
+func (g *Gate) CloseAt(id uint64, routers, leaving []string) (closed <-chan struct{}, err error) {
 	cs := g.cuts
 	cs.Lock(func() {
 		switch {

@@ -76,7 +76,7 @@ func isClosed(c <-chan struct{}) bool {
 func TestGateOpensForEachRouterAtItsMark(t *testing.T) {
 	g, cuts := newGated(t, true, meshv1.State_STATE_READY)
 	g.admits("")
-	got, _ := g.gate.Expect(7)
+	got, _ := g.gate.OpenAt(7)
 	if want := []string{"a", "b", "self"}; !slices.Equal(got, want) {
 		t.Errorf("it expects %q, want %q", got, want)
 	}
@@ -95,9 +95,9 @@ func TestGateOpensForEachRouterAtItsMark(t *testing.T) {
 // The old subscription has the messages that arrived before the later cut.
 func TestLaterCutReplacesTheEarlierOneAndItsMessages(t *testing.T) {
 	g, cuts := newGated(t, true, meshv1.State_STATE_READY)
-	g.gate.Expect(7)
+	g.gate.OpenAt(7)
 	g.admits("new")
-	g.gate.Expect(8)
+	g.gate.OpenAt(8)
 	if len(g.got) > 0 {
 		t.Errorf("the sink still has %q, want nothing", g.got)
 	}
@@ -112,7 +112,7 @@ func TestGateShutsForEachRouterAtItsMark(t *testing.T) {
 	} {
 		g, cuts := newGated(t, false, meshv1.State_STATE_JOINING)
 		g.admits("a b new self")
-		closed, err := g.gate.Close(7, []string{"a", "b", "self"}, nil)
+		closed, err := g.gate.CloseAt(7, []string{"a", "b", "self"}, nil)
 		g.admits("a b")
 		cuts.Mark("a", 7)
 		g.admits("b")
@@ -128,7 +128,7 @@ func TestGateShutsForEachRouterAtItsMark(t *testing.T) {
 
 func TestLeavingRouterThatTheOtherGateOmitsDeliversUntilTheGateIsShut(t *testing.T) {
 	g, cuts := newGated(t, false, meshv1.State_STATE_LEAVING)
-	if _, err := g.gate.Close(7, []string{"a", "self"}, nil); err != nil {
+	if _, err := g.gate.CloseAt(7, []string{"a", "self"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	cuts.Mark("b", 7)
@@ -140,8 +140,8 @@ func TestLeavingRouterThatTheOtherGateOmitsDeliversUntilTheGateIsShut(t *testing
 func TestBothGatesDivideTheMessagesOfALeavingRouterAtItsMark(t *testing.T) {
 	taker, takerCuts := newGated(t, true, meshv1.State_STATE_LEAVING)
 	holder, holderCuts := newGated(t, false, meshv1.State_STATE_LEAVING)
-	routers, leaving := taker.gate.Expect(7)
-	closed, err := holder.gate.Close(7, routers, leaving)
+	routers, leaving := taker.gate.OpenAt(7)
+	closed, err := holder.gate.CloseAt(7, routers, leaving)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestGateOpensAtOnceForALeavingRouterThatCannotTakePartInTheCut(t *testing.T
 	} {
 		g, cuts := newGated(t, true, meshv1.State_STATE_LEAVING)
 		change(cuts)
-		if _, leaving := g.gate.Expect(7); len(leaving) > 0 {
+		if _, leaving := g.gate.OpenAt(7); len(leaving) > 0 {
 			t.Errorf("%s: it waits for %q, want no leaving router", name, leaving)
 		}
 		g.admits("b new")
@@ -178,7 +178,7 @@ func TestGateOpensAtOnceForALeavingRouterThatCannotTakePartInTheCut(t *testing.T
 func TestGateShutsWithoutALeavingRouterThatOnlyTheOtherGateReaches(t *testing.T) {
 	g, cuts := newGated(t, false, meshv1.State_STATE_LEAVING)
 	cuts.peers.SetInbound("b", nil)
-	closed, err := g.gate.Close(7, []string{"a", "self"}, []string{"b"})
+	closed, err := g.gate.CloseAt(7, []string{"a", "self"}, []string{"b"})
 	cuts.Mark("a", 7)
 	if err != nil || !isClosed(closed) {
 		t.Errorf("got %v, and it closed: %t; want it closed", err, isClosed(closed))
@@ -202,7 +202,7 @@ func TestCutWaitsForConnectedRoutersThatMayOrderMessages(t *testing.T) {
 	} {
 		g, cuts := newGated(t, true, tc.state)
 		tc.change(cuts)
-		if got, _ := g.gate.Expect(7); slices.Contains(got, "b") != tc.waits {
+		if got, _ := g.gate.OpenAt(7); slices.Contains(got, "b") != tc.waits {
 			t.Errorf("%s: it waits for %q, want b: %t", name, got, tc.waits)
 		}
 	}
@@ -210,11 +210,11 @@ func TestCutWaitsForConnectedRoutersThatMayOrderMessages(t *testing.T) {
 
 func TestRejectedCutLeavesTheGateOpen(t *testing.T) {
 	g, cuts := newGated(t, false, meshv1.State_STATE_READY)
-	if _, err := g.gate.Close(7, []string{"a", "self"}, nil); !errors.Is(err, ErrOtherRouters) {
+	if _, err := g.gate.CloseAt(7, []string{"a", "self"}, nil); !errors.Is(err, ErrOtherRouters) {
 		t.Errorf("got %v, want %v", err, ErrOtherRouters)
 	}
 	cuts.peers["b"].Hello.Cuts = false
-	if _, err := g.gate.Close(7, []string{"a", "b", "self"}, nil); !errors.Is(err, ErrOldRouter) {
+	if _, err := g.gate.CloseAt(7, []string{"a", "b", "self"}, nil); !errors.Is(err, ErrOldRouter) {
 		t.Errorf("got %v, want %v", err, ErrOldRouter)
 	}
 	g.admits("a b new self")
@@ -224,8 +224,8 @@ func TestUnsubscribeForgetsOnlyItsOwnCut(t *testing.T) {
 	g, cuts := newGated(t, true, meshv1.State_STATE_READY)
 	other := &gated{}
 	g.backends.Subscribe(Filter{Name: "u"}, other)
-	g.gate.Expect(7)
-	other.gate.Expect(8)
+	g.gate.OpenAt(7)
+	other.gate.OpenAt(8)
 	if g.backends.Unsubscribe(g.handle); len(cuts.open) != 1 || cuts.open[8] == nil {
 		t.Errorf("got the cuts %v, want only 8", cuts.open)
 	}
@@ -252,7 +252,7 @@ func TestOwnMessagesPassTheGateAsThoseOfThisRouter(t *testing.T) {
 	a, g := newAudience(nil), &gated{gate: Gate{Shut: true}}
 	a.Backends.Cuts.Lock = func(do func()) { do() }
 	a.Backends.Subscribe(Filter{Name: "t"}, g)
-	g.gate.Expect(7)
+	g.gate.OpenAt(7)
 	a.Deliver(ring.Group("t"), &meshv1.Broadcast{Topic: "t", Event: "before"}, false)
 	a.Backends.Cuts.Mark("a", 7)
 	a.Deliver(ring.Group("t"), &meshv1.Broadcast{Topic: "t", Event: "after"}, false)

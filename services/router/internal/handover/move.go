@@ -172,7 +172,7 @@ func (s *Sessions) search(ctx context.Context, se *session, holder string) error
 func (s *Sessions) takeFromAny(ctx context.Context, se *session, holder string) error {
 	req := &meshv1.TakeRequest{Id: se.id, Request: se.request, Cut: rand.Uint64()} //nolint:gosec // no secret
 	req.AnnouncesErased, req.AnnouncesResumed = true, true
-	req.Routers, req.Leaving = se.source.Gate().Expect(req.GetCut())
+	req.Routers, req.Leaving = se.source.Gate().OpenAt(req.GetCut())
 	routers := req.GetRouters()
 	if holder != "" {
 		routers = []string{holder}
@@ -235,7 +235,7 @@ func (s *Sessions) Take(req *meshv1.TakeRequest, stream meshv1.HandoverService_T
 		return err
 	}
 
-	closed, err := se.source.Gate().Close(req.GetCut(), req.GetRouters(), req.GetLeaving())
+	closed, err := se.source.Gate().CloseAt(req.GetCut(), req.GetRouters(), req.GetLeaving())
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
