@@ -22,6 +22,7 @@ const context = `
 declare const client: import("@skein-mesh/client").SkeinClient, socket: typeof client
 declare const rooms: import("@skein-mesh/client").SkeinList, room: typeof rooms.channel
 declare const queryClient: import("@tanstack/query-core").QueryClient
+declare const input: HTMLInputElement
 declare const user: string, userId: string, jobs: any, saveTask: (...args: any[]) => Promise<void>
 declare const ${appFunctions.map((name) => `${name}: (...args: any[]) => any`).join(", ")}
 declare module "react-native"
