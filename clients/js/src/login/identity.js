@@ -245,9 +245,9 @@ export class Identity extends IdentityState {
   }
 
   /**
-   * pinToken notes that a join or some data relies on the credentials of the latest attempt. The fallback check compares
-   * later tokens with one JWT, its reference. It has none if the last token that an edge confirmed was no JWT, and then
-   * takes these credentials as the reference.
+   * pinToken notes that a join or some data relies on the credentials of the latest attempt. The fallback check
+   * compares later tokens with one JWT, its reference. It has none if the last token that an edge confirmed was no JWT,
+   * and then takes these credentials as the reference.
    * @returns {void}
    */
   pinToken() {
