@@ -39,7 +39,7 @@ type core struct {
 }
 
 func newCore(cfg Config) *core {
-	return &core{cfg: cfg, refs: newRefs(cfg.ID, cfg.Incarnation), topics: map[string]*topic{}, ports: map[string]port{}}
+	return &core{cfg: cfg, refs: newRefs(), topics: map[string]*topic{}, ports: map[string]port{}}
 }
 
 // ownerPort returns the stream to the owner of a name, or nil.

@@ -2,12 +2,11 @@ package presence
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"unicode/utf8"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -73,17 +72,16 @@ func compact(meta []byte) (string, bool) {
 	return b.String(), b.Len() <= MaxMetaLen
 }
 
-// refs creates refs that are unique in the fleet. They start with a hash of the edge and
-// its incarnation.
+// refs creates refs that are unique in all sites. They start with six random bytes, because
+// edges of two sites can have the same id and incarnation.
 type refs struct {
 	bytes [12]byte
 	count uint64
 }
 
-func newRefs(edge string, incarnation uint64) refs {
+func newRefs() refs {
 	var r refs
-	hash := xxhash.Sum64(binary.BigEndian.AppendUint64([]byte(edge+"\x00"), incarnation))
-	binary.BigEndian.PutUint64(r.bytes[:], hash) // the first six bytes are used
+	_, _ = rand.Read(r.bytes[:6]) // never returns an error
 	return r
 }
 

@@ -64,10 +64,10 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestRefs(t *testing.T) {
-	a, b, later := newRefs("a", 1), newRefs("b", 1), newRefs("a", 2)
+	a, b, inAnotherSite := newCore(Default("a", 1)).refs, newCore(Default("b", 1)).refs, newCore(Default("a", 1)).refs
 	seen := map[string]bool{}
 	for range 1000 {
-		for _, r := range []*refs{&a, &b, &later} {
+		for _, r := range []*refs{&a, &b, &inAnotherSite} {
 			ref := r.next()
 			if seen[ref] || len(ref) != 16 {
 				t.Fatalf("ref %q, duplicate %t", ref, seen[ref])
