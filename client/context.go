@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -31,4 +32,13 @@ func withContextError(ctx context.Context, err error) error {
 		return endedError{err, context.DeadlineExceeded}
 	}
 	return err
+}
+
+// awaitPassedDeadline lets ctx end if its deadline has passed. The router knows that deadline too, and can end a stream
+// before the timer of ctx has run.
+func awaitPassedDeadline(ctx context.Context) {
+	deadline, set := ctx.Deadline()
+	if set && !time.Now().Before(deadline) {
+		<-ctx.Done()
+	}
 }

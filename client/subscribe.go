@@ -93,6 +93,7 @@ func (c *Client) follow(
 		current := c.current.Load()
 		began := time.Now()
 		active, err := listen(c.router(current))
+		awaitPassedDeadline(ctx)
 		switch {
 		case errors.Is(err, errStopped) || ctx.Err() != nil:
 			return nil //nolint:nilerr // the caller ended it

@@ -237,6 +237,36 @@ func TestStreamsWithoutACallbackWarnOnce(t *testing.T) {
 	}
 }
 
+// lateContext ends some time after its deadline, as one does whose timer has not run yet.
+type lateContext struct {
+	context.Context //nolint:containedctx // it is a context
+
+	deadline time.Time
+}
+
+func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
+
+func TestDeadlineOfASubscriptionIsNoInterruption(t *testing.T) {
+	a := &fake{subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
+		kind := &routerv1.SubscribeResponse_Subscribed{Subscribed: &routerv1.Subscribed{}}
+		_ = stream.Send(&routerv1.SubscribeResponse{Kind: kind})
+		<-stream.Context().Done()
+		return nil
+	}}
+	withFakes(t, map[string]*fake{"a": a}, func(t *testing.T, n *network) {
+		c := n.client(t, client.Options{}, "a")
+		defer c.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+
+		got := listen(lateContext{ctx, time.Now().Add(time.Second)}, t, c, client.Subscription{Topics: []string{"*"}})
+		<-got.ended
+		if len(got.lost) > 0 || ctx.Err() == nil {
+			t.Errorf("got %d interruptions and the context's error %v, want only that error", len(got.lost), ctx.Err())
+		}
+	})
+}
+
 // Behind a proxy, pings succeed although the router is frozen.
 func TestSubscriptionEndsASilentStreamOnlyIfHeartbeatsAreDue(t *testing.T) {
 	for name, tc := range map[string]struct {
