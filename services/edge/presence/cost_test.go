@@ -1,6 +1,8 @@
 package presence
 
 import (
+	"go/version"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -20,6 +22,13 @@ func BenchmarkMetaCost(b *testing.B) {
 		}
 	}
 	normal := read(`{"text":"`, `Hello, how are you today? `, `"}`)
+
+	// Go 1.27 compacts the normal input three times as fast, so its higher ratio still allows less time than before.
+	limit := 8.0
+	if version.Compare(runtime.Version(), "go1.27") >= 0 {
+		limit = 16
+	}
+
 	for name, hostile := range map[string]func(){
 		"many members":       read(`{`, `"a":0,`, `"b":0}`),
 		"refs":               read(`{`, `"phx_ref":0,`, `"b":0}`),
@@ -28,6 +37,6 @@ func BenchmarkMetaCost(b *testing.B) {
 		"arrays":             read(`{"a":[`, `[],`, `0]}`),
 		"just above a limit": read(`{`, `"":0,`, strings.Repeat(" ", MaxMetaLen/2)+`"":0}`),
 	} {
-		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 8, hostile, normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, limit, hostile, normal) })
 	}
 }

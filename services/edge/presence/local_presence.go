@@ -66,10 +66,14 @@ func compact(meta []byte) (string, bool) {
 		}
 		b.Write(phx.AppendText(b.AvailableBuffer(), string(name)))
 		b.WriteByte(':')
-		_ = json.Compact(&b, value) // the value is valid
+		b.Write(value)
 	}
 	b.WriteByte('}')
-	return b.String(), b.Len() <= MaxMetaLen
+
+	// Each call of Compact has a cost of its own, which an object of many small members would multiply.
+	var compacted bytes.Buffer
+	err := json.Compact(&compacted, b.Bytes())
+	return compacted.String(), err == nil && compacted.Len() <= MaxMetaLen
 }
 
 // refs creates refs that are unique in all sites. They start with six random bytes, because
