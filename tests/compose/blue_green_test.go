@@ -36,7 +36,7 @@ func (m *machine) wantEdges(t *testing.T, want string) {
 	t.Helper()
 	got := m.run(t, `docker inspect --format '{{join .Config.Env " " | printf "%q"}} {{.Config.Image}}' \
 		$(docker ps -aq --filter name=edge) | grep SKEIN_MAX_JOINS=77 |
-		sed -E 's/.*SKEIN_GROUP=?([a-z]*).*skein-edge:/\1 /; s/.*skein-edge://' | sort | uniq -c | xargs`)
+		sed -E 's/.*SKEIN_GROUP=?([a-z]*).*skein-edge:/\1 /; s/.*skein-edge://; s/^ //' | sort | uniq -c | xargs`)
 	if got = strings.TrimSpace(got); got != want {
 		t.Fatalf("got the edges %q, want %q", got, want)
 	}
@@ -50,7 +50,7 @@ func TestBlueGreenPage(t *testing.T) {
 
 	m.openClients(t)
 	follow("SKEIN_EDGE_TAG=v2")
-	m.wantEdges(t, "3 local 3 green v2")
+	m.wantEdges(t, "3 green v2 3 local")
 	follow("skein verify")
 
 	out, err := m.attempt(t.Context(), "deploy/compose/scale --remove blue")

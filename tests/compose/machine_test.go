@@ -43,6 +43,10 @@ func startMachine(t *testing.T) *machine {
 	m.engine, m.pid = startDaemon(t, syscall.CLONE_NEWNET)
 	m.dir = checkout(t, m.home)
 	m.run(t, "ip link set lo up")
+
+	// The interface of each container would get an IPv6 address a moment after its start. Chromium takes that for
+	// another network, and fails its open requests with ERR_NETWORK_CHANGED.
+	m.run(t, "[ ! -d /proc/sys/net/ipv6 ] || echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6")
 	return m
 }
 
