@@ -237,6 +237,16 @@ func TestStreamsWithoutACallbackWarnOnce(t *testing.T) {
 	}
 }
 
+// silentRouter confirms each subscription with a resume token, or with none, and then sends nothing.
+func silentRouter(token *string) *fake {
+	return &fake{subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
+		kind := &routerv1.SubscribeResponse_Subscribed{Subscribed: &routerv1.Subscribed{}}
+		_ = stream.Send(&routerv1.SubscribeResponse{Kind: kind, ResumeToken: token})
+		<-stream.Context().Done()
+		return nil
+	}}
+}
+
 // lateContext ends some time after its deadline, as one does whose timer has not run yet.
 type lateContext struct {
 	context.Context //nolint:containedctx // it is a context
@@ -247,13 +257,7 @@ type lateContext struct {
 func (c lateContext) Deadline() (time.Time, bool) { return c.deadline, true }
 
 func TestDeadlineOfASubscriptionIsNoInterruption(t *testing.T) {
-	a := &fake{subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
-		kind := &routerv1.SubscribeResponse_Subscribed{Subscribed: &routerv1.Subscribed{}}
-		_ = stream.Send(&routerv1.SubscribeResponse{Kind: kind})
-		<-stream.Context().Done()
-		return nil
-	}}
-	withFakes(t, map[string]*fake{"a": a}, func(t *testing.T, n *network) {
+	withFakes(t, map[string]*fake{"a": silentRouter(nil)}, func(t *testing.T, n *network) {
 		c := n.client(t, client.Options{}, "a")
 		defer c.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -273,13 +277,7 @@ func TestSubscriptionEndsASilentStreamOnlyIfHeartbeatsAreDue(t *testing.T) {
 		token *string
 		want  int
 	}{"with a token": {new("t"), 1}, "earlier release": {nil, 0}} {
-		a := &fake{subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
-			kind := &routerv1.SubscribeResponse_Subscribed{Subscribed: &routerv1.Subscribed{}}
-			_ = stream.Send(&routerv1.SubscribeResponse{Kind: kind, ResumeToken: tc.token})
-			<-stream.Context().Done()
-			return nil
-		}}
-		withFakes(t, map[string]*fake{"a": a}, func(t *testing.T, n *network) {
+		withFakes(t, map[string]*fake{"a": silentRouter(tc.token)}, func(t *testing.T, n *network) {
 			c := n.client(t, client.Options{}, "a")
 			defer c.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
