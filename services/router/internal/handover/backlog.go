@@ -77,6 +77,7 @@ type backlog struct {
 
 	readerSince uint64             // number of erasures before the reader attached
 	reported    map[string]erasure // by topic: the latest one whose notice precedes all responses that are added
+	searched    uint64             // number of the last erasure for which add has marked the earlier messages
 	announced   uint64             // number of responses whose losses the reader's confirmation has reported
 
 	// cursors has each topic that was requested with a cursor, and its position after the last response. That is empty
@@ -90,7 +91,7 @@ type item struct {
 	erased  bool      // it is a message that only the current reader may still receive
 	resumed bool      // it is the response Resumed
 	loss    bool      // it reports missing messages: it is Erased, or Resumed with recovered false
-	sentAt  time.Time // when the reader took it, or it moved to this router
+	sentAt  time.Time // when a reader took it, or it moved to this router; zero before that
 }
 
 func newItem(r *routerv1.SubscribeResponse) (item, error) {
@@ -182,7 +183,7 @@ func (b *backlog) add(r *routerv1.SubscribeResponse) error {
 	}
 
 	b.follow(r)
-	it = b.screen(r.GetMessage(), it)
+	it = b.screen(r, it)
 	b.items = append(b.items, it)
 	b.unsent += it.bytes()
 	b.count()
@@ -319,8 +320,9 @@ func (b *backlog) await(ctx context.Context, reader int, deadline time.Time) (pa
 // contents is a copy of a backlog for another router. It has no erased message.
 type contents struct {
 	items           []item
-	forgotten, sent uint64            // numbers of responses
-	cursors         map[string]string // as in the backlog
+	forgotten, sent uint64             // numbers of responses
+	cursors         map[string]string  // as in the backlog
+	reported        map[string]erasure // as in the backlog
 }
 
 func (b *backlog) contents() contents {
@@ -329,7 +331,7 @@ func (b *backlog) contents() contents {
 
 	b.replaceErased()
 	sent := b.forgotten + uint64(b.sent) //nolint:gosec // an index
-	return contents{slices.Clone(b.items), b.forgotten, sent, maps.Clone(b.cursors)}
+	return contents{slices.Clone(b.items), b.forgotten, sent, maps.Clone(b.cursors), maps.Clone(b.reported)}
 }
 
 // restore numbers the responses that a new backlog has received from another router, as in [contents]. It needs the
@@ -342,7 +344,7 @@ func (b *backlog) restore(forgotten, sent uint64, positions []*meshv1.TopicPosit
 
 		b.forgotten, b.hurried = forgotten, false
 		b.seek(sent)
-		for i := range b.sent {
+		for i := range b.items { // the stream at the other router may have sent more since the copy
 			b.items[i].sentAt = time.Now()
 		}
 	})

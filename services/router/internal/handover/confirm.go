@@ -29,14 +29,18 @@ func (b *backlog) confirm(reader int, continues bool) confirmation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if b.reader == reader {
+	isCurrent := b.reader == reader
+	if isCurrent {
 		b.replaceErased() // the writer may have added a notice since the reader attached
-		b.announced = b.forgotten + uint64(len(b.items))
 	}
 
 	ahead := b.items[b.sent:]
 	if continues && !slices.ContainsFunc(ahead, item.isLoss) {
 		return confirmation{continued: true}
+	}
+
+	if isCurrent {
+		b.announced = b.forgotten + uint64(len(b.items))
 	}
 
 	var c confirmation

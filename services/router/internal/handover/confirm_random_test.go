@@ -22,8 +22,13 @@ func TestStreamsKeepTheirPromisesInAnyOrderOfEvents(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"publish":   anyTopic(func(topic string) { w.published[topic] += 2 }),
 			"deliver":   anyTopic(w.deliver),
+			"read":      anyTopic(func(topic string) { w.read[topic] = w.erased[topic] }),
 			"skip":      anyTopic(w.skipErased),
 			"clear":     anyTopic(w.clear),
+			"begin":     anyTopic(w.beginClear),
+			"note":      func(*rapid.T) { w.noteErasures() },
+			"complete":  func(*rapid.T) { w.completeErasures() },
+			"forget":    func(*rapid.T) { w.forget() },
 			"send":      func(*rapid.T) { w.send() },
 			"receive":   func(*rapid.T) { w.receive() },
 			"reconnect": func(*rapid.T) { w.reconnect() },
@@ -38,6 +43,10 @@ type sessionModel struct {
 	t *rapid.T
 
 	published, erased, delivered map[string]uint64
+
+	read     map[string]uint64 // what was erased at the source's last read
+	clearing map[string]uint64 // the calls that have not returned
+	cleared  map[string]uint64 // the others
 
 	backlog  *backlog
 	reader   int
@@ -56,19 +65,25 @@ type sessionModel struct {
 func newSessionModel(t *rapid.T) *sessionModel {
 	w := &sessionModel{
 		t: t, published: map[string]uint64{}, erased: map[string]uint64{}, delivered: map[string]uint64{},
+		read: map[string]uint64{}, clearing: map[string]uint64{}, cleared: map[string]uint64{},
 		position: map[string]uint64{}, warned: map[string]bool{},
 	}
-	w.replaceBacklog(&erasures{})
+	w.replaceBacklog()
 	w.connect(false)
 	w.add(resumed("a", cursorAt(0), true))
 	w.add(resumed("b", cursorAt(0), true))
 	return w
 }
 
-func (w *sessionModel) replaceBacklog(known *erasures) {
+// replaceBacklog continues at a router that knows only the erasures whose calls have returned.
+func (w *sessionModel) replaceBacklog() {
 	w.backlog = newBacklog(newMemory(1 << 20))
-	w.backlog.erasures = known
 	w.backlog.cursors = map[string]string{"a": "", "b": ""}
+
+	w.backlog.erasures = &erasures{}
+	for topic, offset := range w.cleared {
+		clearUpTo(w.backlog, topic, offset)
+	}
 }
 
 func (w *sessionModel) add(r *routerv1.SubscribeResponse) {
@@ -86,33 +101,80 @@ func (w *sessionModel) deliver(topic string) {
 }
 
 func (w *sessionModel) skipErased(topic string) {
-	if w.delivered[topic] < w.erased[topic] {
-		w.delivered[topic] = w.erased[topic]
-		w.add(ErasureNotice(topic, cursorAt(w.erased[topic]), topic != "c"))
+	if w.delivered[topic] < w.read[topic] {
+		w.delivered[topic] = w.read[topic]
+		w.add(ErasureNotice(topic, cursorAt(w.read[topic]), topic != "c"))
 	}
 }
 
 func (w *sessionModel) clear(topic string) {
-	w.erased[topic] = w.published[topic]
-	head := channel.Position{Epoch: 1, Offset: w.erased[topic]}
-	w.backlog.erasures.add(topic, head)
-	w.backlog.erase(topic, head)
+	w.beginClear(topic)
+	w.completeErasures()
 }
 
-// move lets another router take the session, and the backend follows it.
+func (w *sessionModel) beginClear(topic string) {
+	w.erased[topic] = w.published[topic]
+	w.clearing[topic] = w.published[topic]
+}
+
+// noteErasures is the first half of [Sessions.Erase].
+func (w *sessionModel) noteErasures() {
+	for topic, offset := range w.clearing {
+		w.backlog.erasures.add(topic, channel.Position{Epoch: 1, Offset: offset})
+	}
+}
+
+func (w *sessionModel) completeErasures() {
+	for topic, offset := range w.clearing {
+		clearUpTo(w.backlog, topic, offset)
+	}
+	maps.Copy(w.cleared, w.clearing)
+	clear(w.clearing)
+}
+
+func (w *sessionModel) catchUp() {
+	for len(w.inFlight) > 0 || w.send() {
+		w.receive()
+	}
+}
+
+// forget drops the responses that the backend has.
+func (w *sessionModel) forget() {
+	w.catchUp()
+	w.backlog.update(func() { w.backlog.forget(retention{}) })
+}
+
+// move lets one or two routers take the session in turn, and the backend follows it. Its stream can get further
+// responses from the first router after that has made the copy.
 func (w *sessionModel) move() {
 	copied := w.backlog.contents()
-	w.replaceBacklog(w.backlog.erasures)
-	for _, it := range copied.items {
-		w.add(it.decoded())
+	if rapid.Bool().Draw(w.t, "catches up") {
+		w.catchUp()
 	}
+	w.restore(copied)
 
+	if rapid.Bool().Draw(w.t, "twice") {
+		w.completeErasures()
+		w.restore(w.backlog.contents())
+	}
+	w.reconnect()
+}
+
+func (w *sessionModel) restore(copied contents) {
 	var positions []*meshv1.TopicPosition
 	for _, topic := range []string{"a", "b", "c"} {
 		positions = append(positions, &meshv1.TopicPosition{Topic: topic, Epoch: 1, Offset: w.delivered[topic]})
 	}
+	copied.skipReported(positions)
+
+	w.replaceBacklog()
+	for _, it := range copied.items {
+		w.add(it.decoded())
+	}
 	w.backlog.restore(copied.forgotten, copied.sent, positions)
-	w.reconnect()
+	for _, p := range positions {
+		w.delivered[p.GetTopic()] = p.GetOffset()
+	}
 }
 
 func (w *sessionModel) reconnect() { w.connect(true) }
@@ -122,7 +184,7 @@ func (w *sessionModel) connect(continues bool) {
 	first := w.backlog.confirm(w.reader, continues)
 	w.awaited, w.inFlight, w.aborted = first.awaited, nil, false
 
-	w.continued, w.forbidden = first.continued, maps.Clone(w.erased)
+	w.continued, w.forbidden = first.continued, maps.Clone(w.cleared)
 	if !w.continued {
 		w.owed = map[string]bool{"a": true, "b": true}
 	}
@@ -194,9 +256,7 @@ func (w *sessionModel) finish() {
 	}
 
 	w.reconnect()
-	for w.send() {
-		w.receive()
-	}
+	w.catchUp()
 	if !maps.Equal(w.position, w.published) {
 		w.t.Fatalf("the backend is at %v, want %v", w.position, w.published)
 	}

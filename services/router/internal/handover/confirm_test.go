@@ -28,7 +28,15 @@ func TestEachCursorGetsOneResumedAfterALoss(t *testing.T) {
 		"more erased ones follow":  {before: begin + "a1 clear", after: "a2 a4", seen: 2, want: "false ok:b0 gap:a3 a4"},
 		"only later ones":          {before: begin + "b1 clear", after: "a1", seen: 2, want: "true b1 aborted"},
 		"one received, one later":  {before: begin + "a1 clear", after: "a2", seen: 3, want: "true aborted"},
-		"a second loss":            {before: begin + "a1 clear", after: "skip", seen: 2, want: "false ok:b0 gap:a3 aborted"},
+		"the same loss again":      {before: begin + "a1 clear", after: "skip a4", seen: 2, want: "false ok:b0 gap:a3 a4"},
+		"erased, and then moved":   {before: begin + "c1", after: "clear-c move", seen: 2, want: "true aborted"},
+		"a second loss": {
+			before: begin + "a1 clear", after: "skip5", seen: 2, want: "false ok:b0 gap:a3 aborted",
+		},
+		"cleared again": {
+			before: begin + "a1 clear", after: "clear5 a2 a3 a4", seen: 2, want: "false ok:b0 gap:a3 a4",
+		},
+		"during a second call": {before: begin + "a1 a3 clear a4 begin5", seen: 2, want: "false ok:b0 gap:a3 a4"},
 	} {
 		b := backlogWithCursors(t, c.before)
 		reader, _ := b.attach(c.seen)

@@ -65,7 +65,8 @@ func (c contents) confirmedAt(seen uint64) contents {
 	if loss := c.items[last]; loss.resumed {
 		items = append(items, standIn(ErasureNotice(topicOf(loss.decoded()), "", false)))
 	}
-	return contents{items: append(items, c.items[last:]...), forgotten: seen, sent: seen}
+	items = append(items, c.items[last:]...)
+	return contents{items: items, forgotten: seen, sent: seen, reported: c.reported}
 }
 
 // lastLoss returns the index of the last response that reports a loss, or -1.

@@ -5,20 +5,14 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
-
-// erasureTime is how long a router expects erased messages. They can wait in the queue of a source while its session
-// has no stream, and they can arrive with a session that is moving.
-const erasureTime = 2 * HoldTime
 
 // errErased ends a stream, but not its session.
 var errErased = status.Error(codes.Aborted, "a history was cleared before its messages were sent: subscribe again")
@@ -36,76 +30,16 @@ func ErasureNotice(topic, cursor string, resumes bool) *routerv1.SubscribeRespon
 // Erase keeps new streams from receiving the messages of a topic up to head. Other responses take their places, so all
 // tokens stay valid. An open stream still receives them, and notices nothing.
 func (s *Sessions) Erase(topic string, head channel.Position) {
-	s.erasures.add(topic, head) // first, so that no message enters a backlog unnoticed after its search
+	e := s.erasures.add(topic, head) // first, so that no message enters a backlog unnoticed after its search
+	defer s.erasures.finish(topic, e)
 
 	s.mu.Lock()
 	sessions := slices.Collect(maps.Values(s.byID))
 	s.mu.Unlock()
 
 	for _, se := range sessions {
-		se.backlog.erase(topic, head)
+		se.backlog.erase(topic, e.head)
 	}
-}
-
-// erasures has the histories that were cleared lately. The zero value is ready for use.
-type erasures struct {
-	count atomic.Uint64 // since the start
-
-	mu      sync.RWMutex // guards the fields below
-	byTopic map[string]erasure
-	swept   time.Time // when the expired ones were last removed
-}
-
-type erasure struct {
-	number uint64 // begins at 1
-	head   channel.Position
-	at     time.Time
-}
-
-func (e erasure) expired() bool { return time.Since(e.at) >= erasureTime }
-
-func (es *erasures) add(topic string, head channel.Position) {
-	es.mu.Lock()
-	defer es.mu.Unlock()
-
-	if es.byTopic == nil {
-		es.byTopic = map[string]erasure{}
-	}
-	if time.Since(es.swept) >= erasureTime {
-		maps.DeleteFunc(es.byTopic, func(_ string, e erasure) bool { return e.expired() })
-		es.swept = time.Now()
-	}
-
-	earlier := es.byTopic[topic].head
-	if earlier.Epoch == head.Epoch { // concurrent calls arrive in any order
-		head.Offset = max(head.Offset, earlier.Offset)
-	}
-	es.byTopic[topic] = erasure{number: es.count.Add(1), head: head, at: time.Now()}
-}
-
-// total returns the number of the latest erasure. es may be nil.
-func (es *erasures) total() uint64 {
-	if es == nil {
-		return 0
-	}
-	return es.count.Load()
-}
-
-// find returns the erasure that has removed a message. Both es and m may be nil.
-func (es *erasures) find(m *routerv1.Message) (_ erasure, found bool) {
-	if es.total() == 0 {
-		return erasure{}, false
-	}
-
-	es.mu.RLock()
-	e, found := es.byTopic[m.GetTopic()]
-	es.mu.RUnlock()
-	if !found || e.expired() {
-		return erasure{}, false
-	}
-
-	at, _ := channel.ParsePosition(m.GetCursor())
-	return e, at.Epoch == e.head.Epoch && at.Offset <= e.head.Offset
 }
 
 // erase marks the erased messages that the backlog has already.
@@ -132,20 +66,46 @@ func isErased(m *routerv1.Message, topic string, head channel.Position) bool {
 	return m.GetTopic() == topic && inHistory && !follows
 }
 
-// screen returns the item to add for a response, whose message m may be nil. The caller holds mu.
-func (b *backlog) screen(m *routerv1.Message, it item) item {
-	e, erased := b.erasures.find(m)
-	switch {
-	case !erased:
-		return it
-	case e.number > b.readerSince: // the stream was open before the erasure
-		it.erased = true
-		return it
-	case b.reported[m.GetTopic()].number == e.number: // each notice makes a backend refetch
+// screen returns the item to add for a response. The caller holds mu.
+func (b *backlog) screen(r *routerv1.SubscribeResponse, it item) item {
+	if b.isReported(r) { // it would follow the notice that stands for it, and each notice makes a backend refetch
 		return standIn(heartbeat())
 	}
 
-	return b.report(m.GetTopic(), e)
+	first, latest, erased := b.erasures.find(r.GetMessage())
+	if !erased {
+		return it
+	}
+
+	// Without a mark, an earlier message of the topic would precede the notice.
+	mayLackMarks := !latest.finished && b.searched != latest.number
+	if mayLackMarks {
+		b.markErased(topicOf(r), latest.head)
+		b.searched = latest.number
+	}
+
+	if first.number > b.readerSince { // the stream was open before the erasure
+		it.erased = true
+		return it
+	}
+	return b.report(topicOf(r), latest)
+}
+
+// isReported reports whether an earlier notice includes a message, or the loss that a Resumed reports.
+func (b *backlog) isReported(r *routerv1.SubscribeResponse) bool {
+	e, found := b.reported[topicOf(r)]
+	return found && e.includes(cmp.Or(r.GetMessage().GetCursor(), r.GetResumed().GetCursor()))
+}
+
+// skipReported advances the positions of a source past the messages that a notice includes. The next router would
+// deliver them after that notice if it had not heard of their erasure yet.
+func (c contents) skipReported(positions []*meshv1.TopicPosition) {
+	for _, p := range positions {
+		head := c.reported[p.GetTopic()].head
+		if head.Epoch == p.GetEpoch() {
+			p.Offset = max(p.GetOffset(), head.Offset)
+		}
+	}
 }
 
 // report returns a notice for all messages of an erasure, including those that the backlog does not have yet.
@@ -181,9 +141,12 @@ func (b *backlog) replaceErased() {
 
 func (b *backlog) replaceWithNotice(i int, m *routerv1.Message) {
 	// A backend that has the message never comes to the notice, so it needs another one for any later message.
-	e, found := b.erasures.find(m)
-	if found && i >= b.sent {
-		b.replace(i, b.report(m.GetTopic(), e))
+	neverSent := i >= b.sent && b.items[i].sentAt.IsZero()
+
+	// While Erase still searches the backlogs, later messages of that erasure may follow without a mark.
+	_, latest, found := b.erasures.find(m)
+	if found && latest.finished && neverSent {
+		b.replace(i, b.report(m.GetTopic(), latest))
 	} else {
 		b.replace(i, b.notice(m.GetTopic(), m.GetCursor()))
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -24,6 +25,9 @@ func TestErasedMessagesReachOnlyAnEarlierStream(t *testing.T) {
 		"sent to an earlier one":  {steps: "attach a1 b1 take take clear attach", want: "erased b1"},
 		"late for a new stream":   {steps: "clear attach a1 b1 a2 a4", want: "erased b1 - a4"},
 		"partly late":             {steps: "a1 b1 clear attach a2 a3 a4", want: "erased b1 - - a4"},
+		"late, and cleared again": {steps: "clear attach clear5 a1 a2 a6", want: "erased - a6"},
+		"only the second is new":  {steps: "clear attach clear5 a4 a6", want: "a4 a6"},
+		"late for two erasures":   {steps: "a1 clear clear5 attach a2 a4 a6", want: "erased - - a6"},
 		"a move":                  {steps: "attach a1 b1 clear move", want: "erased b1"},
 	} {
 		b := newBacklog(newMemory(1 << 20))
@@ -80,6 +84,29 @@ func TestConfirmationPrecedesEachErased(t *testing.T) {
 	}
 }
 
+// The notice includes five messages, of which the source has delivered one. The successor has not heard of the erasure.
+func TestSuccessorContinuesAfterTheNotice(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		first := f.a.subscribe("")
+		f.a.Erase("t", channel.Position{Epoch: 1, Offset: 5})
+		f.a.subscribe(first.token).received("continued@a")
+
+		at, _ := parseToken(first.token)
+		se := f.a.byID[at.id]
+		se.source.Continue([]*meshv1.TopicPosition{{Topic: "t", Epoch: 1, Offset: 1}, {Topic: "u", Epoch: 1, Offset: 1}})
+		m := &routerv1.Message{Topic: "t", Cursor: cursorAt(1)}
+		if err := se.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: m}}); err != nil {
+			t.Fatal(err)
+		}
+
+		f.b.subscribe(first.token).received("new@b erased")
+		got := f.b.byID[at.id].source.Positions()
+		if len(got) != 2 || got[0].GetOffset() != 5 || got[1].GetOffset() != 1 {
+			t.Errorf("got the positions %v, want t at 5 and u at 1", got)
+		}
+	})
+}
+
 func play(t *testing.T, b *backlog, step string) {
 	t.Helper()
 	var err error
@@ -96,10 +123,16 @@ func play(t *testing.T, b *backlog, step string) {
 		err = b.add(resumed(strings.TrimPrefix(step, "resume-"), cursorAt(0), true))
 	case "skip": // the source has noticed the erasure itself
 		err = b.add(ErasureNotice("a", cursorAt(3), true))
+	case "skip5":
+		err = b.add(ErasureNotice("a", cursorAt(5), true))
 	case "clear":
-		head := channel.Position{Epoch: 1, Offset: 3}
-		b.erasures.add("a", head)
-		b.erase("a", head)
+		clearUpTo(b, "a", 3)
+	case "clear-c":
+		clearUpTo(b, "c", 3)
+	case "clear5":
+		clearUpTo(b, "a", 5)
+	case "begin5": // Erase has not searched this backlog yet
+		b.erasures.add("a", channel.Position{Epoch: 1, Offset: 5})
 	default:
 		m := &routerv1.Message{Topic: step[:1], Event: step, Cursor: cursorAt(uint64(step[1] - '0'))}
 		err = b.add(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: m}})
@@ -107,6 +140,12 @@ func play(t *testing.T, b *backlog, step string) {
 	if err != nil {
 		t.Errorf("%s: %v", step, err)
 	}
+}
+
+func clearUpTo(b *backlog, topic string, offset uint64) {
+	e := b.erasures.add(topic, channel.Position{Epoch: 1, Offset: offset})
+	b.erase(topic, e.head)
+	b.erasures.finish(topic, e)
 }
 
 func describe(t *testing.T, it item) string {

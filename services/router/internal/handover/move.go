@@ -299,7 +299,9 @@ func (s *Sessions) give(
 		}
 	}
 
-	for _, part := range inParts(se.source.Positions(), func(p *meshv1.TopicPosition) int { return proto.Size(p) }) {
+	positions := se.source.Positions()
+	copied.skipReported(positions)
+	for _, part := range inParts(positions, func(p *meshv1.TopicPosition) int { return proto.Size(p) }) {
 		if err := stream.Send(&meshv1.TakeResponse{Positions: part}); err != nil {
 			return err
 		}
