@@ -92,6 +92,7 @@ describe("the example, started by its command", () => {
     await page.fill("[name=user]", "grace");
     await page.press("[name=user]", "Enter");
     await page.getByLabel("Question").fill("Count to 20");
+    await page.locator('button:text("Ask"):enabled').waitFor(); // Enter does nothing until the chat has loaded
     await page.getByLabel("Question").press("Enter");
     await page.locator('footer b:text("done")').waitFor();
 
