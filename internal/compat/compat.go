@@ -20,7 +20,7 @@ const (
 
 const (
 	firstOf0 = 3  // the minor number of the earliest level
-	lastOf0  = 14 // that of the last release before 1.0; a test compares it with the changelog
+	lastOf0  = 15 // that of the last release before 1.0; a test compares it with the changelog
 )
 
 // Validate returns an error for an unknown level.
