@@ -92,6 +92,9 @@ export class Process {
  * of the edges, member those of the routers and presence instances. With dashboard, each
  * presence instance serves one, at the address dashboard. With http, each router serves the
  * HTTP API, at the address http. The ids of routers and edges begin with prefix.
+ *
+ * The edges serve the demo on loopback, so every topic is open unless config has namespaces. Fleet adds no
+ * other rule, because config may come from the manual: with http, config needs api_keys, which may be [].
  */
 export class Fleet {
   routers = [];

@@ -1,0 +1,12 @@
+package process
+
+// Skein starts only if everything that is open is written down. These flags do that for tests that are not about
+// access. Never add them to a configuration from the manual, an example or deploy/, which must start as it is shipped.
+const (
+	// OpenTopics lets every client join every topic, and relays its pushes. The topics presence:* have a presence list.
+	OpenTopics = `--namespaces=[{topics: "presence:*", join: open, push: relay, ` +
+		`presence: {key: params.user_id, meta: ["meta.*", online_at]}}, {topics: "*", join: open, push: relay}]`
+
+	// OpenAPI lets backends call skein serve, or the HTTP API of a router, without a key.
+	OpenAPI = "--api-keys=[]"
+)
