@@ -26,7 +26,7 @@ func Example() {
 
 	// An app would use its own skein.yaml.
 	config := filepath.Join(t.TempDir(), "skein.yaml")
-	rules := `namespaces: [{topics: "room:*", push: handler, handler: "grpc://${APP_GRPC}"}]`
+	rules := `namespaces: [{topics: "room:*", join: open, push: handler, handler: "grpc://${APP_GRPC}"}]`
 	if err := os.WriteFile(config, []byte(rules), 0o600); err != nil {
 		t.Fatal(err)
 	}

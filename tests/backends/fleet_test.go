@@ -64,11 +64,11 @@ history_store: %[3]s
 max_frame_size: 8MiB
 max_fragmented_message_size: 8MiB
 namespaces:
-  - {topics: "order:*", history: {size: 1000}}
-  - {topics: "news:*"}
+  - {topics: "order:*", join: open, push: relay, history: {size: 1000}}
+  - {topics: "news:*", join: open, push: relay}
 `, f.dir, hash, redistest.Start(t).Address())
 	for i, c := range clients {
-		config += fmt.Sprintf("  - {topics: \"%s:*\", push: handler, handler: %q, timeout: 30s}\n",
+		config += fmt.Sprintf("  - {topics: \"%s:*\", join: open, push: handler, handler: %q, timeout: 30s}\n",
 			c.name, c.scheme+f.handler(i))
 	}
 	write(t, filepath.Join(f.dir, "skein.yaml"), config)

@@ -16,8 +16,8 @@ import (
 
 const (
 	backendTopics = 1000
-	allHistories  = "namespaces: [{topics: '*', history: {size: 100}}]\n"
-	withHistory   = "namespaces: [{topics: 'room:*', history: {size: 100}}]\n"
+	allHistories  = "namespaces: [{topics: '*', join: open, push: relay, history: {size: 100}}]\n"
+	withHistory   = "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 100}}]\n"
 )
 
 // unheardPublishes measures the router alone. One topic has a subscriber, which shows that the
@@ -59,7 +59,7 @@ func manyNamespaces(t *testing.T, c contender) (figures []figure) {
 	for _, n := range []int{20, 200} {
 		var config strings.Builder
 		for i := range n - 1 {
-			fmt.Fprintf(&config, "{topics: 'other%d:*', history: {size: 100}}, ", i)
+			fmt.Fprintf(&config, "{topics: 'other%d:*', join: open, push: relay, history: {size: 100}}, ", i)
 		}
 		f := figure{name: fmt.Sprintf("%d: CPU of the router per publish, us", n)}
 		t.Run(fmt.Sprint(n), func(t *testing.T) {

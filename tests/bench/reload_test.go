@@ -23,7 +23,7 @@ func reloads(t *testing.T, c contender) []figure {
 	secret, folder := strings.Repeat("secret-", 6), t.TempDir()
 	keys, file := filepath.Join(folder, "keys"), filepath.Join(folder, "edge.yaml")
 	configure := func(join string) {
-		check(t, os.WriteFile(file, fmt.Appendf(nil, "namespaces: [{topics: 'room:*', join: %s}, {topics: probe}]\n", join), 0o600))
+		check(t, os.WriteFile(file, fmt.Appendf(nil, "namespaces: [{topics: 'room:*', join: %s, push: relay}, {topics: probe, join: open, push: relay}]\n", join), 0o600))
 	}
 	check(t, os.WriteFile(keys, []byte(secret), 0o600))
 	configure("open")

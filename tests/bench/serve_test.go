@@ -44,8 +44,8 @@ func overloadedServer(t *testing.T, c contender) []figure {
 		fmt.Fprint(w, "{}")
 	}))
 	t.Cleanup(hanging.Close)
-	const rules = "namespaces: [{topics: 'asked:*', push: handler, handler: %q}, " +
-		"{topics: 'kept:*', history: {size: 100}}, {topics: '*'}]\n"
+	const rules = "namespaces: [{topics: 'asked:*', join: open, push: handler, handler: %q}, " +
+		"{topics: 'kept:*', join: open, push: relay, history: {size: 100}}, {topics: '*', join: open, push: relay}]\n"
 	// Skein takes GOMEMLIMIT for 80% of its memory.
 	s := c.serve(t, fmt.Sprintf(rules, hanging.URL), fmt.Sprint("GOMEMLIMIT=", megabytes*800_000))
 	quiet := traffic.Start(t, "--edge", s.listen[0], "--router", s.grpc)

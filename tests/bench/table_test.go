@@ -316,7 +316,7 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 	}{
 		{"shared topic", "sse: true", population{PerTopic: sized(idleSockets), Joins: 1}},
 		{"token, 5 topics", "sse: true", population{PerTopic: 1, Joins: 5, Secret: secret}},
-		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
+		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
 	} {
 		for _, transport := range []string{"socket", "stream"} {
 			f := figure{name: fmt.Sprintf("%s, KB per %s", load.name, transport)}

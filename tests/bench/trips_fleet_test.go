@@ -19,9 +19,9 @@ import (
 // tripRules are the namespaces of centrifugo.yaml that need no handler, for Skein.
 const tripRules = `sse: true
 namespaces:
-  - {topics: "kept:*", history: {size: 100, ttl: 5m}}
-  - {topics: "paged:*", history: {size: 100, ttl: 24h}}
-  - {topics: "listed:*", presence: {key: params.user_id}}
+  - {topics: "kept:*", join: open, push: relay, history: {size: 100, ttl: 5m}}
+  - {topics: "paged:*", join: open, push: relay, history: {size: 100, ttl: 24h}}
+  - {topics: "listed:*", join: open, push: relay, presence: {key: params.user_id}}
 `
 
 // fleetWorld is a fleet whose Redis is distant, or whose edge is distant from its router and its presence instance.

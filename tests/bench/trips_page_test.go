@@ -21,8 +21,8 @@ import (
 )
 
 // pageRules continue [tripRules].
-const pageRules = `  - {topics: "private:*", join: token}
-  - {topics: "busy:*", history: {size: 1000}}
+const pageRules = `  - {topics: "private:*", join: token, push: relay}
+  - {topics: "busy:*", join: open, push: relay, history: {size: 1000}}
 `
 
 // pageWorld is an app and a fleet with a distant page.

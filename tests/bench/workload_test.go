@@ -40,10 +40,10 @@ const (
 const workloadRules = `handler_secret: [%s]
 api_keys: [{name: bench, sha256: "%x", scopes: [publish]}]
 namespaces:
-  - {topics: "room:*"}
-  - {topics: "asked:*", push: handler, handler: %q}
-  - {topics: "kept:*", history: {size: 100, ttl: 5m}}
-  - {topics: "inbox:*", history: {size: 10, ttl: 5m}}
+  - {topics: "room:*", join: open, push: relay}
+  - {topics: "asked:*", join: open, push: handler, handler: %q}
+  - {topics: "kept:*", join: open, push: relay, history: {size: 100, ttl: 5m}}
+  - {topics: "inbox:*", join: open, push: relay, history: {size: 10, ttl: 5m}}
 `
 
 var (

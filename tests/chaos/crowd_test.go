@@ -50,8 +50,8 @@ func withHistory(t *testing.T) []string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "skein.yaml")
 	text := "namespaces:\n" +
-		"  - {topics: 'presence:*', presence: {key: params.user_id}, history: {size: 1000}}\n" +
-		"  - {topics: '*', history: {size: 1000}}\n"
+		"  - {topics: 'presence:*', join: open, push: relay, presence: {key: params.user_id}, history: {size: 1000}}\n" +
+		"  - {topics: '*', join: open, push: relay, history: {size: 1000}}\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -89,10 +89,10 @@ events_handler: %[1]s
 events_grace: 1s
 events_topics: ["room:*"]
 namespaces:
-  - {topics: "room:*", history: {size: 20}, replay: 5}
-  - {topics: "presence:*", presence: {key: params.user_id}}
+  - {topics: "room:*", join: open, push: relay, history: {size: 20}, replay: 5}
+  - {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id}}
   - {topics: "ticket:*", join: handler, push: handler, handler: %[1]q}
-  - {topics: "*"}
+  - {topics: "*", join: open, push: relay}
 `
 
 // startVisitedFleet starts a fleet with a backend. Its last edge serves TLS.

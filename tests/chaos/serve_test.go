@@ -37,8 +37,8 @@ outbox_bytes: %dMiB
 drain_deadline: 20s
 drain_wait: 20s
 namespaces:
-  - {topics: "relayed:*"}
-  - {topics: "kept:*", history: {size: %d, bytes: 32MiB}}
+  - {topics: "relayed:*", join: open, push: relay}
+  - {topics: "kept:*", join: open, push: relay, history: {size: %d, bytes: 32MiB}}
   - {topics: "asked:*", join: handler, push: handler, handler: %q, timeout: 20s}
 `
 

@@ -33,7 +33,7 @@ before(async () => {
   await once(backend.listen(0, host), "listening");
   origin = `http://${host}:${backend.address().port}`;
   const [, config] = readFileSync(file("docs/mobile-apps.md"), "utf8").match(/```yaml\n(.*?)```/s);
-  const rooms = `namespaces:\n  - {topics: "room:*", history: {size: 10}}`;
+  const rooms = `namespaces:\n  - {topics: "room:*", join: open, push: relay, history: {size: 10}}`;
   fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config: config.replace("secret.key", keyFile).replaceAll("http://127.0.0.1:8000", origin).replace("namespaces:", rooms) });
   await fleet.start();
 });

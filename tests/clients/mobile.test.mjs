@@ -122,7 +122,7 @@ test("the pages show the examples as they are", () => {
 });
 
 test("the example of the README sends and receives", async (t) => {
-  const open = new Fleet({ routers: 1, edges: 1, presence: 0, config: `namespaces: [{topics: "room:*", history: {size: 10}}]` });
+  const open = new Fleet({ routers: 1, edges: 1, presence: 0, config: `namespaces: [{topics: "room:*", join: open, push: relay, history: {size: 10}}]` });
   t.after(() => open.stop());
   await open.start();
   const example = spawn(file(".ci/tool"), ["dart", "--suppress-analytics", "run", file("clients/dart/example/main.dart"), open.edges[0].socket], { stdio: ["ignore", "pipe", "inherit"] });

@@ -104,9 +104,9 @@ const configOf = (handler) => `
 connect: token
 token_keys: [${keyFile}]
 namespaces:
-  - {topics: "kept:*", history: {size: 10}}
-  - {topics: "plain:*"}
-  - {topics: "checked:*", join: handler, handler: "${handler}", timeout: 5m}
+  - {topics: "kept:*", join: open, push: relay, history: {size: 10}}
+  - {topics: "plain:*", join: open, push: relay}
+  - {topics: "checked:*", join: handler, push: relay, handler: "${handler}", timeout: 5m}
 `;
 
 /** drain compares the pages while the first of two edges stops. From then on, each join takes its handler a while. */

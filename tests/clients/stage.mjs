@@ -22,13 +22,13 @@ connect_timeout: 5m # this process serves all scenarios at once, and a timeout w
 connect_cookies: [session]
 mounts: [{path: /socket, connect: token}, {path: /open, connect: open}, {path: /cookie, connect: handler}]
 namespaces:
-  - {topics: "room:*", join: token, sender: from, history: {size: 5000, ttl: 1h}}
-  - {topics: "short:*", history: {size: 3, ttl: 1h}}
-  - {topics: "chat:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 5000, ttl: 1h}}
-  - {topics: "brief:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
-  - {topics: "document:*", join: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
-  - {topics: "plain:*"}
-  - {topics: "who:*", presence: {key: claims.sub}}
+  - {topics: "room:*", join: token, push: relay, sender: from, history: {size: 5000, ttl: 1h}}
+  - {topics: "short:*", join: open, push: relay, history: {size: 3, ttl: 1h}}
+  - {topics: "chat:*", join: open, push: handler, handler: "${handler}", timeout: 5m, history: {size: 5000, ttl: 1h}}
+  - {topics: "brief:*", join: open, push: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
+  - {topics: "document:*", join: handler, push: relay, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
+  - {topics: "plain:*", join: open, push: relay}
+  - {topics: "who:*", join: open, push: relay, presence: {key: claims.sub}}
 `;
 
 /** broadcast is the usual response of the handler to a push. */

@@ -23,7 +23,7 @@ func TestFleetShowsWhatItRuns(t *testing.T) {
 	dir := t.TempDir()
 	write := func(rule string, ids ...string) {
 		for _, id := range ids {
-			text := fmt.Sprintf("handler_headers: [\"X-Key: %s-%s\"]\nnamespaces: [{topics: \"room:*\", push: %s}]\n", secret, rule[:4], rule)
+			text := fmt.Sprintf("handler_headers: [\"X-Key: %s-%s\"]\nnamespaces: [{topics: \"room:*\", join: open, push: %s}]\n", secret, rule[:4], rule)
 			if err := os.WriteFile(filepath.Join(dir, id), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

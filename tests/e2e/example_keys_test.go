@@ -34,7 +34,7 @@ func TestExampleKeysAreReportedWhileTheyAreInUse(t *testing.T) {
 	write("skein.yaml", fmt.Sprintf(`
 token_keys: %s/token.keys
 api_keys: [{name: shop, file: %[1]s/api.keys, scopes: [admin]}]
-namespaces: [{topics: "room:*", join: token}]
+namespaces: [{topics: "room:*", join: token, push: relay}]
 strict: true`, dir))
 	at := process.Addresses(t, 5)
 	server := process.New(t, "skein", process.Built(t, "skein"), at[0], "serve", "--config", dir+"/skein.yaml",

@@ -18,7 +18,7 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-const callerTopics = `[{topics: "room:*", history: {size: 1000}}, {topics: "presence:*", presence: {key: params.user_id}}]`
+const callerTopics = `[{topics: "room:*", join: open, push: relay, history: {size: 1000}}, {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id}}]`
 
 // tool runs a pinned program, such as a Python with grpcio.
 func tool() string { return filepath.Join(process.Root(), ".ci/tool") }

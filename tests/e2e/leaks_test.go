@@ -199,7 +199,7 @@ func (u secretUse) run(t *testing.T, skein, secret string) string {
 
 func serveVariables(collector string) []string {
 	env := []string{
-		"SKEIN_OUTPUT=json", "SKEIN_LOG_LEVEL=debug", "SKEIN_NAMESPACES=[{topics: '*'}]", "SKEIN_REJECTION_DELAY=0s",
+		"SKEIN_OUTPUT=json", "SKEIN_LOG_LEVEL=debug", "SKEIN_NAMESPACES=[{topics: '*', join: open, push: relay}]", "SKEIN_REJECTION_DELAY=0s",
 		"SKEIN_TRACE_RATIO=1", "SKEIN_TRACE_CLIENTS=true", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=" + collector + "/v1/traces",
 	}
 	for _, port := range []string{"LISTEN", "GRPC", "HTTP", "PRESENCE_GRPC", "ADMIN", "DASHBOARD"} {

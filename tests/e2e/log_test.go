@@ -84,7 +84,7 @@ func adminPage(p *process.Process, path string) string {
 
 func TestBrokenLogHarmsNoProcess(t *testing.T) {
 	t.Parallel()
-	const namespaces = `--namespaces=[{topics: "room:*"}]`
+	const namespaces = `--namespaces=[{topics: "room:*", join: open, push: relay}]`
 	for name, open := range brokenLogs() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

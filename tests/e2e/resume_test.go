@@ -16,7 +16,7 @@ import (
 func startResumingFleet(t *testing.T) *fleet {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "skein.yaml")
-	if err := os.WriteFile(file, []byte("namespaces: [{topics: '*', history: {size: 1000}}]\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("namespaces: [{topics: '*', join: open, push: relay, history: {size: 1000}}]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	config := []string{"--config", file}

@@ -129,9 +129,9 @@ high_memory: 0
 api_keys:
   - {name: chat, sha256: %q, scopes: [publish]}
 namespaces:
-  - {topics: "verify:*", join: open, history: {size: 1000}}
-  - {topics: "staff:*", join: open}
-  - {topics: "feed:*", join: token}
+  - {topics: "verify:*", join: open, push: relay, history: {size: 1000}}
+  - {topics: "staff:*", join: open, push: relay}
+  - {topics: "feed:*", join: token, push: relay}
   - {topics: "ask:*", join: handler, push: handler, handler: %q, timeout: 30s}
 `, r.file("token.keys"), r.file("handler.secrets"), sha, r.app.handlers[0].URL)
 	r.write("skein.yaml", r.config)
@@ -265,7 +265,7 @@ func (r *rotation) addNamespace() {
 	if joins() {
 		r.t.Fatal("team:1 has a namespace already")
 	}
-	r.edit("namespaces:\n", "namespaces:\n  - {topics: \"team:*\", join: token}\n")
+	r.edit("namespaces:\n", "namespaces:\n  - {topics: \"team:*\", join: token, push: relay}\n")
 	if !joins() {
 		r.t.Error("the new namespace cannot be joined")
 	}

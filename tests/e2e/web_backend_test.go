@@ -169,7 +169,7 @@ func BenchmarkJoinThroughHandler(b *testing.B) {
 	handlerv1.RegisterChannelHandlerServer(server, greeter{})
 	go server.Serve(listener)
 	b.Cleanup(server.Stop)
-	dev := startWebDev(b, "--namespaces", fmt.Sprintf(`[{topics: "http:*", join: handler, handler: %q}, {topics: "grpc:*", join: handler, handler: %q}]`, web.URL, listener.Addr()))
+	dev := startWebDev(b, "--namespaces", fmt.Sprintf(`[{topics: "http:*", join: handler, push: relay, handler: %q}, {topics: "grpc:*", join: handler, push: relay, handler: %q}]`, web.URL, listener.Addr()))
 	const sockets, topics = 32, 50
 	seconds := map[string]float64{}
 	for b.Loop() {

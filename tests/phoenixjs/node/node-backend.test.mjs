@@ -21,9 +21,9 @@ const fleet = new Fleet({
   edges: 1,
   config: `
 namespaces:
-  - {topics: "room:*", history: {size: 10000}}
-  - {topics: "short:*", history: {size: 2}}
-  - {topics: "*"}
+  - {topics: "room:*", join: open, push: relay, history: {size: 10000}}
+  - {topics: "short:*", join: open, push: relay, history: {size: 2}}
+  - {topics: "*", join: open, push: relay}
 `,
 });
 const clients = [];

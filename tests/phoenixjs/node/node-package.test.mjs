@@ -25,9 +25,9 @@ const fleet = new Fleet({
   edges: 1,
   config: `
 namespaces:
-  - {topics: "room:*", history: {size: 1}}
-  - {topics: "presence:*", presence: {key: params.user_id, meta: [status]}}
-  - {topics: "asked:*", join: handler, handler: "${handler}"}
+  - {topics: "room:*", join: open, push: relay, history: {size: 1}}
+  - {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id, meta: [status]}}
+  - {topics: "asked:*", join: handler, push: relay, handler: "${handler}"}
 `,
 });
 let backend, browser, server;

@@ -11,7 +11,7 @@ import { Client } from "../../../clients/node/index.js";
 import { Fleet, host } from "../lib/fleet.mjs";
 
 const grpc = createRequire(new URL("../../../clients/node/", import.meta.url))("@grpc/grpc-js");
-const config = `namespaces: [{topics: "*", history: {size: 99}}]`;
+const config = `namespaces: [{topics: "*", join: open, push: relay, history: {size: 99}}]`;
 const fleet = new Fleet({ routers: 1, presence: 0, edges: 0, config });
 before(() => fleet.start());
 after(() => fleet.stop());

@@ -62,8 +62,8 @@ connect_timeout: 60s
 supabase: true
 mounts: [{path: /private, connect: handler}, {path: /realtime/v1, connect: handler}]
 namespaces:
-  - {topics: "room:*", push: handler, handler: "${handler}", timeout: 60s}
-  - {topics: "*"}
+  - {topics: "room:*", join: open, push: handler, handler: "${handler}", timeout: 60s}
+  - {topics: "*", join: open, push: relay}
 `;
   fleet = await new Fleet({ routers: 1, presence: 0, edges: 2, http: true, config, edge: ["--max-pending-pushes", "4", "--max-joins", "3000", "--drain-spread", "2s", "--drain-calls", "60s"] }).start();
 });

@@ -31,9 +31,9 @@ token_user_claim: user_id
 connect_handler: http://${host}:${backend.address().port}
 mounts: [{path: /cookie, connect: handler}]
 namespaces:
-  - {topics: "room:*", sender: from}
-  - {topics: online, presence: {key: claims.sub}}
-  - {topics: "realtime:*", dialect: supabase, sender: from}
+  - {topics: "room:*", join: open, push: relay, sender: from}
+  - {topics: online, join: open, push: relay, presence: {key: claims.sub}}
+  - {topics: "realtime:*", join: open, push: relay, dialect: supabase, sender: from}
 `,
 });
 before(() => fleet.start());

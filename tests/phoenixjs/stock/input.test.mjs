@@ -25,9 +25,9 @@ const fleet = new Fleet({
 supabase: true
 token_keys: ${path.join(folder, "secret")}
 namespaces:
-  - {topics: "realtime:*"}
-  - {topics: "room:*", history: {size: 10}, replay: 10}
-  - {topics: "team:{teams}", presence: {key: claims.name}}
+  - {topics: "realtime:*", join: open, push: relay}
+  - {topics: "room:*", join: open, push: relay, history: {size: 10}, replay: 10}
+  - {topics: "team:{teams}", push: relay, presence: {key: claims.name}}
 `,
 });
 before(() => fleet.start());

@@ -25,7 +25,7 @@ writeFileSync(keys, `${stolen}\n${current}\n`);
 // The namespaces are open, so only the right to connect depends on the token.
 const fleet = new Fleet({
   routers: 1, presence: 0, edges: 1, edge: ["--rejection-delay", "0s"],
-  config: `namespaces: [{topics: "room:*"}, {topics: "realtime:*"}]
+  config: `namespaces: [{topics: "room:*", join: open, push: relay}, {topics: "realtime:*", join: open, push: relay}]
 connect: token
 token_keys: [${keys}]
 token_grace: 8s

@@ -37,7 +37,7 @@ connect: handler
 connect_handler: ${handler}
 tenant_claim: org
 namespaces:
-  - {topics: "chat:*", push: handler, handler: "${handler}"}
+  - {topics: "chat:*", join: open, push: handler, handler: "${handler}"}
 `,
 });
 before(() => fleet.start());

@@ -74,7 +74,7 @@ function site(name, port) {
     member: ["--site", name, "--bridge", `redis://${host}:${port}`],
     config: `
 namespaces:
-  - {topics: "room:*", history: {size: 100}, presence: {key: params.user_id}}
+  - {topics: "room:*", join: open, push: relay, history: {size: 100}, presence: {key: params.user_id}}
 `,
   });
 }

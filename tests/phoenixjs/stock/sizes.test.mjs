@@ -11,7 +11,7 @@ import { eventually } from "../lib/wait.mjs";
 const phoenix = versions["1.8.16"];
 const fleet = new Fleet({
   routers: 2, presence: 0, edges: 1, edge: ["--outbox-bytes", "64KiB"],
-  config: 'namespaces: [{topics: "room:*", history: {size: 1000, bytes: 32MiB}}, {topics: "*"}]',
+  config: 'namespaces: [{topics: "room:*", join: open, push: relay, history: {size: 1000, bytes: 32MiB}}, {topics: "*", join: open, push: relay}]',
 });
 let backend;
 before(async () => {

@@ -39,14 +39,14 @@ function decide(path, { info, caller }) {
 const fleet = new Fleet({
   routers: 1, http: true, edge: ["--drain-delay", "0s"],
   config: `${documented("yaml")}
-  - {topics: "short:*", history: {size: 2}}
-  - {topics: "long:*", history: {size: 10000, ttl: 1h}}
-  - {topics: "room:*"}
-  - {topics: "lobby:*", presence: {key: params.user_id}}
-  - {topics: "private:*", join: token, history: {size: 10000}}
-  - {topics: "team:{teams}", history: {size: 100}}
-  - {topics: "sent:*", sender: from}
-  - {topics: "ticket:*", join: handler, handler: "${site}", timeout: 30s}
+  - {topics: "short:*", join: open, push: relay, history: {size: 2}}
+  - {topics: "long:*", join: open, push: relay, history: {size: 10000, ttl: 1h}}
+  - {topics: "room:*", join: open, push: relay}
+  - {topics: "lobby:*", join: open, push: relay, presence: {key: params.user_id}}
+  - {topics: "private:*", join: token, push: relay, history: {size: 10000}}
+  - {topics: "team:{teams}", push: relay, history: {size: 100}}
+  - {topics: "sent:*", join: open, push: relay, sender: from}
+  - {topics: "ticket:*", join: handler, push: relay, handler: "${site}", timeout: 30s}
 token_keys: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s

@@ -13,7 +13,7 @@ const fleet = new Fleet({
   config: `
 token_keys: ${keyFile}
 mounts: [{path: /realtime/v1}]
-namespaces: [{topics: "realtime:*", dialect: supabase, history: {size: 10}}]
+namespaces: [{topics: "realtime:*", join: open, push: relay, dialect: supabase, history: {size: 10}}]
 `,
 });
 const clients = [];

@@ -46,10 +46,10 @@ check_origin: [https://app.example.com]
 token_keys: ${path.join(folder, "secret")}
 token_audience: [authenticated]
 namespaces:
-  - {topics: "realtime:*"}
-  - {topics: "realtime:user:{sub}"}
-  - {topics: "realtime:news", push: deny}
-  - {topics: "realtime:listed", presence: {key: claims.sub}}
+  - {topics: "realtime:*", join: open, push: relay}
+  - {topics: "realtime:user:{sub}", push: relay}
+  - {topics: "realtime:news", join: open, push: deny}
+  - {topics: "realtime:listed", join: open, push: relay, presence: {key: claims.sub}}
   - {topics: "realtime:handled", join: handler, push: handler, handler: "${project}"}
 `,
 });

@@ -39,7 +39,7 @@ namespaces:
     timeout: 30s
     history: {size: 1000}
     presence: {key: claims.sub}
-  - {topics: "private:*", join: token}
+  - {topics: "private:*", join: token, push: relay}
 `;
 
 /** User is a client in the room. */

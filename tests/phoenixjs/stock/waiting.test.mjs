@@ -37,10 +37,10 @@ connect_handler: ${await backend(({ params }) => (connects(params.name).length <
 mounts:
   - {path: /asked, connect: handler}
 namespaces:
-  - {topics: "full:*", join: handler, handler: "${await backend(() => 429)}"}
-  - {topics: "once:*", join: handler, handler: "${await backend(({ caller }) => (caller.topic === "once:b" && joins("once:b").length === 1 ? 429 : 200))}"}
-  - {topics: "push:*", push: handler, handler: "${await backend(() => 429)}"}
-  - {topics: "realtime:*", dialect: supabase, push: handler, handler: "${await backend(() => 429)}"}
+  - {topics: "full:*", join: handler, push: relay, handler: "${await backend(() => 429)}"}
+  - {topics: "once:*", join: handler, push: relay, handler: "${await backend(({ caller }) => (caller.topic === "once:b" && joins("once:b").length === 1 ? 429 : 200))}"}
+  - {topics: "push:*", join: open, push: handler, handler: "${await backend(() => 429)}"}
+  - {topics: "realtime:*", join: open, dialect: supabase, push: handler, handler: "${await backend(() => 429)}"}
 `,
 });
 before(() => fleet.start());

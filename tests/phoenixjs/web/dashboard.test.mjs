@@ -28,7 +28,7 @@ const fleet = new Fleet({
   presence: 2,
   dashboard: true,
   config: JSON.stringify({
-    namespaces: [{ topics: "presence:*", presence: { key: "params.user_id" } }, { topics: "room:*" }],
+    namespaces: [{ topics: "presence:*", join: "open", push: "relay", presence: { key: "params.user_id" } }, { topics: "room:*", join: "open", push: "relay" }],
     connect: "open",
     token_keys: `${folder}/token.key`,
     api_keys: Object.entries(keys).map(([name, scopes]) => ({ name, scopes, sha256: createHash("sha256").update(name).digest("hex") })),

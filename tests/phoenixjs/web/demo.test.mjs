@@ -8,7 +8,7 @@ import { Fleet, run } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
 
-const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", history: {size: 1000}}, {topics: "presence:*", presence: {key: params.user_id, meta: [meta.*]}}]` });
+const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", join: open, push: relay, history: {size: 1000}}, {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id, meta: [meta.*]}}]` });
 const browser = new Browser();
 before(async () => {
   await fleet.start();

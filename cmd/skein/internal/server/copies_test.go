@@ -54,7 +54,7 @@ func (s *served) findings() string {
 }
 
 func TestLongPollRevealsASecondServer(t *testing.T) {
-	const rules = "namespaces: [{topics: '*'}]"
+	const rules = "namespaces: [{topics: '*', join: open, push: relay}]"
 	first := serve(t, rules)
 	_, early := first.poll(http.MethodGet, "")
 	second := serve(t, rules)

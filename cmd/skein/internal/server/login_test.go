@@ -62,9 +62,9 @@ connect_timeout: 30s
 join_rejection_delay: 0s
 sse: true
 namespaces:
-  - {topics: "team:{team}"}
-  - {topics: "room:*", join: token}
-  - {topics: list, presence: {key: claims.sub, meta: [claims.name]}}
+  - {topics: "team:{team}", push: relay}
+  - {topics: "room:*", join: token, push: relay}
+  - {topics: list, join: open, push: relay, presence: {key: claims.sub, meta: [claims.name]}}
 connect_handler: `
 
 func claimsParam(claims string) string { return "&claims=" + url.QueryEscape(claims) }
@@ -163,7 +163,7 @@ func TestTheClaimsOfAConnectHandlerNameTheTenant(t *testing.T) {
 	defer app.Close()
 	defer close(release)
 	s := serve(t, "tenant_claim: team\nconnect: handler\nconnect_timeout: 30s\nconnect_handler: "+loginOverHTTP(t)+
-		"\nnamespaces: [{topics: a, push: handler, timeout: 30s, handler: '"+app.URL+"'}]")
+		"\nnamespaces: [{topics: a, join: open, push: handler, timeout: 30s, handler: '"+app.URL+"'}]")
 	c := s.login(claimsParam(`{"team":7}`))
 	joins(t, c, "a")
 	c.Text(`["1","2","a","say",{}]`)
@@ -175,7 +175,7 @@ func TestTheClaimsOfAConnectHandlerNameTheTenant(t *testing.T) {
 
 func TestSupabaseClientsHaveTheClaimsOfAConnectHandler(t *testing.T) {
 	s := serve(t, "supabase: true\nconnect: handler\nconnect_timeout: 30s\njoin_rejection_delay: 0s\nconnect_handler: "+loginOverHTTP(t)+
-		"\nnamespaces: [{topics: 'realtime:team:{team}'}]")
+		"\nnamespaces: [{topics: 'realtime:team:{team}', push: relay}]")
 	query := "?vsn=2.0.0&apikey=sb_publishable_a" + claimsParam(`{"team":7}`)
 	c, _, err := wsclient.Upgrade(t.Context(), s.Listen, "/realtime/v1/websocket"+query, nil)
 	if c == nil {

@@ -152,7 +152,7 @@ func TestServeOffersOnlyWhatItsFileNames(t *testing.T) {
 	if joins(t, c, "room:lobby") || joins(t, c, "presence:lobby") {
 		t.Error("a topic without a namespace was joined")
 	}
-	if err := os.WriteFile(s.file, []byte("join_rejection_delay: 0s\nnamespaces: [{topics: 'room:*'}]\n...\n"), 0o600); err != nil {
+	if err := os.WriteFile(s.file, []byte("join_rejection_delay: 0s\nnamespaces: [{topics: 'room:*', join: open, push: relay}]\n...\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.hangups <- syscall.SIGHUP
@@ -165,7 +165,7 @@ func TestServeOffersOnlyWhatItsFileNames(t *testing.T) {
 // With keys but without TLS, a router of a fleet lets every caller act as an edge.
 func TestKeysAlsoProtectTheCallsBetweenServices(t *testing.T) {
 	key, hash := apikey.Make()
-	s := serve(t, "namespaces: [{topics: a, history: {size: 1}}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [inspect]}]\n")
+	s := serve(t, "namespaces: [{topics: a, join: open, push: relay, history: {size: 1}}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [inspect]}]\n")
 	if !joins(t, open(t, s.Listen), "a") {
 		t.Error("the edge cannot call its router")
 	}
@@ -191,7 +191,7 @@ func TestKeysAlsoProtectTheCallsBetweenServices(t *testing.T) {
 
 func TestServeWithTLS(t *testing.T) {
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "skein"})
-	s := serve(t, fmt.Sprintf("namespaces: [{topics: a}]\npublic_tls_cert: %s\npublic_tls_key: %s\ntls_cert: %[1]s\ntls_key: %[2]s\ntls_ca: %s\n", files.Cert, files.Key, files.CA))
+	s := serve(t, fmt.Sprintf("namespaces: [{topics: a, join: open, push: relay}]\npublic_tls_cert: %s\npublic_tls_key: %s\ntls_cert: %[1]s\ntls_key: %[2]s\ntls_ca: %s\n", files.Cert, files.Key, files.CA))
 	operator, err := tlsfiles.Load(files, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +229,7 @@ func TestServeRepliesToAPushBeforeItStops(t *testing.T) {
 		fmt.Fprint(w, `{"reply":{"status":"ok","response":{"stored":true}}}`)
 	}))
 	t.Cleanup(backend.Close)
-	s := serve(t, "drain_deadline: 1m\nnamespaces: [{topics: a, push: handler, timeout: 50s, handler: '"+backend.URL+"'}]\n")
+	s := serve(t, "drain_deadline: 1m\nnamespaces: [{topics: a, join: open, push: handler, timeout: 50s, handler: '"+backend.URL+"'}]\n")
 	busy, idle := open(t, s.Listen), open(t, s.Listen)
 	if !joins(t, busy, "a") || busy.Text(`["1","2","a","say",{}]`) != nil {
 		t.Fatal("cannot push")
@@ -269,9 +269,9 @@ func TestTheDemoNamesWhatKeepsItOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
-		"connect: token":                                "connect is token",
-		"namespaces: [{topics: 'ticket:*'}]":            "no namespace contains room:lobby",
-		"namespaces: [{topics: 'room:*', join: token}]": "needs a token",
+		"connect: token": "connect is token",
+		"namespaces: [{topics: 'ticket:*', join: open, push: relay}]": "no namespace contains room:lobby",
+		"namespaces: [{topics: 'room:*', join: token, push: relay}]":  "needs a token",
 	} {
 		f := start(t, func(c *Config) {
 			if err := conf.Load(c, source(t, text+"\ntoken_keys: "+keys)); err != nil {
@@ -314,12 +314,12 @@ func TestSocketsOfTheDashboardAreNotRejections(t *testing.T) {
 
 func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"events_handler: http://127.0.0.1:1":            "warning: handler-secret: it is empty",
-		"log_level: info":                               "warning: namespaces: is empty",
-		`namespaces: [{topics: "{tenant}:orders"}]`:     "there are no keys to verify tokens",
-		"public_tls_cert: a.crt\npublic_tls_key: a.key": "a.crt",
+		"events_handler: http://127.0.0.1:1":                     "warning: handler-secret: it is empty",
+		"log_level: info":                                        "warning: namespaces: is empty",
+		`namespaces: [{topics: "{tenant}:orders", push: relay}]`: "there are no keys to verify tokens",
+		"public_tls_cert: a.crt\npublic_tls_key: a.key":          "a.crt",
 
-		"namespaces: [{topics: a, presence: {key: claims.sub}}]": "let a connect handler return",
+		"namespaces: [{topics: a, join: open, push: relay, presence: {key: claims.sub}}]": "let a connect handler return",
 	} {
 		var out strings.Builder
 		src := source(t, text)

@@ -23,9 +23,9 @@ import (
 )
 
 func TestAStopDeliversEveryPublishThatItAcknowledges(t *testing.T) {
-	t.Run("without handlers", func(t *testing.T) { publishThroughAStop(t, "namespaces: [{topics: a}]") })
+	t.Run("without handlers", func(t *testing.T) { publishThroughAStop(t, "namespaces: [{topics: a, join: open, push: relay}]") })
 	t.Run("while no handler runs", func(t *testing.T) {
-		publishThroughAStop(t, "namespaces: [{topics: a}, {topics: b, push: handler, handler: 'http://127.0.0.1:1'}]")
+		publishThroughAStop(t, "namespaces: [{topics: a, join: open, push: relay}, {topics: b, join: open, push: handler, handler: 'http://127.0.0.1:1'}]")
 	})
 }
 
@@ -81,7 +81,7 @@ func TestHandlersPublishUntilTheyHaveEnded(t *testing.T) {
 			}))
 			t.Cleanup(app.Close)
 			defer close(release)
-			s := serve(t, "drain_deadline: 100ms\ndrain_calls: 1m\nnamespaces: [{topics: b}, "+
+			s := serve(t, "drain_deadline: 100ms\ndrain_calls: 1m\nnamespaces: [{topics: b, join: open, push: relay}, "+
 				"{topics: a, join: handler, push: handler, timeout: 1m, handler: '"+app.URL+"'}]")
 			busy, idle := open(t, s.Listen), open(t, s.Listen)
 			for i, frame := range frames {
@@ -129,7 +129,7 @@ func TestAStopSendsTheEventsOfClientsThatHaveLeft(t *testing.T) {
 	}))
 	defer app.Close()
 	t.Run("until the exit", func(t *testing.T) {
-		s := serve(t, "events_grace: 5m\nnamespaces: [{topics: '*'}]\nevents_handler: "+app.URL)
+		s := serve(t, "events_grace: 5m\nnamespaces: [{topics: '*', join: open, push: relay}]\nevents_handler: "+app.URL)
 		c := open(t, s.Listen)
 		joins(t, c, "stays")
 		joins(t, c, "left")

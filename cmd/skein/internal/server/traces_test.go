@@ -94,7 +94,7 @@ func TestTracesShowWhatAClientHasWaitedFor(t *testing.T) {
 	}))
 	t.Cleanup(app.Close)
 	f := startChanging(t, tracing+fmt.Sprintf(`handler_calls: 1; check_origin: off; connect: handler; connect_handler: %s
-namespaces: [{topics: "t:*", push: handler, handler: %[1]q, timeout: 1m}]`, app.URL))
+namespaces: [{topics: "t:*", join: open, push: handler, handler: %[1]q, timeout: 1m}]`, app.URL))
 	s, err := f.connect("")
 	if err != nil {
 		t.Fatal(err)
