@@ -58,8 +58,6 @@ var (
 		"reload.md#while-processes-have-different-settings")
 	MixedRules          = fault("mixed-rules", notice, 15*time.Second, "skeinrulesdiffer")
 	IgnoredVariable     = fault("ignored-variable", notice, 15*time.Second, ignoredSettings)
-	EdgeWithoutRules    = fault("edge-without-rules", trouble, 0, "skeinedgenotready")
-	EdgeOpen            = fault("edge-open", trouble, 0, "skeinrulesdiffer")
 	CertificateExpires  = fault("certificate-expires", notice, 0, "skeincertificateexpires")
 	CertificateRejected = fault("certificate-rejected", notice, 0, "rotate-secrets.md#certificates")
 	CertificateUnfit    = fault("certificate-unfit", trouble, 0, "rotate-secrets.md#certificates")
@@ -113,10 +111,6 @@ var (
 	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080).
 			headline("Nothing has failed, but without strict: true, clients may get in by accident")
 
-	// The namespace may rely on the default on purpose.
-	ForgottenRule = note("forgotten-rule", notice, 0, "rules.md#forgotten-rules", asUnevenOptions).
-			headline("Nothing has failed, but a namespace lacks a rule, so clients can bypass its handler")
-
 	// Such a response is valid, and may be meant as it is.
 	DoubtfulResponse = note("doubtful-response", notice, 0, "handlers.md#responses", asUnevenOptions).
 				headline("Nothing has failed, but a handler's response probably has another effect than intended")
@@ -156,9 +150,6 @@ var (
 	// Only some users may have the claim, and none of them has come yet.
 	ClaimMissing = note("claim-missing", notice, 0, "troubleshooting.md#a-claim-is-missing", asUnevenOptions)
 
-	// An application may use tokens only to identify its users.
-	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#where-tokens-apply", asUnevenOptions)
-
 	// Both processes work, because edges are not members of the gossip.
 	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions)
 
@@ -195,6 +186,15 @@ var (
 		"reload.md#while-processes-have-different-settings", since080)
 )
 
+// Only a process of 0.14.0 reports these, because it starts although its configuration omits a rule. They can go
+// when a fleet cannot have such a process any more.
+var (
+	EdgeWithoutRules = fault("edge-without-rules", trouble, 0, omittedRules)
+	EdgeOpen         = fault("edge-open", trouble, 0, omittedRules)
+	_                = note("forgotten-rule", notice, 0, omittedRules, asUnevenOptions)
+	_                = note("tokens-optional", notice, 0, omittedRules, asUnevenOptions)
+)
+
 const (
 	notice  = fleetv1.Level_LEVEL_NOTICE  // an operator should look at it, but not immediately
 	trouble = fleetv1.Level_LEVEL_TROUBLE // clients are affected, or will be soon
@@ -202,6 +202,7 @@ const (
 	otherProblems   = "problems-without-an-alert"
 	ignoredSettings = "troubleshooting.md#a-setting-has-no-effect"
 	alteredFunction = "reference/triggers.md#an-altered-function"
+	omittedRules    = "reference/namespaces.md#what-a-configuration-must-state"
 	chosenGroup     = "blue-green.md#which-group-serves"
 )
 

@@ -23,10 +23,21 @@ func Restriction(all []*namespace.Namespace) string {
 }
 
 func restrictionOf(n *namespace.Namespace) string {
-	for _, o := range options {
-		if rule := o.restriction(n); rule != "" {
-			return rule
-		}
+	switch {
+	case n.Join != namespace.JoinOpen:
+		return "has join: " + string(n.Join)
+	case n.Bound():
+		return "is bound to a claim"
+	case !relays(n):
+		return "has push: " + string(n.Push)
+	case n.ClientEvents != nil:
+		return "has client_events"
+	case n.Sender != "":
+		return "has a sender"
+	case n.CallsHandler():
+		return "has a handler"
+	case n.Presence.UsesClaims():
+		return "takes presence from claims"
 	}
 	return ""
 }

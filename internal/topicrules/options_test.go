@@ -1,6 +1,7 @@
 package topicrules
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"testing"
@@ -22,21 +23,21 @@ func keysOf(prefix string, of reflect.Type) (keys []string) {
 	return keys
 }
 
-func TestEachOptionDeclaresItsRestrictionAndItsEffects(t *testing.T) {
+func TestEachOptionDeclaresItsEffects(t *testing.T) {
 	keys := keysOf("", reflect.TypeFor[namespace.Namespace]())
 	for _, o := range options {
 		i := slices.Index(keys, o.key)
 		if i < 0 {
 			t.Fatalf("the row %q is repeated, or no option of a namespace", o.key)
 		}
-		if o.restriction == nil || o.effects == nil {
-			t.Errorf("the row %q lacks a function; write restrictsNobody or nextUse if that is true", o.key)
+		if o.effects == nil {
+			t.Errorf("the row %q lacks a function; write nextUse if that is true", o.key)
 		}
 		keys = slices.Delete(keys, i, i+1)
 	}
 
 	for _, key := range keys {
-		t.Errorf("does %q keep clients out, and what does a reload of it do to open channels? Add a row to options.go", key)
+		t.Errorf("what does a reload of %q do to open channels? Add a row to options.go", key)
 	}
 }
 
@@ -58,7 +59,8 @@ func TestEachOptionAloneCanBeTheRestrictionOfAFleet(t *testing.T) {
 		{ns{Presence: namespace.Presence{Key: "params.id", Meta: []string{"claims.name"}}}, claims},
 		{ns{Push: namespace.PushRelayOthers, History: namespace.History{Size: 1}, Replay: 1, PushOnlyClients: true}, ""},
 	} {
-		c.rules.SetDefaults()
+		c.rules.Join = cmp.Or(c.rules.Join, namespace.JoinOpen)
+		c.rules.Push = cmp.Or(c.rules.Push, namespace.PushRelay)
 		if got := restrictionOf(&c.rules); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.rules, got, c.want)
 		}

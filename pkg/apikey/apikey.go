@@ -14,6 +14,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // Scope is a permission of a key, or the permission that a call requires.
@@ -58,7 +60,19 @@ type Key struct {
 
 // List contains the API keys of a service.
 type List struct {
-	APIKeys []Key `conf:"api-keys" reload:"true" usage:"API keys of backends, as a list of mappings; without keys, every caller that can connect may make all calls"`
+	APIKeys []Key `conf:"api-keys" reload:"true" stated:"true" usage:"API keys of backends, as a list of mappings; without keys and TLS, every caller that can connect may make all calls. An HTTP API without TLS therefore requires the list, where [] means that it is open, except on loopback in skein dev"`
+}
+
+// Omission returns the error for a configuration that has no [List], although the API at the address of an option
+// would then be open.
+func Omission(option, address string) error {
+	return conf.Omission{
+		Missing: fmt.Sprintf("api-keys: the list is missing, which the API at %s (%s) needs", address, option),
+		Closed: "`api_keys: [{name: app, sha256: HASH, scopes: [publish]}]`, " +
+			"as `skein keys api app --scopes publish` prints it",
+		Allows: "every program that reaches this address may read and publish all messages",
+		Open:   "`api_keys: []`",
+	}
 }
 
 // Validate returns all errors in l. It does not read the key files.

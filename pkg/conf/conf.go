@@ -16,6 +16,9 @@
 // becomes true if any source sets the option, even to its default. With omit:"empty", [YAML] leaves out an
 // empty value, which another program that reads the file would reject. short:"o" adds the flag -o.
 //
+// The default of an option with stated:"true" opens access. So a program can demand that a source states
+// it, with [Loaded.Omits], and [YAML] does not write the default down.
+//
 // With reload:"true", an option or all options of a struct can change while the program runs;
 // see [Pin]. A table with reload:"rows" keeps its elements, and the tags of their fields decide.
 //
@@ -31,7 +34,7 @@
 // method is called after decoding to set missing values. A text with the tag each:"true"
 // also takes a list; the table then has one element for each item. A field with
 // needs:"KEY" can only be given together with this key, and default:"TEXT" documents what
-// its zero value means.
+// its zero value means. With implied:"TEXT", [Rules] leaves out the field if it has this value.
 //
 // A struct field with the tag except:"id tls-*" includes the configuration of another
 // program without these options. Fields with the same name are one option.
@@ -64,6 +67,8 @@ type Source struct {
 
 	Environ []string // [os.Environ], to warn of misspelled variables; nil for no warnings
 	Alone   bool     // no other service reads these sources, so that their options cause warnings, and --help is short
+
+	Draft bool // the configuration is the beginning of a new file, so it can still omit what a program needs stated
 }
 
 // ErrHelp means that the command line requested help or the version, which has been
@@ -150,6 +155,8 @@ func Resolve(cfg Config, fs *pflag.FlagSet, src Source) error {
 func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems []string) (File, error) {
 	flagged := func(o *option) bool { return slices.ContainsFunc(allNames(o.name), fs.Changed) }
 
+	flagsAreKnown := len(problems) == 0
+
 	path, err := fs.GetString(configFlag)
 	if err != nil || path == "" {
 		path = src.Getenv(envName(configFlag))
@@ -194,7 +201,12 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
 	}
 	if l, ok := cfg.(warned); ok {
-		l.loaded(warnings, givenNames(opts, set, flagged), ignored)
+		found := l.loaded()
+		found.warnings, found.ignored = warnings, ignored
+		found.given = givenNames(opts, set, flagged)
+		if flagsAreKnown && !file.unreadable && !src.Draft {
+			found.omitted = omitted(opts, src, file, flagged)
+		}
 	}
 
 	problems = append(problems, lines(cfg.Validate(), opts)...)

@@ -2,14 +2,23 @@ package conf
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
 // YAML returns cfg as a file that [Load] can read. Each key has a comment with its
-// meaning. Secrets are omitted.
+// meaning. Secrets are omitted, and so are the defaults of options that must be stated.
 func YAML(cfg Config) string {
+	var given []string
+	if l, ok := cfg.(warned); ok {
+		given = l.loaded().given
+	}
+	return document(cfg, func(o *option) bool { return o.mustBeStated() && !slices.Contains(given, o.name) })
+}
+
+func document(cfg Config, undecided func(*option) bool) string {
 	var b strings.Builder
 	for i, o := range options(cfg) {
 		if i > 0 {
@@ -19,7 +28,7 @@ func YAML(cfg Config) string {
 		switch {
 		case o.secret:
 			fmt.Fprintf(&b, "# %s: (secret)\n", o.key)
-		case o.tag.Get("omit") == "empty" && o.field.IsZero():
+		case o.tag.Get("omit") == "empty" && o.field.IsZero(), undecided(o):
 			fmt.Fprintf(&b, "# %s:\n", o.key)
 		default:
 			b.WriteString(encode(mapping([]*option{o})))
@@ -28,10 +37,11 @@ func YAML(cfg Config) string {
 	return b.String()
 }
 
-// Values returns the keys and values of [YAML], for output in another format.
+// Values returns the keys and values of [YAML] with all defaults, for output in another format.
 func Values(cfg Config) (map[string]any, error) {
 	values := map[string]any{}
-	if err := yaml.Unmarshal([]byte(YAML(cfg)), &values); err != nil {
+	whole := document(cfg, func(*option) bool { return false })
+	if err := yaml.Unmarshal([]byte(whole), &values); err != nil {
 		return nil, fmt.Errorf("read the configuration back: %w", err)
 	}
 	return values, nil

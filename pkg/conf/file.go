@@ -24,7 +24,7 @@ type given struct {
 func readFile(path string, opts []*option, getenv func(string) string) *fileReader {
 	text, err := os.ReadFile(path) //nolint:gosec // the operator names the file
 	if err != nil {
-		return &fileReader{problems: []string{fmt.Sprintf("--config: %v", err)}}
+		return &fileReader{unreadable: true, problems: []string{fmt.Sprintf("--config: %v", err)}}
 	}
 	return readText(string(text), path, opts, getenv)
 }
@@ -45,6 +45,8 @@ func readText(text, path string, opts []*option, getenv func(string) string) *fi
 	if err == nil && len(r.problems) == 0 {
 		return r
 	}
+
+	r.unreadable = err != nil
 
 	// A known typo explains more than the parser's error does.
 	if typos := findTypos(path+":", text); len(typos) > 0 {
@@ -100,6 +102,8 @@ type fileReader struct {
 	given    []given
 	skipped  []string // given options of other services
 	problems []string
+
+	unreadable bool // the file is missing or no YAML, so it can have more keys than seen
 }
 
 func newFileReader(path string, opts []*option) *fileReader {
@@ -133,7 +137,7 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 		strayJoinRule := r.others != nil && full == "join" && slices.Contains([]string{"open", "token", "handler"}, value.Value)
 		switch {
 		case strayJoinRule:
-			// It is also an option of routers, so the namespace would silently stay open.
+			// It is also an option of routers, so edges would silently ignore it.
 			r.problem(key, `"join: %s" is a rule of a namespace; indent it like the key topics. For a router with this host name, add its port`, value.Value)
 		case !known && r.others[full] != "":
 			r.skipped = append(r.skipped, r.others[full])

@@ -104,7 +104,7 @@ func (o *option) exact() string {
 // Rules returns a short digest of each reloadable option of cfg, by its YAML key. The digest of
 // an option with the tag secret:"file" is that of the result of content for each path. A table
 // has further entries: one for each element, such as namespaces["room:*"], and one for each key of
-// an element that does not have its default, such as namespaces["room:*"].join.
+// an element that has neither its default nor its implied value, such as namespaces["room:*"].join.
 func Rules(cfg Config, content func(path string) string) map[string]string {
 	rules := map[string]string{}
 	for _, o := range options(cfg) {
@@ -130,7 +130,8 @@ func (o *option) tableRules(rules map[string]string, content func(path string) s
 		e, inherits := inheritingOf(row)
 		for j, c := range columns(row) {
 			overrides := inherits && e.gives(c.name)
-			given := c.exact() != defaults[j].exact() || overrides
+			implied := c.tag.Get("implied") != "" && c.String() == c.tag.Get("implied")
+			given := (c.exact() != defaults[j].exact() && !implied) || overrides
 			reloadable := o.reload == reloadAll || c.reload != ""
 			if j > 0 && given && reloadable { // the first column is the element's name
 				rules[key+"."+c.key] = c.digest(content)

@@ -11,9 +11,6 @@ type Warning struct {
 	Text   string // what happens with this setting
 	Fix    string // what to change, as a sentence
 	Minor  bool   // it is printed, but is no finding of skein doctor
-
-	// Omitted means that a rule is left out. That may be intended, so skein doctor shows only a note.
-	Omitted bool
 }
 
 // String returns the warning as one line.
@@ -52,12 +49,13 @@ type Loaded struct {
 
 	warnings []Warning
 	given    []string
+	omitted  []string
 	ignored  []Ignored
 }
 
 // warned is a configuration that embeds [Loaded].
 type warned interface {
-	loaded(warnings []Warning, given []string, ignored []Ignored)
+	loaded() *Loaded
 }
 
 var _ warned = (*Loaded)(nil)
@@ -76,6 +74,4 @@ func (l *Loaded) Settings() (given []string, ignored []Ignored) {
 	return given, l.ignored
 }
 
-func (l *Loaded) loaded(warnings []Warning, given []string, ignored []Ignored) {
-	l.warnings, l.given, l.ignored = warnings, given, ignored
-}
+func (l *Loaded) loaded() *Loaded { return l }

@@ -46,8 +46,8 @@ const (
 // Namespace contains the rules for one kind of topics. Each option has a row in internal/topicrules.
 type Namespace struct {
 	Topics   string        `conf:"topics" each:"true" usage:"topics of this namespace: an exact name, a prefix such as room:*, * for all, or a list of these. With a claim in braces, such as user:{sub}, a client can join only the topics with its own value"`
-	Join     Join          `conf:"join" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend"`
-	Push     Push          `conf:"push" usage:"rule for pushes: relay broadcasts them, relay_others does the same without the sender, deny rejects them, handler calls the backend"`
+	Join     Join          `conf:"join" implied:"open" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend. It is required, except for topics with a claim, where it is open if omitted"`
+	Push     Push          `conf:"push" implied:"relay" usage:"rule for pushes: relay broadcasts them, relay_others does the same without the sender, deny rejects them, handler calls the backend. It is required"`
 	Handler  string        `conf:"handler" usage:"URL or gRPC target of the backend that decides, such as https://app.example/skein or dns:///chat:50051"`
 	Timeout  time.Duration `conf:"timeout" usage:"timeout for calls of the handler"`
 	Dialect  Dialect       `conf:"dialect" usage:"supabase for clients of Supabase's realtime-js; empty for stock Phoenix"`
@@ -61,9 +61,6 @@ type Namespace struct {
 	LatestEvents []string `conf:"latest-events" usage:"events of which only the latest counts, such as cursor: names, or prefixes with *. They skip the history, and for a client that falls behind, a newer one of the same sender replaces the waiting one"`
 
 	PushOnlyClients bool `conf:"push-only-clients" usage:"let a client join a topic that its token has in the claim push, but not in the claim topics. It can push and is listed in presence, but receives no broadcasts, history or presence list"`
-
-	// These fields record that a namespace with a handler has got a rule from SetDefaults. They cause only warnings.
-	joinOmitted, pushOmitted bool
 }
 
 // History configures how many messages of each topic routers keep, for clients that
@@ -98,15 +95,12 @@ const (
 	MaxReplay      = 1000
 )
 
-// SetDefaults sets the fields that are empty.
+// SetDefaults sets the fields that are empty, except for the rules that must be stated.
 func (n *Namespace) SetDefaults() {
-	if n.CallsHandler() {
-		n.joinOmitted = n.joinOmitted || n.Join == ""
-		n.pushOmitted = n.pushOmitted || n.Push == ""
+	if n.Bound() { // the claim already keeps other clients out
+		n.Join = cmp.Or(n.Join, JoinOpen)
 	}
 
-	n.Join = cmp.Or(n.Join, JoinOpen)
-	n.Push = cmp.Or(n.Push, PushRelay)
 	n.Timeout = cmp.Or(n.Timeout, DefaultTimeout)
 	n.Presence.MaxListed = cmp.Or(n.Presence.MaxListed, DefaultMaxListed)
 	if n.History.Enabled() {
@@ -117,9 +111,6 @@ func (n *Namespace) SetDefaults() {
 
 // CallsHandler reports whether n has a handler.
 func (n *Namespace) CallsHandler() bool { return n.Handler != "" }
-
-// OpenByDefault reports whether n has a handler, but is open to every client because it has no rule for joins.
-func (n *Namespace) OpenByDefault() bool { return n.joinOmitted && n.Join == JoinOpen && !n.Bound() }
 
 // AllowsEvent reports whether clients may push an event, as far as its name decides.
 func (n *Namespace) AllowsEvent(event string) bool {
@@ -142,14 +133,16 @@ func (n *Namespace) Validate() error {
 	}
 
 	validateTopics(n.Topics, check)
-	check(slices.Contains([]Join{JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
-	check(slices.Contains([]Push{PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),
+	problems.Add(n.omissions())
+	check(slices.Contains([]Join{"", JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
+	check(slices.Contains([]Push{"", PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),
 		"push: %q is none of relay, relay_others, deny and handler", n.Push)
 	check(n.Dialect == DialectPhoenix || n.Dialect == DialectSupabase, "dialect: %q is not supabase", n.Dialect)
 
 	needs := n.Join == JoinHandler || n.Push == PushHandler || n.Presence.Key == KeyHandler
 	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
-	check(needs || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
+	undecided := n.Join == "" || n.Push == ""
+	check(needs || undecided || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
 	check(!n.PushOnlyClients || n.Join != JoinOpen || n.Bound() || n.Dialect == DialectSupabase,
 		"push_only_clients: every client may read, because join is open; set join to token")
@@ -178,7 +171,8 @@ func (n *Namespace) validateEvents(check func(ok bool, format string, args ...an
 	}
 
 	check(len(n.ClientEvents) == 0 || n.Push != PushDeny, "client_events: push is deny; set it to relay, relay_others or handler")
-	check(n.Sender == "" || n.Push == PushRelay || n.Push == PushRelayOthers, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)
+	neverRelays := n.Push == PushDeny || n.Push == PushHandler
+	check(n.Sender == "" || !neverRelays, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)
 	check(n.Sender != "true" && n.Sender != "false", "sender: must be the name of a field, such as from, got %s", n.Sender)
 	check(len(n.SkipHistory) == 0 || n.History.Enabled(), "skip_history: it needs a history; set history.size")
 }

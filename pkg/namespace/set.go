@@ -17,11 +17,12 @@ type Set struct {
 	index    index        // of patterns
 }
 
-// Default returns the namespaces of a fleet without configuration: every topic can be
+// Default returns the namespaces of a demo, and of a router without a list: every topic can be
 // joined, pushes are relayed, and topics "presence:*" have a presence list.
 func Default() []Namespace {
-	presence := Namespace{Topics: "presence:*", Presence: Presence{Key: KeyParams + "user_id", Meta: []string{"meta.*", "online_at"}}}
-	all := Namespace{Topics: "*"}
+	presence := Namespace{Topics: "presence:*", Join: JoinOpen, Push: PushRelay}
+	presence.Presence = Presence{Key: KeyParams + "user_id", Meta: []string{"meta.*", "online_at"}}
+	all := Namespace{Topics: "*", Join: JoinOpen, Push: PushRelay}
 	presence.SetDefaults()
 	all.SetDefaults()
 	return []Namespace{presence, all}

@@ -13,12 +13,12 @@ import (
 // Settings contains the options that must be the same for edges and routers. One file can
 // configure both.
 type Settings struct {
-	Namespaces     []Namespace   `conf:"namespaces" reload:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. All processes need the same list"`
+	Namespaces     []Namespace   `conf:"namespaces" reload:"true" stated:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. All processes need the same list. Only skein dev and an edge with demo serve the open default, and only on a loopback address"`
 	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" reload:"true" usage:"timeout for calls of connect-handler"`
 	TenantClaim    string        `conf:"tenant-claim" reload:"true" usage:"claim of the token, or else assign, that names the tenant of a client, such as org_id or app_metadata.org; tenants then take turns at a busy handler. Empty lets only users take turns. Set it for edges and routers"`
 	Strict         bool          `conf:"strict" reload:"true" omit:"empty" usage:"require explicit consent: an HTTP handler must respond with a JSON object or status 204, and the claims of a connect handler open a topic with join: token only if they list it or its pattern uses them. Set it for all processes"`
-	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. Set it for all processes"`
+	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. These topics need a namespace. Set it for all processes"`
 	Compatibility  compat.Level  `conf:"compatibility" reload:"true" omit:"empty" usage:"release whose behaviour to keep where a later one has changed it: 0.3 restores status 503 after failures of handlers, the rejection of a whole HTTP batch, and drain-spread as a maximum. 0.4 restores the cautious start of calls to handlers, which refuses a part of a burst of slow pushes. 0.5 to 0.9 end each call of a handler at its timeout, so the broadcasts of a slow push are lost. Empty and later releases change nothing. Set it for edges and routers"`
 
 	BackendEvents `reload:"true"`
@@ -40,6 +40,7 @@ func (s Settings) Validate() error {
 		}
 		p.Add(n.distinct(seen))
 	}
+	p.Add(s.supabaseOmission())
 
 	if s.ConnectHandler != "" {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))

@@ -15,11 +15,11 @@ func (s Settings) Effective() []Namespace {
 		return s.Namespaces
 	}
 
-	all, configured := slices.Clone(s.Namespaces), false
+	all := slices.Clone(s.Namespaces)
 	var wider Namespace // the most specific one that contains all channels
 	for i, n := range all {
 		if strings.HasPrefix(n.Topics, SupabasePrefix) {
-			all[i].Dialect, configured = DialectSupabase, true
+			all[i].Dialect = DialectSupabase
 		}
 		prefix, ok := strings.CutSuffix(shape(n.Topics), "*")
 		containsAll := ok && strings.HasPrefix(SupabasePrefix, prefix)
@@ -27,14 +27,12 @@ func (s Settings) Effective() []Namespace {
 			wider = n
 		}
 	}
-	onlyNarrower := configured && wider.Topics == ""
-	if strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() || onlyNarrower {
+	if wider.Topics == "" || strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() {
 		return all
 	}
 
 	wider.Topics = SupabasePrefix + "*"
 	wider.Dialect = DialectSupabase
 	wider.Presence.Update = nil
-	wider.SetDefaults()
 	return append(all, wider)
 }

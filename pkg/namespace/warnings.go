@@ -16,32 +16,8 @@ func (s Settings) Warnings() []conf.Warning {
 				all = append(all, conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics), Text: text, Fix: fix})
 			}
 		})
-		if n.relaysByDefault() {
-			all = append(all, n.forgottenPush())
-		}
 	}
 	return all
-}
-
-// relaysByDefault reports whether pushes pass the handler of n by, because n has no rule for them.
-func (n *Namespace) relaysByDefault() bool {
-	allowsNoEvent := n.ClientEvents != nil && len(n.ClientEvents) == 0
-	return n.pushOmitted && n.Push == PushRelay && !allowsNoEvent
-}
-
-func (n *Namespace) forgottenPush() conf.Warning {
-	events := "any event"
-	if n.ClientEvents != nil {
-		events = "any event of client_events"
-	}
-
-	return conf.Warning{
-		Option: fmt.Sprintf("namespace %q", n.Topics),
-		Text:   "members can broadcast " + events + " without the handler, because push is not set",
-		Fix: "Set push: handler to check their events, push: deny if they only receive, " +
-			"or push: relay if this is intended.",
-		Omitted: true,
-	}
 }
 
 func (n *Namespace) warn(when func(applies bool, text, fix string)) {

@@ -94,12 +94,6 @@ func findingOf(w conf.Warning) *adminv1.Finding {
 	}
 
 	text := w.Option + ": " + w.Text // also the subject, because one option can have several warnings
-	if w.Omitted {
-		return checks.ForgottenRule.Finding(checks.Details{
-			Subject: text, Text: text, Advice: w.Fix,
-			Meaning: "A rule that is left out has its default, which allows everything.",
-		})
-	}
 	return checks.Configuration.Finding(checks.Details{
 		Subject: text, Text: text, Advice: w.Fix,
 		Meaning: "The process runs, but this setting may not do what you expect.",

@@ -16,7 +16,7 @@ type Config struct {
 	JWKS          string        `conf:"token-jwks" usage:"URL of a JWKS with keys that verify the tokens of clients; use https unless you trust the network"`
 	Refresh       time.Duration `conf:"token-jwks-refresh" usage:"time between two fetches of the JWKS; a token with an unknown key id causes an earlier fetch"`
 	Issuer        string        `conf:"token-issuer" usage:"claim iss that tokens must have; empty for any"`
-	Audience      []string      `conf:"token-audience" usage:"accepted values of the claim aud, of which tokens must have one; empty or * for any. Set it with token-jwks, because the keys of a provider can sign the tokens of other applications, too"`
+	Audience      []string      `conf:"token-audience" usage:"accepted values of the claim aud, of which tokens must have one; empty or * for any. token-jwks requires it, because the keys of a provider can sign the tokens of other applications, too"`
 	UserClaim     string        `conf:"token-user-claim" usage:"claim that names the user, such as sub or user_id; dots select a claim inside of another one, as in data.user.id"`
 	Leeway        time.Duration `conf:"token-leeway" usage:"accepted difference between clocks for the claims exp, nbf and iat"`
 	RequireExpiry bool          `conf:"token-require-exp" usage:"reject tokens that never expire"`
@@ -54,6 +54,14 @@ func (c Config) Validate() error {
 	}
 
 	p.Check(c.Refresh >= MinRefetch, "token-jwks-refresh: must be at least %s, got %s", MinRefetch, c.Refresh)
+	if c.JWKS != "" && len(c.Audience) == 0 {
+		p.Add(conf.Omission{
+			Missing: "token-audience: the list is missing, which a configuration with token-jwks needs",
+			Closed:  "`token_audience: AUDIENCE`, with the claim aud of your tokens",
+			Allows:  "every token that these keys have signed is valid here, even one for another application",
+			Open:    "`token_audience: \"*\"`",
+		})
+	}
 	for _, audience := range c.Audience {
 		p.Check(audience != "", "token-audience: a name is empty")
 	}
@@ -65,15 +73,3 @@ func (c Config) Validate() error {
 
 // Enabled reports whether any keys are configured.
 func (c Config) Enabled() bool { return len(c.Keys) > 0 || c.JWKS != "" }
-
-// Warnings returns the settings that are risky.
-func (c Config) Warnings() []conf.Warning {
-	var all []conf.Warning
-	if c.JWKS != "" && len(c.Audience) == 0 {
-		all = append(all, conf.Warning{
-			Option: "token-jwks", Text: "token-audience is empty, so tokens that the provider issues for other applications are valid here, too",
-			Fix: "Set token-audience to the claim aud of your tokens, or to * if these keys sign only for your application.",
-		})
-	}
-	return all
-}

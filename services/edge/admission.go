@@ -58,10 +58,6 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 		const body = "this transport has no row in services/edge/internal/traits"
 		return session.Client{}, handshake.Refusal{Status: http.StatusInternalServerError, Body: body}
 	}
-	if p.edge.uplink.Conflict().Held {
-		const body = "this edge is not ready, try another one"
-		return session.Client{}, handshake.Refusal{Status: http.StatusServiceUnavailable, Body: body}
-	}
 
 	if p.edge.cfg.TraceClients {
 		ctx = monitor.ClientTrace(ctx, r)

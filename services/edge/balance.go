@@ -60,12 +60,6 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 		return agentStatus{since: since}
 	}
 
-	// An edge is held if it has only the built-in namespaces, and would admit clients that a router's rules keep out.
-	// It has never served clients then, so its weight has been 0 from the start.
-	if e.uplink.Conflict().Held {
-		return agentStatus{since: e.startTime}
-	}
-
 	changed, full := e.overload.status()
 	if full == nil {
 		full = e.deps.Telemetry.Loops.Check() // a stuck edge accepts no clients either

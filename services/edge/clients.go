@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -105,13 +104,6 @@ func (cs *clients) movable(yield func(drain.Conn) bool) {
 func (cs *clients) refuse(on bool) {
 	for s := range cs.servers {
 		s.Refuse(on)
-	}
-}
-
-// closeUnready closes all connections. They came before the first router, and should try another edge.
-func (cs *clients) closeUnready() {
-	for c := range cs.conns {
-		c.Close(wsframe.CodeRestart, "this edge is not ready")
 	}
 }
 

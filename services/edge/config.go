@@ -3,7 +3,6 @@ package edge
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -51,7 +50,7 @@ type Config struct {
 	telemetry.Config
 	conf.Loaded
 
-	builtIn []namespace.Namespace // the list of Default; see hasBuiltInNamespaces
+	Development bool // the edge is a part of skein dev
 }
 
 // Sockets configures the connections of clients.
@@ -109,7 +108,6 @@ func Default() Config {
 	sessions := session.DefaultLimits()
 	var admission admit.Config
 	admission.SetDefaults()
-	rules := namespace.DefaultSettings()
 
 	return Config{
 		Listen:            "127.0.0.1:4000",
@@ -141,8 +139,7 @@ func Default() Config {
 			PresenceInterval: presence.Default("", 0).Interval,
 			Config:           token.Default(),
 		},
-		Settings: rules,
-		builtIn:  rules.Namespaces,
+		Settings: namespace.DefaultSettings(),
 		Balance:  Balance{Capacity: 100},
 		Draining: Draining{Delay: 3 * time.Second, Spread: drain.DefaultSpread, Wait: socket.Defaults().CloseWait, Calls: 20 * time.Second},
 		Config:   telemetry.Default(),
@@ -180,6 +177,7 @@ func (c Config) Validate() error {
 	problems.Add(c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext(), failure.Check(c.Option))
 	check(c.UplinkBytes >= 1<<20, "uplink-bytes: must be at least 1MiB, got %s", c.UplinkBytes)
 
+	problems.Add(c.omissions())
 	c.validate(check)
 	c.validateVolatileClaims(check)
 	callouts := c.callouts()
@@ -318,11 +316,4 @@ func (c Config) sessionLimits(m Mount) session.Limits {
 	l.RefusalDelay = c.JoinRejection
 	l.Grace = c.TokenGrace
 	return l
-}
-
-// hasBuiltInNamespaces reports whether nothing has replaced or changed the list of [Default]. An equal list
-// from a file is a decision of the operator.
-func (c Config) hasBuiltInNamespaces() bool {
-	return len(c.builtIn) > 0 && reflect.DeepEqual(c.Namespaces, namespace.Default()) &&
-		&c.Namespaces[0] == &c.builtIn[0]
 }

@@ -52,7 +52,6 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	e.review.replaced(old.names)
 	eventsChanged := cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)
 	e.review.all(ctx, session.Change{Events: eventsChanged})
-	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces()) // last, so that the previous rules let no join through
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/admit"
-	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/socket"
 )
 
@@ -56,30 +55,6 @@ func (c Config) unusedOptions() []conf.Warning {
 		}
 	}
 	return all
-}
-
-// optionalTokens warns of token keys that no mount and no namespace uses. The warning is minor, because doctor
-// has a note for it.
-func (c Config) optionalTokens() []conf.Warning {
-	if c.Given("connect") { // An operator who writes connect: open has not forgotten it.
-		return nil
-	}
-
-	logsIn := func(m Mount) bool { return m.Connect != admit.ConnectOpen || m.forSupabase() }
-	usesClaims := func(n namespace.Namespace) bool { return rights.Rules{Namespace: &n}.UsesClaims() }
-	if !c.Sockets.Enabled() || slices.ContainsFunc(c.mounts(), logsIn) || slices.ContainsFunc(c.Effective(), usesClaims) {
-		return nil
-	}
-
-	option := "token-keys"
-	if c.JWKS != "" {
-		option = "token-jwks"
-	}
-	return []conf.Warning{{
-		Option: option, Text: "no rule requires a token, so guests can join every topic", Minor: true,
-		Fix: "Set connect: token, and join: token in the namespaces. " +
-			"If tokens should only identify users, confirm that with connect: open.",
-	}}
 }
 
 // mountWarnings returns the options of mounts that other options undo.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/skein-mesh/skein/internal/handleraddr"
+	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -72,7 +73,7 @@ func (c Config) Validate() error {
 	if c.HistoryWait < 0 {
 		err = errors.Join(err, fmt.Errorf("history-wait: must be 0 or more, got %d", c.HistoryWait))
 	}
-	return errors.Join(c.validateHTTP(), err, c.Config.Validate(), c.proxy().Validate(), c.Options.Validate(), c.Limits.Validate())
+	return errors.Join(c.validateHTTP(), c.omittedKeys(), err, c.Config.Validate(), c.proxy().Validate(), c.Options.Validate(), c.Limits.Validate())
 }
 
 // Warnings returns the settings that are risky or have no effect.
@@ -94,6 +95,15 @@ func (c Config) validateHTTP() error {
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.HTTP)
 	}
 	return nil
+}
+
+// omittedKeys returns an error if the HTTP API is open although nobody has said so. With TLS, it rejects callers
+// without a key even if there are no keys.
+func (c Config) omittedKeys() error {
+	if c.HTTP == "" || c.TLS.Enabled() || !c.Omits("api-keys") {
+		return nil
+	}
+	return apikey.Omission("http", c.HTTP)
 }
 
 // Validate returns all errors in l.

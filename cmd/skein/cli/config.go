@@ -157,6 +157,7 @@ func configShowCommand(out *output.Printer, env *command.Env) *cobra.Command {
 			}
 
 			source := conf.Source{Name: all[i].command, Getenv: env.Getenv, Environ: env.Environ, Alone: strings.HasPrefix(all[i].command, "skein "), Stderr: out.Stderr}
+			source.Draft = file == "" && env.Getenv("SKEIN_CONFIG") == ""
 			if file != "" {
 				source.Args = []string{"--config", file}
 			}

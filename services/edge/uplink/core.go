@@ -66,7 +66,6 @@ type core struct {
 	bufferedBytes int
 
 	reach reach
-	guard guard
 }
 
 // pendingJoin is a topic whose first subscribers wait for a confirmation by its owner.
@@ -197,10 +196,6 @@ func (c *core) handleInterestAck(stream *routerStream, ack *meshv1.InterestAck, 
 // confirmJoins confirms the joins that the stream's router has acknowledged. A router with another view may not
 // consider itself the owner, so a join first waits up to [ViewTimeout] for the views to agree.
 func (c *core) confirmJoins(stream *routerStream, fx *effects) {
-	if c.guard.blocking {
-		return
-	}
-
 	sameView := stream.ackedView == c.adopted.hash
 	kept := stream.waiting[:0]
 	for _, sent := range stream.waiting {
@@ -260,7 +255,6 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	}
 	c.watchTenures(fx)
 	c.watchOwners(fx)
-	c.watchGuard(fx)
 	c.watchReady(fx)
 }
 

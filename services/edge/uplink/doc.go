@@ -18,7 +18,6 @@
 //   - A group is a set of routers that know each other through gossip. The edge serves one group, but a wrong seed can
 //     lead to another. A finding reports such a problem to operators.
 //   - A sweep is the periodic check of all timeouts.
-//   - The guard holds back joins and publishes while a new edge may lack the access rules of its fleet.
 //
 // # Parts
 //

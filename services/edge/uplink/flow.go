@@ -26,7 +26,7 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.closed || c.guard.keepsUnready() {
+	if c.closed {
 		return channel.ErrUnavailable
 	}
 
@@ -61,7 +61,7 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 func (c *core) streamFor(f *flow) *routerStream {
 	stream := c.streams[c.adopted.ring.Owner(f.topic)]
 	couldOvertake := f.inFlight > 0 && f.stream != stream
-	if stream == nil || c.guard.blocking || couldOvertake {
+	if stream == nil || couldOvertake {
 		return nil
 	}
 	return stream

@@ -17,7 +17,6 @@ type inbox struct {
 
 	// Guarded by the core's mu.
 	used time.Time // time when a stream to the router last began or ended
-	rule *string   // its access rule for the [guard]; "" if it has none, and nil before its first report
 	tenure
 
 	// mu guards the fields below. It is held while deliveries are handled, to keep

@@ -170,14 +170,11 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		r.stream.heartbeats.Add(1)
 	}
 
-	// The restriction and the overrides precede the view, so that the edge knows them before it can become ready.
+	// The overrides precede the view, so that the edge knows them before it can become ready.
 	if hello := m.GetHello(); hello != nil {
 		if err := r.greet(hello); err != nil {
 			return err
 		}
-	}
-	if restriction := m.GetRestriction(); restriction != nil {
-		c.handleRestriction(r.stream, restriction.GetRule(), &r.fx)
 	}
 	if o := m.GetOverrides(); o != nil && u.deps.Overrides != nil {
 		u.deps.Overrides.Learn(o, time.Now())

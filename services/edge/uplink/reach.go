@@ -94,7 +94,7 @@ func (c *core) ownerWaitLimit(owner string, wait time.Duration) time.Duration {
 
 // watchReady makes the edge ready when all reachable owners have received its topics.
 func (c *core) watchReady(fx *effects) {
-	if c.reach.ready || c.guard.keepsUnready() {
+	if c.reach.ready {
 		return
 	}
 
@@ -112,5 +112,4 @@ func (c *core) watchReady(fx *effects) {
 	}
 
 	c.reach.ready = serving > 0
-	c.watchGuard(fx)
 }

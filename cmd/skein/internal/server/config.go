@@ -1,11 +1,13 @@
 package server
 
 import (
+	"errors"
 	"log/slog"
 	"reflect"
 	"slices"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -64,14 +66,25 @@ func defaults(namespaces []namespace.Namespace) Config {
 
 // rooms returns the namespace of the demo page, whose clients resume after a reconnect.
 func rooms() namespace.Namespace {
-	n := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: 1000}}
+	n := namespace.Namespace{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushRelay}
+	n.History.Size = 1000
 	n.SetDefaults()
 	return n
 }
 
 // Validate reports everything that is wrong with c. The rules are those of the
 // services.
-func (c *Config) Validate() error { return c.plan().validate() }
+func (c *Config) Validate() error { return errors.Join(c.plan().validate(), c.omittedKeys()) }
+
+// omittedKeys returns an error if skein dev would open an API to other machines although nobody has said so.
+func (c *Config) omittedKeys() error {
+	for _, a := range c.apiPorts() {
+		if exposed(a.address) && c.Omits("api-keys") {
+			return apikey.Omission(a.option, a.address)
+		}
+	}
+	return nil
+}
 
 // plan is the configuration of each part of the process. The options of both commands lead to one.
 type plan struct {
@@ -97,6 +110,7 @@ func (c *Config) plan() *plan {
 	e.Admin = c.Admin
 	e.Agent = ""
 	e.Demo = c.Demo
+	e.Development = true
 	e.ID = p.id("edge")
 	e.Loaded = c.Loaded
 	e.Sockets = c.Sockets

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/resources"
@@ -44,6 +45,7 @@ func (c *Production) plan() *plan {
 	p := c.Config.plan()
 	p.production = true
 	p.edge.ID = p.id("edge")
+	p.edge.Development = false
 	p.edge.Draining = c.Draining
 	p.edge.Public = c.Public
 	p.router.TLS = c.TLS
@@ -67,6 +69,13 @@ func (c *Production) Validate() error {
 
 	keys := len(c.Router.APIKeys) > 0
 	tls := c.TLS.Enabled()
+
+	// An exposed API cannot be open at all, which the loop below reports.
+	openOnLoopback := c.HTTP != "" && !exposed(c.HTTP) && !tls
+	if openOnLoopback && c.Omits("api-keys") {
+		p.Add(apikey.Omission("http", c.HTTP))
+	}
+
 	for _, a := range c.apiPorts() {
 		if !exposed(a.address) {
 			continue

@@ -4,14 +4,12 @@ import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/token"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// TokenKeyFindings describes the key files that the edge does not use as they are, and the warnings about tokens
-// that no rule demands.
-func TokenKeyFindings(files []token.FileProblem, optional []conf.Warning) []*adminv1.Finding {
+// TokenKeyFindings describes the key files that the edge does not use as they are.
+func TokenKeyFindings(files []token.FileProblem) []*adminv1.Finding {
 	var all []*adminv1.Finding
 	for _, p := range files {
 		text := "a part of a token key file is no key: "
@@ -24,13 +22,6 @@ func TokenKeyFindings(files []token.FileProblem, optional []conf.Warning) []*adm
 		all = append(all, checks.TokenKeyFile.Finding(checks.Details{
 			Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
 			Advice: "Repair the file before a restart. Skein reads it again within a second.",
-		}))
-	}
-
-	for _, w := range optional {
-		all = append(all, checks.TokensOptional.Finding(checks.Details{
-			Subject: w.Option, Text: w.Option + ": " + w.Text, Advice: w.Fix,
-			Meaning: "A token restricts nothing, because its client can omit it.",
 		}))
 	}
 	return all

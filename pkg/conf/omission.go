@@ -1,0 +1,48 @@
+package conf
+
+import (
+	"slices"
+	"strings"
+)
+
+// Omission is a decision about access that a configuration leaves out. No default can make it: one that opens would
+// leak data, and one that closes would break applications silently.
+type Omission struct {
+	Missing string // what is missing, and why it is needed
+	Closed  string // the lines that restrict access
+	Open    string // the lines that leave it open
+	Allows  string // what these lines allow, as a clause
+}
+
+// Error returns the omission with both remedies, in one line.
+func (o Omission) Error() string {
+	return o.Missing + ". To close it, add " + o.Closed + ". If " + o.Allows + ", add " + o.Open
+}
+
+// Omits reports whether the flags, the variables and the file all leave out an option with the tag stated:"true".
+// It returns false if they could not be read, and for a configuration that [Load] has not filled.
+func (l *Loaded) Omits(option string) bool { return slices.Contains(l.omitted, option) }
+
+// omitted returns the names of the options with the tag stated:"true" that no source states. An invalid value counts
+// as stated, because it has an error of its own.
+func omitted(opts []*option, src Source, file *fileReader, flagged func(*option) bool) (names []string) {
+	for _, o := range opts {
+		_, variable := src.lookup(o.name)
+		stated := file.seen[o.key] != 0
+
+		// A blank flag or variable overrides the file, but it is usually an unset variable of a script.
+		switch {
+		case flagged(o):
+			stated = !o.blankFlag
+		case variable != "":
+			stated = strings.TrimSpace(variable) != ""
+		}
+
+		if o.mustBeStated() && !stated {
+			names = append(names, o.name)
+		}
+	}
+	return names
+}
+
+func (o *option) mustBeStated() bool { return o.tag.Get("stated") == "true" }

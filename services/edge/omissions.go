@@ -1,0 +1,58 @@
+package edge
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
+)
+
+// omissions returns the decisions about access that the sources of c leave out. Each namespace reports its own.
+func (c Config) omissions() error {
+	var all []error
+
+	// Without the option, skein serve has no namespaces, and the other programs have those that open every topic.
+	hasOpenDefault := c.Omits("namespaces") && len(c.Namespaces) > 0
+	localTrial := (c.Demo || c.Development) && cluster.Loopback(c.Listen)
+	if hasOpenDefault && !localTrial {
+		all = append(all, conf.Omission{
+			Missing: "namespaces: the list is missing, which only a demo on a loopback address can do without",
+			Closed:  "the topics of your application, such as `namespaces: [{topics: \"user:{sub}\", push: deny}]`",
+			Allows:  "every client may read and write all topics",
+			Open: "`namespaces: [{topics: \"*\", join: open, push: relay}, " +
+				"{topics: \"presence:*\", join: open, push: relay, " +
+				"presence: {key: params.user_id, meta: [\"meta.*\", online_at]}}]`",
+		})
+	}
+
+	if c.omitsConnect() {
+		all = append(all, c.omittedConnect())
+	}
+	return errors.Join(all...)
+}
+
+// omitsConnect reports whether clients can log in, but some mount does not say whether they must.
+func (c Config) omitsConnect() bool {
+	hasLogin := c.Sockets.Enabled() || c.ConnectHandler != ""
+	if !hasLogin || !c.Omits("connect") {
+		return false
+	}
+
+	c.Connect = "" // so that mounts inherit nothing
+	return slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == "" })
+}
+
+func (c Config) omittedConnect() conf.Omission {
+	login, closed := "token keys", "`connect: token`"
+	if c.ConnectHandler != "" {
+		login, closed = "a connect handler", "`connect: handler`"
+	}
+
+	return conf.Omission{
+		Missing: "connect: the rule is missing, which a configuration with " + login + " needs",
+		Closed:  closed,
+		Allows:  "guests may connect without a login",
+		Open:    "`connect: open`",
+	}
+}
