@@ -118,7 +118,7 @@ export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "o
   initialData?: readonly (Item | Deletion)[] | undefined;
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
-  /** The milliseconds from one load to the next, which repairs changes that nobody has published. Without it, a list neither refreshes nor refills after deletions. */
+  /** The milliseconds from one load to the next, which repairs changes that nobody has published. The default is 60,000. With `Infinity`, a list neither refreshes nor refills after deletions. */
   refresh?: number;
 }
 

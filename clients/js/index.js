@@ -1364,11 +1364,13 @@ var ListRefetchRules = class {
 };
 
 // src/live/load.js
+var defaultRefresh = 6e4;
+var refreshOf = ({ refresh }) => refresh ?? defaultRefresh;
 function checkLoadOptions(caller, { load, refresh, headers, credentials, onError }, result) {
   if (typeof load !== "function" && !urlIn(load)) {
     throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
   }
-  const period = refresh ?? Infinity;
+  const period = refresh ?? defaultRefresh;
   if (!(typeof period === "number" && period > 0)) {
     throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
   }
@@ -2163,7 +2165,7 @@ var LiveList = class {
     this.notified = -Infinity;
     this.report = reporterOf(connection, options);
     this.reporter = new StatusReporter(this);
-    const refresh = () => options.refresh ?? Infinity;
+    const refresh = () => refreshOf(options);
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
       refresh,
@@ -2671,7 +2673,6 @@ var Outbox = class {
 
 // src/live/query.js
 var changeEvent = "changed";
-var defaultRefresh = 6e4;
 var anyJSON = {
   expected: "JSON",
   read: (text, status) => status === 204 ? null : jsonIn(text)
@@ -2726,7 +2727,7 @@ var LiveQuery = class {
     this.reporter = new StatusReporter(this);
     this.refetcher = new Refetcher({
       name: () => this.name,
-      refresh: () => options.refresh ?? defaultRefresh,
+      refresh: () => refreshOf(options),
       mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
       onChange: () => this.update(),

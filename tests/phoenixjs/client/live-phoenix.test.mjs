@@ -45,6 +45,15 @@ for (const [version, { LongPoll, Socket }] of Object.entries(versions)) {
     });
   }
 
+  test(`phoenix ${version}: a list refreshes by default`, async (t) => {
+    const site = Object.assign(new Site(t, { Socket }), { value: [] });
+    const list = site.client.list("project:1", { event: "item", load: site.load });
+    await site.pass(2000);
+    site.value = [{ id: 1 }];
+    await site.pass(67_000, 1000);
+    assert.deepEqual([list.items, site.loads.length], [site.value, 2]);
+  });
+
   for (const body of [{ message: "Bad Gateway" }, { status: 503 }, { status: 200 }]) {
     test(`phoenix ${version}: long-poll continues after the response ${JSON.stringify(body)}`, async (t) => {
       const pass = mockClock(t);

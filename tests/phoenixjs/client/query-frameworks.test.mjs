@@ -110,6 +110,14 @@ for (const [name, useLive] of Object.entries(hooks)) {
     return page;
   }
 
+  test(`${name} refreshes once a minute by default`, async (t) => {
+    const page = pageOf(t);
+    await page.render({ load: () => "/a" });
+    page.bodyOf = () => [{ id: "unpublished" }];
+    assert.equal(await page.after(59_000), "current /a");
+    assert.equal(await page.after(8000), "current unpublished");
+  });
+
   test(`${name} slows down a URL that differs in every render`, async (t) => {
     const page = pageOf(t);
     let renders = 0;

@@ -23,8 +23,22 @@ async function opened(t, table, { limit = Infinity, ...options } = {}) {
   return { site, list, seen, send, remove };
 }
 
-test("a list does not refresh by default", async (t) => {
-  const { site, seen, send } = await opened(t, rows(2), { refresh: undefined });
+test("by default, a list shows an unpublished change after a minute, but loads only while it is visible", async (t) => {
+  const tab = browser(t);
+  const { site, list } = await opened(t, rows(1), { refresh: undefined });
+  site.value = rows(2);
+  await site.pass(59_000, 1000);
+  assert.deepEqual(idsOf(list), [1]);
+  await site.pass(8000, 1000);
+  assert.deepEqual([idsOf(list), site.loads.length], [[1, 2], 2]);
+
+  tab.hide();
+  await site.pass(600_000, 5000);
+  assert.equal(site.loads.length, 2);
+});
+
+test("Infinity turns the refresh off", async (t) => {
+  const { site, seen, send } = await opened(t, rows(2), { refresh: Infinity });
   send({ id: 1, version: 0 });
   await site.pass(600_000, 5000);
   assert.deepEqual([site.loads.length, seen], [1, []]);
@@ -100,12 +114,12 @@ test("a limited list fills up again, until the table has no more", async (t) => 
   assert.deepEqual(seen.filter((text) => !text.startsWith("current")), []);
 });
 
-for (const refresh of [undefined, Infinity]) {
-  test(`a list with the refresh ${refresh} does not refill`, async (t) => {
+for (const [refresh, ids, loads] of [[undefined, [4, 5, 6], 2], [Infinity, [6], 1]]) {
+  test(`a list with the refresh ${refresh} ${loads > 1 ? "refills" : "does not refill"}`, async (t) => {
     const { site, list, remove } = await opened(t, rows(8), { limit: 3, refresh });
     remove(7, 8);
     await site.pass(60_000, 5000);
-    assert.deepEqual([idsOf(list), stateOf(list), site.loads.length], [[6], "current", 1]);
+    assert.deepEqual([idsOf(list), stateOf(list), site.loads.length], [ids, "current", loads]);
   });
 }
 

@@ -8,7 +8,7 @@ import { handleOf, subscribe } from "../channel/screen.js";
 import { anotherUser } from "../login/admission.js";
 import { checkStartOptions, claimInitialData } from "./initial-data.js";
 import { ListRefetchRules } from "./list-refetch.js";
-import { changesOf, checkLoadOptions, comparableText, reporterOf, runLoad } from "./load.js";
+import { changesOf, checkLoadOptions, comparableText, refreshOf, reporterOf, runLoad } from "./load.js";
 import { byId, orderOf } from "./order.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
@@ -166,7 +166,7 @@ export class LiveList {
     /** @type {StatusReporter} */
     this.reporter = new StatusReporter(this);
 
-    const refresh = () => options.refresh ?? Infinity;
+    const refresh = () => refreshOf(options);
     this.refetcher = new Refetcher({
       name: () => `load of "${this.channel.topic}"`,
       refresh,

@@ -224,7 +224,7 @@ test("a list becomes current on a busy connection whose presence keeps changing"
 
 test("a list is stale at once when its page is offline, left, or has slept", async (t) => {
   const fire = device(t);
-  const app = await new ListApp(t, {}, { heartbeatIntervalMs: 30_000 }).start();
+  const app = await new ListApp(t, { refresh: Infinity }, { heartbeatIntervalMs: 30_000 }).start();
   let rendered;
   app.list.onChange(() => (rendered = app.state));
   fire("offline");

@@ -8,6 +8,14 @@ import { failure, requestFresh, urlIn } from "../base/request.js";
 /** @import { Connection } from "../connection/connection.js" */
 /** @typedef {api.QueryOptions<unknown>} LoadOptions */
 
+const defaultRefresh = 60_000;
+
+/**
+ * refreshOf returns the milliseconds between two loads of a query or a list without a change.
+ * @type {(options: Pick<LoadOptions, "refresh">) => number}
+ */
+export const refreshOf = ({ refresh }) => refresh ?? defaultRefresh;
+
 /**
  * checkLoadOptions throws for an invalid option. The argument result names what the function in load must return, for
  * the text of the error.
@@ -18,7 +26,7 @@ export function checkLoadOptions(caller, { load, refresh, headers, credentials, 
     throw new TypeError(`${caller}: load must be a URL, or a function that returns ${result}`);
   }
 
-  const period = refresh ?? Infinity;
+  const period = refresh ?? defaultRefresh;
   if (!(typeof period === "number" && period > 0)) {
     throw new TypeError(`${caller}: refresh must be a number of milliseconds above 0, or Infinity for no refresh`);
   }

@@ -6,7 +6,7 @@ import { checkJSON } from "../channel/message.js";
 import { isTemporary } from "../channel/outbox.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { claimInitialData } from "./initial-data.js";
-import { changesOf, checkLoadOptions, comparableText, reporterOf, runLoad } from "./load.js";
+import { changesOf, checkLoadOptions, comparableText, refreshOf, reporterOf, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
 import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.js";
@@ -26,7 +26,6 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
  */
 
 const changeEvent = "changed";
-const defaultRefresh = 60_000;
 const anyJSON = {
   expected: "JSON",
   /** @type {(text: string, status: number) => unknown} */
@@ -175,7 +174,7 @@ export class LiveQuery {
     /** @private */
     this.refetcher = new Refetcher({
       name: () => this.name,
-      refresh: () => options.refresh ?? defaultRefresh,
+      refresh: () => refreshOf(options),
       mayLoad: () => loadPermissions[this.state],
       load: (signal) => this.load(signal),
       onChange: () => this.update(),
