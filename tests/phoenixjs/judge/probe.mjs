@@ -33,11 +33,10 @@ export function probe() {
     return transport ? new Socket(url, { ...backoff, transport }) : url;
   };
 
-  // A list for which the manual sets no refresh gets none here.
   window.applyRefresh = (client) => {
     const [refresh, { list, query }] = [Number(sessionStorage.refresh), client];
     if (!refresh) return;
-    client.list = (topic, options) => list.call(client, topic, options.refresh ? { ...options, refresh } : options);
+    client.list = (topic, options) => list.call(client, topic, { ...options, refresh });
     client.query = (topics, options) => query.call(client, topics, { ...options, refresh });
   };
 }
