@@ -116,7 +116,10 @@ func (f *fleet) start(ctx context.Context, id string) error {
 	})}
 	dial := func(address string) (*grpc.ClientConn, error) { return rpc.Dial("passthrough:///"+address, f.dialer()) }
 	config := router.Default()
-	config.Namespaces = []namespace.Namespace{{Topics: "kept:*", History: namespace.History{Size: 10}}, {Topics: "*"}}
+	config.Namespaces = []namespace.Namespace{
+		{Topics: "kept:*", Join: namespace.JoinOpen, Push: namespace.PushRelay, History: namespace.History{Size: 10}},
+		{Topics: "*", Join: namespace.JoinOpen, Push: namespace.PushRelay},
+	}
 	for i := range config.Namespaces {
 		config.Namespaces[i].SetDefaults()
 	}

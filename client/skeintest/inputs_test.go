@@ -36,14 +36,14 @@ func TestChangedSettingsEndTheCachedResult(t *testing.T) {
 	}
 
 	const rules = "\nnamespaces: [{topics: room, join: open, push: handler, handler: 'http://${APP_GRPC}/${ROUTE:-a}'}]\n"
-	keys := "token_keys: " + filepath.Join(folder, "token.key")
+	keys := "connect: open\ntoken_keys: " + filepath.Join(folder, "token.key")
 	write("token.key", "Zk3v9QpX1mC7tLw0Rb5yHn8sJd2gEa6uVo4iTc")
 	write("skein.yaml", keys+rules)
 	t.Setenv("RULES", filepath.Join(folder, "skein.yaml"))
 	expectCached("the first run", false)
 	expectCached("no change", true)
 
-	write("skein.yaml", keys+rules+"strict: true\n")
+	write("skein.yaml", keys+rules+"max_joins: 5\n")
 	expectCached("a change of the rules", false)
 
 	write("token.key", "Ua7e2MxK9qB4zPf1Wd6hYs3nGr8jLc0vTo5iEb")

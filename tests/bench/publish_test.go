@@ -16,8 +16,8 @@ import (
 
 const (
 	backendTopics = 1000
-	allHistories  = "namespaces: [{topics: '*', join: open, push: relay, history: {size: 100}}]\n"
-	withHistory   = "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 100}}]\n"
+	allHistories  = "namespaces: [{topics: '*', join: open, push: relay, history: {size: 100}}]\n" + openAPI
+	withHistory   = "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 100}}]\n" + openAPI
 )
 
 // unheardPublishes measures the router alone. One topic has a subscriber, which shows that the

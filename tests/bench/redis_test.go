@@ -56,7 +56,7 @@ func inBothStores(operation, operations, rules string, prepare func(*testing.T, 
 	}
 }
 
-const shortHistories = "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 10}}]\n"
+const shortHistories = "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 10}}]\n" + openAPI
 
 // notified returns topics with one subscriber each, and a backend that publishes over HTTP. It fills
 // their [shortHistories], so each further publish also removes a message.

@@ -27,7 +27,7 @@ func reloads(t *testing.T, c contender) []figure {
 	}
 	check(t, os.WriteFile(keys, []byte(secret), 0o600))
 	configure("open")
-	s := c.start(t, setup{flags: []string{"--config", file, "--token-keys", keys, "--pushes-per-second", "0"}})
+	s := c.start(t, setup{flags: []string{"--config", file, "--connect", "open", "--token-keys", keys, "--pushes-per-second", "0"}})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(15_000), PerTopic: 10, Joins: 1, Concurrency: 50, Secret: secret})
 	probe, err := wsclient.Open(t.Context(), s.listen[0])
 	check(t, err)

@@ -23,7 +23,7 @@ type setup struct {
 	edges, routers int      // at least one
 	cert, key      string   // files; empty without TLS
 	flags          []string // of edges
-	config         string   // YAML
+	config         string   // YAML; empty for allOpen
 	through        gateway  // carries the connections to routers; nil for direct ones
 }
 
@@ -45,6 +45,14 @@ type server struct {
 	config         string   // file
 	redis          int      // process id of a Redis whose CPU time counts too, or 0
 }
+
+const (
+	// openAPI lets backends publish without a key.
+	openAPI = "api_keys: []\n"
+
+	// allOpen also lets every client join every topic, and relays its pushes.
+	allOpen = "namespaces: [{topics: '*', join: open, push: relay}]\n" + openAPI
+)
 
 // patient keeps the sockets of a long row open, although its clients send no heartbeats.
 const patient = "SKEIN_IDLE_TIMEOUT=1h"
@@ -68,7 +76,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 		return startPeer(t, want)
 	}
 	s := &server{name: c.name, config: filepath.Join(t.TempDir(), "skein.yaml")}
-	check(t, os.WriteFile(s.config, []byte(cmp.Or(want.config, "{}")), 0o600))
+	check(t, os.WriteFile(s.config, []byte(cmp.Or(want.config, allOpen)), 0o600))
 	for range max(want.routers, 1) {
 		c.addRouter(t, s, want.through).Start(t)
 	}

@@ -105,7 +105,11 @@ func runStorm(t *testing.T, c contender) (s storm) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	fleet := c.start(t, setup{edges: 3, config: fmt.Sprintf("connect: handler\nconnect_handler: %q\nnamespaces: [{topics: 'room:*', join: handler, push: relay, handler: %[1]q}]\n", app.URL)})
+	const rules = openAPI + `connect: handler
+connect_handler: %[1]q
+namespaces: [{topics: "room:*", join: handler, push: relay, handler: %[1]q}]
+`
+	fleet := c.start(t, setup{edges: 3, config: fmt.Sprintf(rules, app.URL)})
 
 	var back atomic.Int64
 	began := time.Now()

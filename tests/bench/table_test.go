@@ -314,14 +314,14 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 		name, config string
 		population
 	}{
-		{"shared topic", "sse: true", population{PerTopic: sized(idleSockets), Joins: 1}},
-		{"token, 5 topics", "sse: true", population{PerTopic: 1, Joins: 5, Secret: secret}},
-		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
+		{"shared topic", allOpen + "sse: true", population{PerTopic: sized(idleSockets), Joins: 1}},
+		{"token, 5 topics", allOpen + "sse: true", population{PerTopic: 1, Joins: 5, Secret: secret}},
+		{"token, 5 histories", openAPI + "sse: true\nnamespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
 	} {
 		for _, transport := range []string{"socket", "stream"} {
 			f := figure{name: fmt.Sprintf("%s, KB per %s", load.name, transport)}
 			t.Run(f.name, func(t *testing.T) {
-				s, p := c.start(t, setup{config: load.config, flags: []string{"--token-keys", file}}), load.population
+				s, p := c.start(t, setup{config: load.config, flags: []string{"--connect", "open", "--token-keys", file}}), load.population
 				p.Edges, p.Sockets, p.Concurrency, p.Streams = s.listen, sized(idleSockets), 50, transport == "stream"
 				s.routers = nil // they do not know the transport
 				f.value = s.measure(t, sized(idleSockets), func() {

@@ -17,7 +17,7 @@ import (
 )
 
 // tripRules are the namespaces of centrifugo.yaml that need no handler, for Skein.
-const tripRules = `sse: true
+const tripRules = openAPI + `sse: true
 namespaces:
   - {topics: "kept:*", join: open, push: relay, history: {size: 100, ttl: 5m}}
   - {topics: "paged:*", join: open, push: relay, history: {size: 100, ttl: 24h}}

@@ -140,7 +140,7 @@ func startHandlerWorld(t *testing.T, c contender, variant string) (*handlerWorld
 		return w, true
 	}
 
-	const rules = `connect: handler
+	const rules = openAPI + `connect: handler
 connect_handler: %[1]q
 handler_tls_ca: %[2]q
 namespaces: [{topics: "guarded:*", join: handler, push: handler, handler: %[1]q}]

@@ -83,6 +83,7 @@ func TestEndurance(t *testing.T) {
 }
 
 const visitedConfig = `
+api_keys: []
 connect: handler
 connect_handler: %[1]s
 events_handler: %[1]s

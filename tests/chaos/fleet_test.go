@@ -46,7 +46,7 @@ type member struct {
 }
 
 // startFleet starts a fleet whose edges have low limits. flags are additional flags of
-// routers and edges.
+// routers and edges, and must name the namespaces.
 func startFleet(t *testing.T, flags ...string) *fleet {
 	t.Helper()
 	limits := []string{"--outbox-bytes", fmt.Sprint(sendQueueBytes), "--send-buffer", "8192"}

@@ -41,7 +41,8 @@ func startHostFleet(t *testing.T, p hostPlan, logs string) *hostFleet {
 	newSwitch(t)
 	f := &hostFleet{hostPlan: p, folder: t.TempDir()}
 	t.Cleanup(func() { f.saveLogs(t, logs) })
-	f.write(t, "skein.yaml", "namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 1000, ttl: 1h}}]")
+	f.write(t, "skein.yaml", "api_keys: []",
+		"namespaces: [{topics: 'room:*', join: open, push: relay, history: {size: 1000, ttl: 1h}}]")
 	for _, services := range p.services() {
 		f.add(services)
 	}

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // pausesDuring stops the process for a time, and makes a change meanwhile.
@@ -36,7 +38,7 @@ func anyProcessPauses(t *testing.T, f *fleet, random *rand.Rand) {
 }
 
 func TestRestartWaitsForAPausedEdge(t *testing.T) {
-	f, random := startFleet(t), newRandom(t)
+	f, random := startFleet(t, process.OpenTopics), newRandom(t)
 	traffic := f.publish(t)
 	edge := pick(f.edges, random)
 	repeat(func() {

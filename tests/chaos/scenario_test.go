@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 var (
@@ -22,7 +24,7 @@ var (
 // message. The order of messages is only guaranteed for planned changes, which tests/e2e
 // checks.
 func TestRouterChangesLoseNoMessage(t *testing.T) {
-	f := startFleet(t)
+	f := startFleet(t, process.OpenTopics)
 	random := newRandom(t)
 	traffic := f.publish(t)
 	began := time.Now()
@@ -64,7 +66,7 @@ func allHappen(t *testing.T, loses bool, random *rand.Rand) {
 	if len(selected) == 0 {
 		return // -fault selects faults of the other kind
 	}
-	f := startFleet(t)
+	f := startFleet(t, process.OpenTopics)
 	traffic := f.publish(t)
 	for _, fault := range selected {
 		f.happens(t, fault, random)

@@ -33,6 +33,7 @@ import (
 // The reloads change the two numbers, which closes no channel. The queues and histories hold a whole burst, and the
 // timeouts are long, so that a slow machine causes no gap.
 const oneServerConfig = `
+api_keys: []
 outbox_bytes: %dMiB
 drain_deadline: 20s
 drain_wait: 20s

@@ -147,7 +147,7 @@ test("a restart of the only server", async (t) => {
   const file = path.join(scratch("config"), "skein.yaml");
   writeFileSync(file, configOf(`http://${admin}`));
   const others = ["grpc", "http", "presence-grpc", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
-  const flags = ["--config", file, "--listen", clients, "--admin", admin, ...others];
+  const flags = ["--config", file, "--listen", clients, "--admin", admin, "--api-keys=[]", ...others];
   const server = new Process("serve", "skein", ["serve", ...flags], admin);
   t.after(() => server.stop("SIGKILL"));
   await server.start();

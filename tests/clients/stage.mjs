@@ -11,6 +11,8 @@ import { eventually } from "../phoenixjs/lib/wait.mjs";
 export const maxFrame = 256 * 1024;
 
 const config = (handler) => `
+api_keys: []
+connect: token
 token_keys: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s

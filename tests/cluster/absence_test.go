@@ -27,6 +27,22 @@ func (j *journal) Write(line []byte) (int, error) {
 	return j.text.Write(line)
 }
 
+// lines returns the lines that contain all parts.
+func (j *journal) lines(parts ...string) (found []string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+next:
+	for line := range strings.Lines(j.text.String()) {
+		for _, part := range parts {
+			if !strings.Contains(line, part) {
+				continue next
+			}
+		}
+		found = append(found, line)
+	}
+	return found
+}
+
 func (j *journal) count(text string) int {
 	j.mu.Lock()
 	defer j.mu.Unlock()

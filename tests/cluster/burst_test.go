@@ -18,7 +18,7 @@ func (a *smallApp) Push(context.Context, *handlerv1.PushRequest) (*handlerv1.Pus
 // The calls that the edge allows at a time would fit into their timeout, but the whole burst does not.
 func TestARouterCountsThePushesThatWaitAtAnEdge(t *testing.T) {
 	const clients, channels = 120, 20
-	rules := namespace.Namespace{Topics: "desk:*", Push: namespace.PushHandler, Handler: handlerAddress}
+	rules := namespace.Namespace{Topics: "desk:*", Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: handlerAddress}
 	rules.SetDefaults()
 	run(t, size{edges: 1, routers: 1, more: []namespace.Namespace{rules}}, func(c *fleet) {
 		app := &smallApp{workers: make(chan struct{}, 12)}

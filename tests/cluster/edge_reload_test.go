@@ -33,7 +33,7 @@ func TestJoinsAfterAReloadAreSpread(t *testing.T) {
 			return n
 		}
 		listed := c.size
-		listed.more = []namespace.Namespace{{Topics: "list:*", Presence: namespace.Presence{Key: "params.id"}}}
+		listed.more = []namespace.Namespace{{Topics: "list:*", Join: namespace.JoinOpen, Push: namespace.PushRelay, Presence: namespace.Presence{Key: "params.id"}}}
 		listed.more[0].SetDefaults()
 		c.reloadEdge(c.edges[0], listed)
 		time.Sleep(time.Second) // virtual time

@@ -130,7 +130,10 @@ type size struct {
 }
 
 func (s size) namespaces() []namespace.Namespace {
-	rooms := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: s.history, TTL: s.ttl}}
+	rooms := namespace.Namespace{
+		Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushRelay,
+		History: namespace.History{Size: s.history, TTL: s.ttl},
+	}
 	rooms.SetDefaults()
 	return append(slices.Concat(namespace.Default(), s.more), rooms)
 }

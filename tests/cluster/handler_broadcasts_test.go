@@ -24,7 +24,7 @@ const handlerAddress = "10.8.2.1:50051"
 func handled() []namespace.Namespace {
 	all := []namespace.Namespace{{Topics: "kept:*", History: namespace.History{Size: 100}, SkipHistory: []string{"typing"}}, {Topics: "live:*"}}
 	for i := range all {
-		all[i].Push, all[i].Handler = namespace.PushHandler, handlerAddress
+		all[i].Join, all[i].Push, all[i].Handler = namespace.JoinOpen, namespace.PushHandler, handlerAddress
 		all[i].SetDefaults()
 	}
 	return all

@@ -13,7 +13,10 @@ import (
 // boards returns namespaces with the latest event "cursor", one for each rule of pushes.
 func boards() (all []namespace.Namespace) {
 	for _, push := range []namespace.Push{namespace.PushRelay, namespace.PushRelayOthers, namespace.PushHandler, namespace.PushDeny} {
-		n := namespace.Namespace{Topics: string(push), Push: push, LatestEvents: []string{"cursor"}, History: namespace.History{Size: 100}}
+		n := namespace.Namespace{
+			Topics: string(push), Join: namespace.JoinOpen, Push: push,
+			LatestEvents: []string{"cursor"}, History: namespace.History{Size: 100},
+		}
 		if push == namespace.PushHandler {
 			n.Handler = handlerAddress
 		}

@@ -58,7 +58,7 @@ func (f flaw) configure(cfg *edge.Config) {
 	case wrongOrigin:
 		cfg.CheckOrigin = []string{"https://staging.example"}
 	case missingNamespace:
-		cfg.Namespaces = []namespace.Namespace{{Topics: "feed:*"}}
+		cfg.Namespaces = []namespace.Namespace{{Topics: "feed:*", Join: namespace.JoinOpen, Push: namespace.PushRelay}}
 		cfg.Namespaces[0].SetDefaults()
 	}
 }

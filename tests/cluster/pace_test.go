@@ -131,7 +131,7 @@ func (all *desks) stay(d *desk, i int, conn net.Conn, read *bufio.Reader) {
 }
 
 func deskNamespaces(join namespace.Join) []namespace.Namespace {
-	n := namespace.Namespace{Topics: "desk:*", Join: join}
+	n := namespace.Namespace{Topics: "desk:*", Join: join, Push: namespace.PushRelay}
 	if join == namespace.JoinHandler {
 		n.Handler = handlerAddress
 	}

@@ -54,7 +54,10 @@ func TestReloadsKeepOtherCursors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			underLoad(t, stored, func(s *site) {
 				for i := range 3 {
-					news := namespace.Namespace{Topics: "news:*", History: namespace.History{Size: 10 * (1 - i%2)}}
+					news := namespace.Namespace{
+						Topics: "news:*", Join: namespace.JoinOpen, Push: namespace.PushRelay,
+						History: namespace.History{Size: 10 * (1 - i%2)},
+					}
 					s.reloadRouter(s.routers[s.random.IntN(len(s.routers))], s.size.withHistory(5000+i).with(news))
 					s.restart(s.routers[s.random.IntN(len(s.routers))])
 					s.converged(len(s.routers))
@@ -253,7 +256,7 @@ func inBothOrders(t *testing.T, s size, test func(w *world, reload func(size))) 
 
 // Pages resume in the rooms, whose rules stay. Other clients are in the namespace that changes.
 func TestTheOrderOfReloadsDoesNotMatter(t *testing.T) {
-	news := namespace.Namespace{Topics: "news:*", Join: namespace.JoinHandler, Handler: "10.7.1.1:1"}
+	news := namespace.Namespace{Topics: "news:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "10.7.1.1:1"}
 	base := size{edges: 2, routers: 2, seed: 3, history: 1000}.with(news)
 	inBothOrders(t, base, func(w *world, reload func(size)) {
 		here, next := w.sites[0], news
@@ -268,7 +271,7 @@ func TestTheOrderOfReloadsDoesNotMatter(t *testing.T) {
 		away.disconnect()
 		here.busy("news:", func() {
 			next.History.Size = 10
-			reload(base.with(next, namespace.Namespace{Topics: "new:*"}))
+			reload(base.with(next, namespace.Namespace{Topics: "new:*", Join: namespace.JoinOpen, Push: namespace.PushRelay}))
 			next.History.Size, next.Handler = 0, "10.7.1.2:1"
 			reload(base.with(next))
 		})
@@ -333,8 +336,8 @@ func (c *fleet) serveUsher(address string) (_ *usher, stop func()) {
 }
 
 func TestTheHandlerOfAWiderNamespaceDoesNotOpenANewOne(t *testing.T) {
-	wide := namespace.Namespace{Topics: "org:*", Join: namespace.JoinHandler, Handler: "10.7.1.1:1"}
-	narrow := namespace.Namespace{Topics: "org:board:*", Join: namespace.JoinHandler, Handler: "10.7.1.2:1"}
+	wide := namespace.Namespace{Topics: "org:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "10.7.1.1:1"}
+	narrow := namespace.Namespace{Topics: "org:board:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "10.7.1.2:1"}
 	run(t, size{edges: 1, routers: 2, seed: 1}.with(wide), func(c *fleet) {
 		lenient, stop := c.serveUsher(wide.Handler)
 		defer stop()

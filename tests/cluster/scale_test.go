@@ -79,7 +79,7 @@ func (hangingHandler) Join(ctx context.Context, _ *handlerv1.JoinRequest) (*hand
 // Joins arrive faster than the calls of the edge time out. Half of them come from clients that give up.
 func TestMemoryIsBoundedWhileAHandlerHangs(t *testing.T) {
 	const address, joins, joinBytes = "10.8.0.9:50051", 75, 4000
-	tickets := namespace.Namespace{Topics: "ticket:*", Join: "handler", Handler: address}
+	tickets := namespace.Namespace{Topics: "ticket:*", Join: "handler", Push: "relay", Handler: address}
 	tickets.SetDefaults()
 	run(t, size{edges: 1, routers: 1, more: []namespace.Namespace{tickets}}, func(c *fleet) {
 		server := grpc.NewServer()

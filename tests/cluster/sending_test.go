@@ -24,7 +24,10 @@ func TestSendingUnderFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 8))
 		l := layout{stores: pick(r, oneSite, withRedis), size: size{seed: seed, routers: 1 + r.IntN(3), edges: 2, history: 2000, ttl: time.Hour}}
-		handled := namespace.Namespace{Topics: rooms[2], Push: namespace.PushHandler, Handler: handlerAddress, History: namespace.History{Size: l.history, TTL: l.ttl}}
+		handled := namespace.Namespace{
+			Topics: rooms[2], Join: namespace.JoinOpen, Push: namespace.PushHandler, Handler: handlerAddress,
+			History: namespace.History{Size: l.history, TTL: l.ttl},
+		}
 		handled.SetDefaults()
 		l.more = []namespace.Namespace{handled}
 		t.Logf("stores %q, %d routers", l.stores, l.routers)

@@ -178,7 +178,7 @@ func TestDev(t *testing.T) {
 // test repeats the signal.
 func TestSecondSignalStopsImmediately(t *testing.T) {
 	t.Parallel()
-	e := plan{routers: 1, edges: 1, edgeFlags: []string{"--drain-delay", "1h"}}.start(t).edges[0]
+	e := plan{routers: 1, edges: 1, open: true, edgeFlags: []string{"--drain-delay", "1h"}}.start(t).edges[0]
 	connect(t, e, nil).join(t, "room:1")
 	signal := func() {
 		if err := e.Cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {

@@ -12,7 +12,7 @@ import (
 
 func TestEdgeServesOnlyItsOwnCluster(t *testing.T) {
 	t.Parallel()
-	production := plan{routers: 1, edges: 1, flags: func(id string) []string {
+	production := plan{routers: 1, edges: 1, open: true, flags: func(id string) []string {
 		if id == "edge-a" {
 			return nil // an edge without the option joins any cluster
 		}
@@ -20,7 +20,7 @@ func TestEdgeServesOnlyItsOwnCluster(t *testing.T) {
 	}}.start(t)
 	a := process.Addresses(t, 8)
 	stray := newProcess(t, "stray", "skein-edge", a[1], "--id=stray", "--cluster=staging", "--listen", a[0], "--admin", a[1], "--agent=",
-		"--routers", production.routers[0].grpc+","+a[2])
+		"--routers", production.routers[0].grpc+","+a[2], process.OpenTopics)
 	stray.Launch(t)
 	process.Eventually(t, time.Minute, "/readyz names the cause", func() bool {
 		return strings.Contains(adminPage(stray, "/readyz"), `does not belong to cluster "staging"`)

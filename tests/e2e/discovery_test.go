@@ -67,7 +67,8 @@ func TestAllRoutersGetNewPorts(t *testing.T) {
 	var edges []*edge
 	for _, id := range []string{"edge-a", "edge-b"} {
 		a := process.Addresses(t, 3)
-		e := &edge{Process: newProcess(t, id, "skein-edge", a[1], "--id", id, "--listen", a[0], "--admin", a[1], "--agent", a[2], "--routers", d.grpc()), listen: a[0]}
+		args := []string{"--id", id, "--listen", a[0], "--admin", a[1], "--agent", a[2], "--routers", d.grpc(), process.OpenTopics}
+		e := &edge{Process: newProcess(t, id, "skein-edge", a[1], args...), listen: a[0]}
 		edges = append(edges, e)
 		e.Start(t)
 	}

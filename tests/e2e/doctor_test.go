@@ -61,7 +61,7 @@ func TestDoctorReportsFailures(t *testing.T) {
 
 func TestDoctorListsClientsThatCannotConnect(t *testing.T) {
 	t.Parallel()
-	f := plan{routers: 1, edges: 1}.start(t)
+	f := plan{routers: 1, edges: 1, open: true}.start(t)
 	e := f.edges[0]
 	for _, url := range []string{"https://%s/", "http://%s/socket/websocket", "http://%s/live/longpoll", "http://%s/socket/longpoll?vsn=9.0.0"} {
 		if resp, err := http.Get(fmt.Sprintf(url, e.listen)); err == nil {

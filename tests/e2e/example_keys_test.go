@@ -32,10 +32,10 @@ func TestExampleKeysAreReportedWhileTheyAreInUse(t *testing.T) {
 	write("token.keys", read("token.key"))
 	write("api.keys", own)
 	write("skein.yaml", fmt.Sprintf(`
+connect: token
 token_keys: %s/token.keys
 api_keys: [{name: shop, file: %[1]s/api.keys, scopes: [admin]}]
-namespaces: [{topics: "room:*", join: token, push: relay}]
-strict: true`, dir))
+namespaces: [{topics: "room:*", join: token, push: relay}]`, dir))
 	at := process.Addresses(t, 5)
 	server := process.New(t, "skein", process.Built(t, "skein"), at[0], "serve", "--config", dir+"/skein.yaml",
 		"--admin", at[0], "--grpc", at[1], "--presence-grpc", at[2], "--listen", at[3], "--http", at[4], "--dashboard=")

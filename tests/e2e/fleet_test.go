@@ -46,15 +46,16 @@ type edge struct {
 // plan describes a fleet.
 type plan struct {
 	routers, edges         int
-	descriptors            int // maximum for each edge; 0 for the limit of the tests
+	open                   bool // routers and edges have process.OpenTopics; otherwise the flags name the namespaces
+	descriptors            int  // maximum for each edge; 0 for the limit of the tests
 	routerFlags, edgeFlags []string
 	flags                  func(id string) []string // additional flags of each process; may be nil
 }
 
-// startFleet starts 3 routers, and 2 edges with these flags.
+// startFleet starts 3 routers, and 2 edges with these flags. Every topic is open.
 func startFleet(t *testing.T, edgeFlags ...string) *fleet {
 	t.Helper()
-	return plan{routers: 3, edges: 2, edgeFlags: edgeFlags}.start(t)
+	return plan{routers: 3, edges: 2, open: true, edgeFlags: edgeFlags}.start(t)
 }
 
 // start starts a fleet, which stops with the test.
@@ -64,6 +65,11 @@ func (p plan) start(t *testing.T) *fleet {
 	if p.flags == nil {
 		p.flags = func(string) []string { return nil }
 	}
+	if p.open {
+		p.routerFlags = append(slices.Clip(p.routerFlags), process.OpenTopics)
+		p.edgeFlags = append(slices.Clip(p.edgeFlags), process.OpenTopics)
+	}
+
 	// Every router gets all seed addresses, so that each of them can be restarted.
 	gossip := process.Addresses(t, p.routers)
 	for i, own := range gossip {

@@ -40,7 +40,7 @@ func fullFleet(t *testing.T) size {
 func TestFullEdges(t *testing.T) {
 	t.Parallel()
 	s := fullFleet(t)
-	f := plan{routers: 1, edges: s.edges, descriptors: s.descriptors, edgeFlags: []string{"--idle-timeout", "1h"}}.start(t)
+	f := plan{routers: 1, edges: s.edges, open: true, descriptors: s.descriptors, edgeFlags: []string{"--idle-timeout", "1h"}}.start(t)
 	c := newClientGroup(t, f.edges, s.clients)
 	c.await(t, s.clients)
 	traffic := startTraffic(t, &fleet{routers: f.routers, edges: f.edges[1:]})

@@ -29,7 +29,7 @@ const anyPort = "127.0.0.1:0"
 func startHandled(t *testing.T, handlers map[string]string, edgeFlags ...string) *fleet {
 	t.Helper()
 	var text strings.Builder
-	text.WriteString("namespaces:\n  - topics: plain:*\n")
+	text.WriteString("namespaces:\n  - {topics: 'plain:*', join: open, push: relay}\n")
 	for kind, address := range handlers {
 		for topics, join := range map[string]string{kind + ":*": "handler", kind + ":in:*": "open"} {
 			timeout := noTimeout

@@ -58,8 +58,8 @@ func secretUses() []secretUse {
 		{args: "serve --connect token --token-keys SECRET"},
 		{args: "serve --connect token --token-keys FILE", file: "SECRET"},
 		{args: "serve --connect token --token-keys FILE", file: `{"kty": "oct", "k": "SECRET"}`},
-		{args: "serve --connect token --token-jwks http://user:SECRET@PEER/keys"},
-		{args: "serve --connect token --token-jwks http://PEER/keys?apikey=SECRET"},
+		{args: "serve --connect token --token-audience app --token-jwks http://user:SECRET@PEER/keys"},
+		{args: "serve --connect token --token-audience app --token-jwks http://PEER/keys?apikey=SECRET"},
 		{args: "serve --supabase --supabase-keys SECRET"},
 		{args: "serve", env: "SKEIN_API_KEYS=SECRET"},
 		{args: "serve", env: "SKEIN_API_KEYS=[{name: a, scopes: [admin], sha256: SECRET}]"},
@@ -113,6 +113,13 @@ func secretUses() []secretUse {
 func TestNoOutputContainsASecret(t *testing.T) {
 	t.Parallel()
 	skein := process.Built(t, "skein")
+
+	// Most cases fail on purpose. If all failed for another reason, no secret would reach a running server.
+	plain := secretUse{args: "serve"}.run(t, skein, "none")
+	if !strings.Contains(plain, `"listen":`) {
+		t.Fatalf("the server does not start even without a secret: %s", plain)
+	}
+
 	for _, use := range secretUses() {
 		t.Run(use.args+" "+use.env+use.file, func(t *testing.T) {
 			t.Parallel()
@@ -199,7 +206,8 @@ func (u secretUse) run(t *testing.T, skein, secret string) string {
 
 func serveVariables(collector string) []string {
 	env := []string{
-		"SKEIN_OUTPUT=json", "SKEIN_LOG_LEVEL=debug", "SKEIN_NAMESPACES=[{topics: '*', join: open, push: relay}]", "SKEIN_REJECTION_DELAY=0s",
+		"SKEIN_OUTPUT=json", "SKEIN_LOG_LEVEL=debug", "SKEIN_REJECTION_DELAY=0s",
+		"SKEIN_NAMESPACES=[{topics: '*', join: open, push: relay}]", "SKEIN_API_KEYS=[]",
 		"SKEIN_TRACE_RATIO=1", "SKEIN_TRACE_CLIENTS=true", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=" + collector + "/v1/traces",
 	}
 	for _, port := range []string{"LISTEN", "GRPC", "HTTP", "PRESENCE_GRPC", "ADMIN", "DASHBOARD"} {

@@ -34,7 +34,7 @@ func TestLostSpansAreNamedWithoutAnyMessage(t *testing.T) {
 		}
 		return []string{"--otlp-endpoint", endpoint, "--trace-ratio", "0"}
 	}
-	f := plan{routers: 1, edges: 1, flags: flags}.start(t)
+	f := plan{routers: 1, edges: 1, open: true, flags: flags}.start(t)
 	trace := func(args ...string) string {
 		stdout, stderr, _ := run(t, "skein", f.at(append([]string{"trace"}, args...)...)...)
 		return stdout + stderr
@@ -55,7 +55,7 @@ func TestLostSpansAreNamedWithoutAnyMessage(t *testing.T) {
 
 func TestAVariableOnTheWrongServiceIsNamed(t *testing.T) {
 	t.Parallel()
-	f := plan{routers: 1, edges: 1}.start(t)
+	f := plan{routers: 1, edges: 1, open: true}.start(t)
 	give := func(p *process.Process) {
 		p.Stop(t)
 		p.With("SKEIN_MAX_JOINS=7").Start(t)

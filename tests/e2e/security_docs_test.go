@@ -36,7 +36,7 @@ func TestCommandsOfTheSecurityPage(t *testing.T) {
 	a := process.Addresses(t, 5)
 	args := append([]string{"--id", "router-1", "--grpc", a[0], "--gossip", a[1], "--admin", a[2], "--gossip-key-file", file("keys/gossip.key")}, protected("router-1")...)
 	newProcess(t, "router-1", "skein-router", a[2], args...).Start(t)
-	args = append([]string{"--id", "edge-1", "--routers", a[0], "--listen", a[3], "--admin", a[4], "--agent", ""}, protected("edge-1")...)
+	args = append([]string{"--id", "edge-1", "--routers", a[0], "--listen", a[3], "--admin", a[4], "--agent", "", "--namespaces=[]"}, protected("edge-1")...)
 	newProcess(t, "edge-1", "skein-edge", a[4], args...).Start(t)
 	stdout, stderr, code := run(t, "skein", append([]string{"members", "--router", a[0]}, protected("operator")...)...)
 	if code != 0 || !strings.Contains(stdout, "edge-1") {

@@ -58,7 +58,7 @@ func startGuarded(t *testing.T) *guarded {
 	if err != nil || !g.roots.AppendCertsFromPEM(ca) {
 		t.Fatal(err)
 	}
-	g.fleet = plan{routers: 3, edges: 2, flags: g.flags}.start(t)
+	g.fleet = plan{routers: 3, edges: 2, open: true, flags: g.flags}.start(t)
 	for _, r := range g.routers {
 		r.dial = []grpc.DialOption{
 			grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: g.roots, ServerName: serverName})), apikey.Send(g.key),
@@ -202,7 +202,7 @@ func TestRemoteAddressesRequireTLS(t *testing.T) {
 	for program, args := range map[string][]string{
 		"skein-router":   {"--grpc", "0.0.0.0:0", "--gossip", "0.0.0.0:0"},
 		"skein-presence": {"--grpc", "0.0.0.0:0", "--gossip", "0.0.0.0:0"},
-		"skein-edge":     {"--routers", "192.0.2.1:5000"},
+		"skein-edge":     {"--routers", "192.0.2.1:5000", process.OpenTopics},
 	} {
 		_, stderr, code := run(t, program, args...)
 		if code != 2 || !strings.Contains(stderr, "set tls-cert, tls-key and tls-ca") {

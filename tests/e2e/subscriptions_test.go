@@ -168,7 +168,7 @@ func restartUnderSubscribers(t *testing.T, stubs string, flags []string) {
 	web := process.Addresses(t, 3)
 	f := plan{routers: 3, routerFlags: flags, flags: func(id string) []string {
 		if n := slices.Index([]string{"router-1", "router-2", "router-3"}, id); n >= 0 {
-			return []string{"--http", web[n]}
+			return []string{"--http", web[n], process.OpenAPI}
 		}
 		return nil
 	}}.start(t)

@@ -14,4 +14,5 @@ namespaces:
     join: handler
     push: handler
     handler: HANDLER
+connect: open
 connect_handler: HANDLER

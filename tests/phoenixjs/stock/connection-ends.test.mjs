@@ -57,6 +57,8 @@ before(async () => {
   await once(backend.listen(0, host), "listening");
   const handler = `http://${host}:${backend.address().port}`;
   const config = `
+api_keys: []
+connect: open
 connect_handler: ${handler}
 connect_timeout: 60s
 supabase: true

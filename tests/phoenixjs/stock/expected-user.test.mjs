@@ -26,6 +26,7 @@ const fleet = new Fleet({
 sse: true
 supabase: true
 rejection_delay: 0s
+connect: open
 token_keys: [${keyFile}]
 token_user_claim: user_id
 connect_handler: http://${host}:${backend.address().port}

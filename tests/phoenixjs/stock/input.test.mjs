@@ -23,6 +23,8 @@ const fleet = new Fleet({
   http: true,
   config: `
 supabase: true
+api_keys: []
+connect: open
 token_keys: ${path.join(folder, "secret")}
 namespaces:
   - {topics: "realtime:*", join: open, push: relay}

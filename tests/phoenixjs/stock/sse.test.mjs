@@ -47,6 +47,8 @@ const fleet = new Fleet({
   - {topics: "team:{teams}", push: relay, history: {size: 100}}
   - {topics: "sent:*", join: open, push: relay, sender: from}
   - {topics: "ticket:*", join: handler, push: relay, handler: "${site}", timeout: 30s}
+api_keys: []
+connect: open
 token_keys: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s

@@ -11,6 +11,7 @@ import { eventually } from "../lib/wait.mjs";
 const fleet = new Fleet({
   routers: 1,
   config: `
+connect: open
 token_keys: ${keyFile}
 mounts: [{path: /realtime/v1}]
 namespaces: [{topics: "realtime:*", join: open, push: relay, dialect: supabase, history: {size: 10}}]

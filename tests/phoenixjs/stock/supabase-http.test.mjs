@@ -36,13 +36,18 @@ const backend = createServer(async (request, response) => {
 await once(backend.listen(0, host), "listening");
 const project = `http://${host}:${backend.address().port}`;
 
-const plain = new Fleet({ routers: 1, edges: 1, config: "supabase: true" });
+const plain = new Fleet({
+  routers: 1,
+  edges: 1,
+  config: 'supabase: true\nnamespaces: [{topics: "realtime:*", join: open, push: relay}]',
+});
 const fleet = new Fleet({
   routers: 1,
   config: `
 supabase: true
 supabase_keys: [${Object.values(keys)}]
 check_origin: [https://app.example.com]
+connect: open
 token_keys: ${path.join(folder, "secret")}
 token_audience: [authenticated]
 namespaces:

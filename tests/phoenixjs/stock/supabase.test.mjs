@@ -12,10 +12,12 @@ import { eventually, within } from "../lib/wait.mjs";
 const fleet = new Fleet({
   routers: 1,
   config: `
+connect: open
 token_keys: ${keyFile}
 namespaces:
   - topics: "realtime:*"
     dialect: supabase
+    join: open
     push: relay_others
     history: {size: 10}
 `,

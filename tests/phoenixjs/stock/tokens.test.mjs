@@ -20,9 +20,12 @@ const fleet = new Fleet({
   routers: 1,
   presence: 0,
   config: `
+connect: open
+token_audience: "*"
 namespaces:
   - topics: "room:*"
     join: token
+    push: relay
 `,
   edge: [
     "--token-keys", `${file("secret")},${file("rotated")}`, "--token-jwks", `http://${jwksAddress}/jwks.json`,

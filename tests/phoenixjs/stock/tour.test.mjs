@@ -30,6 +30,8 @@ await once(backend.listen(0, host), "listening");
 after(() => backend.close());
 
 const config = `
+api_keys: []
+connect: open
 token_keys: [${keyFile}]
 namespaces:
   - topics: "room:*"

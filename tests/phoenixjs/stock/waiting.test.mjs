@@ -33,6 +33,7 @@ const fleet = new Fleet({
   config: `
 sse: true
 supabase: true
+connect: open
 connect_handler: ${await backend(({ params }) => (connects(params.name).length <= (params.failures ?? Infinity) ? Number(params.status) : 200))}
 mounts:
   - {path: /asked, connect: handler}
@@ -40,7 +41,7 @@ namespaces:
   - {topics: "full:*", join: handler, push: relay, handler: "${await backend(() => 429)}"}
   - {topics: "once:*", join: handler, push: relay, handler: "${await backend(({ caller }) => (caller.topic === "once:b" && joins("once:b").length === 1 ? 429 : 200))}"}
   - {topics: "push:*", join: open, push: handler, handler: "${await backend(() => 429)}"}
-  - {topics: "realtime:*", join: open, dialect: supabase, push: handler, handler: "${await backend(() => 429)}"}
+  - {topics: "realtime:*", dialect: supabase, join: open, push: handler, handler: "${await backend(() => 429)}"}
 `,
 });
 before(() => fleet.start());

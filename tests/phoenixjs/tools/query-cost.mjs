@@ -111,7 +111,7 @@ async function measure(fleet, app, pages) {
 if (process.send) {
   await serveApp();
 } else {
-  const config = '{namespaces: [{topics: "project:*", join: open, push: deny, history: {size: 100}}]}';
+  const config = '{api_keys: [], namespaces: [{topics: "project:*", join: open, push: deny, history: {size: 100}}]}';
   const fleet = new Fleet({ routers: 1, presence: 0, edges: 1, http: true, config });
   const child = fork(process.argv[1]);
   try {

@@ -18,7 +18,8 @@ import { eventually, within } from "../lib/wait.mjs";
  */
 async function serve(folder, listen) {
   const ports = ["grpc", "http", "presence-grpc", "admin", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
-  const flags = ["--listen", listen, ...ports, "--namespaces", "[{topics: 'room:*', join: open, push: relay}]", "--log-level", "error", "-o", "json"];
+  const rules = ["--namespaces", "[{topics: 'room:*', join: open, push: relay}]", "--api-keys=[]"];
+  const flags = ["--listen", listen, ...ports, ...rules, "--log-level", "error", "-o", "json"];
   const child = spawn(path.join(folder, "skein"), ["serve", ...flags], { stdio: ["ignore", "pipe", "inherit"] });
   const kill = child.kill.bind(child, "SIGKILL");
   process.on("exit", kill);

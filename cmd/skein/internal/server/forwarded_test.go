@@ -89,7 +89,7 @@ func TestAForwardedRequestIsNotLocal(t *testing.T) {
 
 func TestAKeyPassesAProxy(t *testing.T) {
 	key, hash := apikey.Make()
-	s := serve(t, "namespaces: [{topics: a, join: open, push: relay}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [admin]}]\n")
+	s := serveOnly(t, "namespaces: [{topics: a, join: open, push: relay}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [admin]}]\n")
 	headers := []string{"X-Forwarded-For", "203.0.113.7", "Authorization", "Bearer " + key}
 	if code, text := request(s.HTTP+"/v1/publish", aPublish, headers...); code != http.StatusOK {
 		t.Errorf("HTTP: %d %s", code, text)

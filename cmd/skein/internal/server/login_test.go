@@ -124,7 +124,7 @@ func TestRulesReadTheClaimsOfAConnectHandler(t *testing.T) {
 
 func TestStrictNeedsClaimsThatListTheTopic(t *testing.T) {
 	for _, target := range []string{loginOverHTTP(t), loginOverGRPC(t)} {
-		s := serve(t, "strict: true"+loginRules+target)
+		s := serve(t, loginRules+target)
 		c := s.login(claimsParam(`{"team":7}`))
 		if joins(t, c, "room:1") || !joins(t, c, "team:7") || !joins(t, s.login(claimsParam(`{"topics":["room:1"]}`)), "room:1") {
 			t.Errorf("%s: the claims open other topics than they name", target)

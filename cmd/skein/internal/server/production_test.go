@@ -50,7 +50,14 @@ type served struct {
 	stop    context.CancelFunc
 }
 
+// serve starts skein serve with an API that needs no key.
 func serve(t *testing.T, text string) *served {
+	t.Helper()
+	return serveOnly(t, "api_keys: []\n"+text)
+}
+
+// serveOnly starts skein serve with a file that has nothing but the text.
+func serveOnly(t *testing.T, text string) *served {
 	t.Helper()
 	args := []string{"-o", "json"}
 	for _, option := range []string{"listen", "grpc", "http", "presence-grpc", "admin", "dashboard"} {
@@ -108,23 +115,23 @@ func TestOtherMachinesNeedAKeyAndTLS(t *testing.T) {
 	_, hash := apikey.Make()
 	words := strings.NewReplacer("; ", "\n", "KEYS", "api_keys: [{name: a, sha256: '"+hash+"', scopes: [admin]}]", "TLS", "tls_cert: a\ntls_key: b\ntls_ca: c")
 	for text, want := range map[string]string{
-		`tls_cert: a; tls_key: b`:                                "set public-tls-cert",
-		`listen: ":443"`:                                         "",
-		`http: ":5002"; insecure: true`:                          "http: :5002: other machines could call it without a key",
-		`http: ":5002"; TLS`:                                     "without a key",
-		`http: ":5002"; KEYS`:                                    "without TLS",
-		`http: ":5002"; KEYS; insecure: true`:                    "",
-		`http: ":5002"; KEYS; TLS`:                               "",
-		`grpc: "192.0.2.1:5000"; insecure: true`:                 "without a key",
-		`grpc: ":5000"; TLS`:                                     "",
-		`presence_grpc: "[::]:6000"; insecure: true`:             "without a key",
-		`admin: ":4001"; KEYS`:                                   "drain this server",
-		`admin: ":4001"; insecure: true`:                         "",
-		`dashboard: ":6002"; insecure: true`:                     "without a login",
-		`dashboard: ":6002"; KEYS`:                               "without TLS",
-		`dashboard_url: "https://skein.example"`:                 "without a login",
-		`dashboard_url: "https://skein.example"; insecure: true`: "without a login",
-		`dashboard_url: "https://skein.example"; KEYS`:           "",
+		`tls_cert: a; tls_key: b`:                                              "set public-tls-cert",
+		`listen: ":443"; api_keys: []`:                                         "",
+		`http: ":5002"; insecure: true; api_keys: []`:                          "http: :5002: other machines could call it without a key",
+		`http: ":5002"; TLS`:                                                   "without a key",
+		`http: ":5002"; KEYS`:                                                  "without TLS",
+		`http: ":5002"; KEYS; insecure: true`:                                  "",
+		`http: ":5002"; KEYS; TLS`:                                             "",
+		`grpc: "192.0.2.1:5000"; insecure: true; api_keys: []`:                 "without a key",
+		`grpc: ":5000"; TLS`:                                                   "",
+		`presence_grpc: "[::]:6000"; insecure: true; api_keys: []`:             "without a key",
+		`admin: ":4001"; KEYS`:                                                 "drain this server",
+		`admin: ":4001"; insecure: true; api_keys: []`:                         "",
+		`dashboard: ":6002"; insecure: true; api_keys: []`:                     "without a login",
+		`dashboard: ":6002"; KEYS`:                                             "without TLS",
+		`dashboard_url: "https://skein.example"; api_keys: []`:                 "without a login",
+		`dashboard_url: "https://skein.example"; insecure: true; api_keys: []`: "without a login",
+		`dashboard_url: "https://skein.example"; KEYS`:                         "",
 	} {
 		_, err := read(DefaultProduction, source(t, words.Replace(text)))
 		if strings.Contains(fmt.Sprint(err), "oidc-issuer, or set insecure") {
@@ -152,7 +159,8 @@ func TestServeOffersOnlyWhatItsFileNames(t *testing.T) {
 	if joins(t, c, "room:lobby") || joins(t, c, "presence:lobby") {
 		t.Error("a topic without a namespace was joined")
 	}
-	if err := os.WriteFile(s.file, []byte("join_rejection_delay: 0s\nnamespaces: [{topics: 'room:*', join: open, push: relay}]\n...\n"), 0o600); err != nil {
+	const rooms = "api_keys: []\njoin_rejection_delay: 0s\nnamespaces: [{topics: 'room:*', join: open, push: relay}]\n...\n"
+	if err := os.WriteFile(s.file, []byte(rooms), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.hangups <- syscall.SIGHUP
@@ -165,7 +173,7 @@ func TestServeOffersOnlyWhatItsFileNames(t *testing.T) {
 // With keys but without TLS, a router of a fleet lets every caller act as an edge.
 func TestKeysAlsoProtectTheCallsBetweenServices(t *testing.T) {
 	key, hash := apikey.Make()
-	s := serve(t, "namespaces: [{topics: a, join: open, push: relay, history: {size: 1}}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [inspect]}]\n")
+	s := serveOnly(t, "namespaces: [{topics: a, join: open, push: relay, history: {size: 1}}]\napi_keys: [{name: a, sha256: '"+hash+"', scopes: [inspect]}]\n")
 	if !joins(t, open(t, s.Listen), "a") {
 		t.Error("the edge cannot call its router")
 	}
@@ -191,7 +199,7 @@ func TestKeysAlsoProtectTheCallsBetweenServices(t *testing.T) {
 
 func TestServeWithTLS(t *testing.T) {
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "skein"})
-	s := serve(t, fmt.Sprintf("namespaces: [{topics: a, join: open, push: relay}]\npublic_tls_cert: %s\npublic_tls_key: %s\ntls_cert: %[1]s\ntls_key: %[2]s\ntls_ca: %s\n", files.Cert, files.Key, files.CA))
+	s := serveOnly(t, fmt.Sprintf("namespaces: [{topics: a, join: open, push: relay}]\npublic_tls_cert: %s\npublic_tls_key: %s\ntls_cert: %[1]s\ntls_key: %[2]s\ntls_ca: %s\n", files.Cert, files.Key, files.CA))
 	operator, err := tlsfiles.Load(files, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -270,8 +278,8 @@ func TestTheDemoNamesWhatKeepsItOut(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"connect: token": "connect is token",
-		"namespaces: [{topics: 'ticket:*', join: open, push: relay}]": "no namespace contains room:lobby",
-		"namespaces: [{topics: 'room:*', join: token, push: relay}]":  "needs a token",
+		"connect: open\nnamespaces: [{topics: 'ticket:*', join: open, push: relay}]": "no namespace contains room:lobby",
+		"connect: open\nnamespaces: [{topics: 'room:*', join: token, push: relay}]":  "needs a token",
 	} {
 		f := start(t, func(c *Config) {
 			if err := conf.Load(c, source(t, text+"\ntoken_keys: "+keys)); err != nil {
@@ -322,7 +330,7 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		"namespaces: [{topics: a, join: open, push: relay, presence: {key: claims.sub}}]": "let a connect handler return",
 	} {
 		var out strings.Builder
-		src := source(t, text)
+		src := source(t, text, "--api-keys=[]")
 		src.Stderr = &out
 		f, err := read(DefaultProduction, src)
 		if err != nil {

@@ -137,7 +137,10 @@ func (s socket) join(params string) {
 
 func TestOpenConnectionsFollowAReload(t *testing.T) {
 	const (
-		common  = "token_keys: KEYS; check_origin: https://app.example; "
+		keys    = "token_keys: KEYS; check_origin: https://app.example; "
+		common  = keys + "connect: open; "
+		public  = "join: open, push: relay"
+		private = "join: token, push: relay"
 		relayed = `[null,null,"t:ada","e",{}]`
 	)
 	ns := func(rules string) string { return common + `namespaces: [{topics: "t:*", ` + rules + `}]` }
@@ -148,43 +151,43 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 		socket, join       string // tokens
 		await, want, again string // in the frames before a push, up to its reply, and in the reply to another join
 	}{
-		"another namespace":         {before: ns(""), after: common + `namespaces: [{topics: "t:*"}, {topics: u, join: token}]`, want: relayed},
-		"a longer prefix":           {before: ns(""), after: common + `namespaces: [{topics: "t:*", join: token}, {topics: "t:a*"}]`, want: relayed},
-		"removed":                   {before: ns(""), after: common + `namespaces: [{topics: u}]`, await: "rules changed", again: "unmatched topic"},
-		"private, without a token":  {before: ns(""), after: ns("join: token"), await: "token required", again: "token required"},
-		"private, socket's token":   {before: ns(""), after: ns("join: token"), socket: member, want: relayed},
-		"private, join's token":     {before: ns(""), after: ns("join: token"), join: member, want: relayed},
-		"private, first keys":       {before: "check_origin: off", after: ns("join: token"), join: member, want: relayed},
-		"first keys, for a socket":  {before: "check_origin: off", after: ns("join: token") + "; connect: token", socket: member, want: relayed, again: `"ok"`},
-		"first keys, with a sender": {before: `{check_origin: off, namespaces: [{topics: "t:*", sender: from}]}`, after: ns("join: token, sender: from"), socket: member, want: `"ada"}`},
-		"first keys, forged token":  {before: "check_origin: off", after: ns("join: token"), socket: sign(t, strings.Repeat("x-", 20), "*"), await: "token required"},
-		"private again":             {before: ns("join: token"), between: ns(""), after: ns("join: token"), join: member, want: relayed},
-		"private, another's token":  {before: ns(""), after: ns("join: token"), socket: member, join: stranger, await: "not allowed by token"},
-		"private, forged token":     {before: ns(""), after: ns("join: token"), join: sign(t, strings.Repeat("x-", 20), "*"), await: "token invalid"},
+		"another namespace":         {before: ns(public), after: common + `namespaces: [{topics: "t:*", join: open, push: relay}, {topics: u, join: token, push: relay}]`, want: relayed},
+		"a longer prefix":           {before: ns(public), after: common + `namespaces: [{topics: "t:*", join: token, push: relay}, {topics: "t:a*", join: open, push: relay}]`, want: relayed},
+		"removed":                   {before: ns(public), after: common + `namespaces: [{topics: u, join: open, push: relay}]`, await: "rules changed", again: "unmatched topic"},
+		"private, without a token":  {before: ns(public), after: ns(private), await: "token required", again: "token required"},
+		"private, socket's token":   {before: ns(public), after: ns(private), socket: member, want: relayed},
+		"private, join's token":     {before: ns(public), after: ns(private), join: member, want: relayed},
+		"private, first keys":       {before: "check_origin: off", after: ns(private), join: member, want: relayed},
+		"first keys, for a socket":  {before: "check_origin: off", after: keys + `connect: token; namespaces: [{topics: "t:*", ` + private + `}]`, socket: member, want: relayed, again: `"ok"`},
+		"first keys, with a sender": {before: `{check_origin: off, namespaces: [{topics: "t:*", join: open, push: relay, sender: from}]}`, after: ns(private + ", sender: from"), socket: member, want: `"ada"}`},
+		"first keys, forged token":  {before: "check_origin: off", after: ns(private), socket: sign(t, strings.Repeat("x-", 20), "*"), await: "token required"},
+		"private again":             {before: ns(private), between: ns(public), after: ns(private), join: member, want: relayed},
+		"private, another's token":  {before: ns(public), after: ns(private), socket: member, join: stranger, await: "not allowed by token"},
+		"private, forged token":     {before: ns(public), after: ns(private), join: sign(t, strings.Repeat("x-", 20), "*"), await: "token invalid"},
 		"first keys for a sender": {
-			before: `check_origin: off; namespaces: [{topics: "t:*", sender: from}]`, after: ns("join: token, sender: from"), join: member, want: `{"from":"ada"}`,
+			before: `check_origin: off; namespaces: [{topics: "t:*", join: open, push: relay, sender: from}]`, after: ns(private + ", sender: from"), join: member, want: `{"from":"ada"}`,
 		},
-		"bound to its user":         {before: ns("join: token"), after: common + `namespaces: [{topics: "t:{sub}"}]`, join: member, want: relayed},
-		"bound to another claim":    {before: ns("join: token"), after: common + `namespaces: [{topics: "t:{org}"}]`, join: member, await: "not allowed for this user"},
-		"opened":                    {before: ns("join: token"), after: ns("join: open"), join: member, want: relayed},
-		"read-only":                 {before: ns(""), after: ns("push: deny"), want: "push not allowed"},
-		"other events":              {before: ns(""), after: ns("client_events: [f]"), want: "event not allowed"},
-		"a sender":                  {before: ns(""), after: ns("sender: from"), join: member, want: `{"from":"ada"}`},
-		"a history":                 {before: ns(""), after: ns("history: {size: 10}"), want: `"t:ada","e",{}]`},
-		"a handler for pushes":      {before: ns(""), after: ns("push: handler, handler: HANDLER/a"), want: "/a/push"},
+		"bound to its user":         {before: ns(private), after: common + `namespaces: [{topics: "t:{sub}", push: relay}]`, join: member, want: relayed},
+		"bound to another claim":    {before: ns(private), after: common + `namespaces: [{topics: "t:{org}", push: relay}]`, join: member, await: "not allowed for this user"},
+		"opened":                    {before: ns(private), after: ns(public), join: member, want: relayed},
+		"read-only":                 {before: ns(public), after: ns("join: open, push: deny"), want: "push not allowed"},
+		"other events":              {before: ns(public), after: ns(public + ", client_events: [f]"), want: "event not allowed"},
+		"a sender":                  {before: ns(public), after: ns(public + ", sender: from"), join: member, want: `{"from":"ada"}`},
+		"a history":                 {before: ns(public), after: ns(public + ", history: {size: 10}"), want: `"t:ada","e",{}]`},
+		"a handler for pushes":      {before: ns(public), after: ns("join: open, push: handler, handler: HANDLER/a"), want: "/a/push"},
 		"a moved handler":           {before: ns("join: handler, push: handler, handler: HANDLER/a"), after: ns("join: handler, push: handler, handler: HANDLER/b"), want: "/b/push"},
-		"a removed handler":         {before: ns("join: handler, push: handler, handler: HANDLER/a"), after: ns(""), want: relayed},
-		"a handler for joins":       {before: ns(""), after: ns("join: handler, handler: HANDLER"), await: "rules changed", again: `"ok"`},
-		"another origin added":      {before: ns(""), after: "check_origin: [https://app.example, https://b.example]", want: relayed},
-		"its origin removed":        {before: ns(""), after: "check_origin: https://b.example", await: "closed with code 1001"},
-		"a token needed to connect": {before: ns(""), after: common + "connect: token", await: "closed with code 1001"},
-		"it has connected with one": {before: ns(""), after: common + "connect: token", socket: member, want: relayed},
-		"a connect handler":         {before: ns(""), after: common + "connect: handler; connect_handler: HANDLER", await: "closed with code 1012"},
+		"a removed handler":         {before: ns("join: handler, push: handler, handler: HANDLER/a"), after: ns(public), want: relayed},
+		"a handler for joins":       {before: ns(public), after: ns("join: handler, push: relay, handler: HANDLER"), await: "rules changed", again: `"ok"`},
+		"another origin added":      {before: ns(public), after: "check_origin: [https://app.example, https://b.example]", want: relayed},
+		"its origin removed":        {before: ns(public), after: "check_origin: https://b.example", await: "closed with code 1001"},
+		"a token needed to connect": {before: ns(public), after: keys + "connect: token", await: "closed with code 1001"},
+		"it has connected with one": {before: ns(public), after: keys + "connect: token", socket: member, want: relayed},
+		"a connect handler":         {before: ns(public), after: keys + "connect: handler; connect_handler: HANDLER", await: "closed with code 1012"},
 		"a moved connect handler": {
-			before: common + "connect: handler; connect_handler: HANDLER/a", after: common + "connect: handler; connect_handler: HANDLER/b", want: relayed,
+			before: keys + "connect: handler; connect_handler: HANDLER/a", after: keys + "connect: handler; connect_handler: HANDLER/b", want: relayed,
 		},
-		"another issuer": {before: ns("join: token"), after: ns("join: token") + "; token_issuer: us", join: member, await: "skein:token_expired", want: relayed},
-		"lower limits":   {before: ns(""), after: ns("") + "; max_joins: 1; sockets_per_ip: 1; idle_timeout: 5m; outbox_bytes: 1MiB", want: relayed},
+		"another issuer": {before: ns(private), after: ns(private) + "; token_issuer: us", join: member, await: "skein:token_expired", want: relayed},
+		"lower limits":   {before: ns(public), after: ns(public) + "; max_joins: 1; sockets_per_ip: 1; idle_timeout: 5m; outbox_bytes: 1MiB", want: relayed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -217,7 +220,7 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 }
 
 func TestChannelsOfARemovedKeyNeedANewToken(t *testing.T) {
-	const rules = `token_keys: KEYS; check_origin: off; namespaces: [{topics: "t:*", join: token}]; token_grace: `
+	const rules = `token_keys: KEYS; connect: open; check_origin: off; namespaces: [{topics: "t:*", join: token, push: relay}]; token_grace: `
 	f := startChanging(t, rules+"1h")
 	var sockets []socket
 	for _, secret := range []string{oldSecret, oldSecret, newSecret} {

@@ -96,10 +96,11 @@ func overStream(ctx context.Context, f *changing) (func() error, error) {
 // Clients of all transports come and go during reloads. The last one forbids their topic, also for joins in flight.
 func TestReloadsBesideTraffic(t *testing.T) {
 	const (
-		common = `token_keys: KEYS; check_origin: off; sse: true; idle_timeout: 1h; namespaces: [{topics: "t:ada"}, {topics: "t:*", `
+		common = `token_keys: KEYS; connect: open; check_origin: off; sse: true; idle_timeout: 1h; ` +
+			`namespaces: [{topics: "t:ada", join: open, push: relay}, {topics: "t:*", `
 		visits = 24 // of each transport
 	)
-	f := startChanging(t, common+"}]")
+	f := startChanging(t, common+"join: open, push: relay}]")
 	steady, err := f.connect("")
 	if err != nil || !strings.Contains(steady.send("phx_join", "{}"), `"ok"`) {
 		t.Fatal("no join:", err)
@@ -128,13 +129,15 @@ func TestReloadsBesideTraffic(t *testing.T) {
 		})
 	}
 	changes := []string{
-		"push: handler, handler: HANDLER}]; events_handler: HANDLER", "history: {size: 5}, latest_events: [e]}]; outbox_bytes: 1MiB",
-		"sender: from}]; token_issuer: us; sockets_per_ip: 1000", "push: deny}]; compress: true",
+		"join: open, push: handler, handler: HANDLER}]; events_handler: HANDLER",
+		"join: open, push: relay, history: {size: 5}, latest_events: [e]}]; outbox_bytes: 1MiB",
+		"join: open, push: relay, sender: from}]; token_issuer: us; sockets_per_ip: 1000",
+		"join: open, push: deny}]; compress: true",
 	}
 	for i := 0; i < len(changes) || done.Load() < int64(len(visitors)*visits*3/4); i++ {
 		f.reload(common + changes[i%len(changes)])
 	}
-	f.reload(common + "join: token}]")
+	f.reload(common + "join: token, push: relay}]")
 	clients.Wait()
 	if got := steady.send("e", "{}"); !strings.Contains(got, `"ok"`) || strings.Contains(got, "phx_error") {
 		t.Errorf("the channel of the unchanged namespace got %s", got)
