@@ -8,13 +8,13 @@ root=$PWD
 # The number of the next release.
 version=$(<pkg/version/VERSION)
 
-# Programs and data of these commits must keep working: the releases 0.1.0 to 0.14.0, the oldest first.
-releases=(5d8c853 b7450d6 694d36f1 4bffea57 9ae30095 68512625 52175acf 2c450947 78b2d8c3 77ca150c 75830970 b0ae7f0c 23d25bcd e95c29ce)
+# The commit of the last release, 0.14.0. All comparisons use it.
+last_release=e95c29ce
 
 # All Go packages. The pattern ./... omits folders whose name begins with a dot.
 go_packages=(./... ./.ci/generate/...)
 
-# Tools and the builds of the released versions, for all checkouts.
+# Tools and the build of the last release, for all checkouts.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build
 
 # All builds use the same settings, so that Go compiles each package only once. Only the

@@ -6,7 +6,7 @@ gate=(lint scenarios redis messages upgrade browser heavy)
 
 check=(test lint e2e fleet manual clients race deploy cluster arm64 compose package images release cost)
 rest=("${check[@]:1}")
-prerelease=("${check[@]}" releases vuln)
+prerelease=("${check[@]}" vuln)
 nightly=("${check[@]}" mistakes fuzz seeds vuln)
 weekly=(kube)
 
@@ -62,9 +62,6 @@ rotation='^TestRulesAndSecretsChangeUnderTraffic$'
 
 # This one runs several seeds side by side, so it runs alone too.
 judge='^TestPagesEqualTheirDatabase$'
-
-# In these tests of tests/compat, routers react to the response times of an application, so nothing may delay it.
-bursts='^TestStep(FewSlowWorkers|AppRefusesAboveAFixedNumber)$'
 
 # These tests of tests/e2e belong to make test.
 basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
@@ -162,10 +159,9 @@ part_messages() {
 }
 
 part_upgrade() {
-  local released stored='^TestStoredHistoriesOpenWhole$|^TestKeysOfTheReleaseWork$|^TestConfigurationsOfTheReleaseLoad$'
-  released=$($planning || .ci/baselines --last)
-  SKEIN_RELEASED_BIN=$released/bin \
-    suite -parallel 2 -run "^TestUpgradeLosesNoMessage\$|^TestNamesStay\$|$stored" ./tests/compat
+  local stored='^TestStoredHistoriesOpenWhole$|^TestKeysOfTheReleaseWork$|^TestConfigurationsOfTheReleaseLoad$'
+  quietly .ci/baselines
+  suite -parallel 2 -run "^TestUpgradeLosesNoMessage\$|^TestNamesStay\$|$stored" ./tests/compat
 }
 
 part_browser() { suite -run '^TestPhoenixJS$/^(demo|demo-fleet|judge)\.test' ./tests/e2e; }
@@ -204,23 +200,12 @@ part_e2e() {
 
 part_fleet() {
   quietly .ci/tool jaeger --path # compiling would starve the processes of the tests
-  local packages=(./tests/{balancer,observability})
-  if ! chosen releases; then
-    packages+=(./tests/compat)
-    quietly .ci/baselines
-    suite -run "$bursts" ./tests/compat
-  fi
+  quietly .ci/baselines
 
   suite -parallel 3 ./tests/chaos -seed 1 &
-  suite -p 2 -parallel 3 -skip "$bursts" "${packages[@]}"
+  suite -p 2 -parallel 3 ./tests/{balancer,observability,compat}
   wait $!
   suite -parallel 3 ./tests/internal/handlers
-}
-
-part_releases() {
-  quietly .ci/baselines
-  suite -run "$bursts" ./tests/compat
-  suite -parallel 3 -skip "$bursts" ./tests/compat -all-releases
 }
 
 part_manual() {

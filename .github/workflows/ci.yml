@@ -61,7 +61,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the checks of compatibility read the releases
+          fetch-depth: 0 # the checks of compatibility read the last release
           persist-credentials: false
       - uses: ./.github/actions/prepare
         with:

@@ -54,7 +54,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the checks of compatibility build the releases
+          fetch-depth: 0 # the checks of compatibility build the last release
           persist-credentials: false
       - uses: ./.github/actions/prepare
         with:

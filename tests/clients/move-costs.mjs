@@ -1,4 +1,4 @@
-// What moves cost the app and the edges, with today's JavaScript client and with one that pauses after every move:
+// What moves cost the app and the edges, with today's JavaScript client and with that of a release:
 // node move-costs.mjs RELEASED/clients/js/index.js
 // Both kinds of page share the servers and take turns in each drain, so the speed of the machine affects them alike.
 

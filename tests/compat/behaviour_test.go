@@ -18,23 +18,22 @@ import (
 // visit is something that a client does, and that makes Skein call a handler.
 type visit struct {
 	name      string
-	since     releaseNumber // the first one that serves it
-	namespace string        // without its handler; empty for a visit that needs the connect handler
+	namespace string // without its handler; empty for a visit that needs the connect handler
 	result    func(t *testing.T, edge string) string
 }
 
 var visits = []visit{
-	{"handshake", 1, "", statusOf("/guarded/websocket?vsn=2.0.0", "",
+	{"handshake", "", statusOf("/guarded/websocket?vsn=2.0.0", "",
 		"Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==")},
-	{"long-poll", 1, "", statusOf("/guarded/longpoll?vsn=2.0.0", "")},
-	{"EventSource", 3, "", statusOf("/guarded/sse?topic=open", "", "Accept: text/event-stream")},
-	{"join", 1, "topics: join, join: handler", replyTo(`["1","1","join","phx_join",{}]`)},
-	{"resume", 1, "topics: resume, join: handler, history: {size: 1}", replyTo(`["1","1","resume","phx_join",{"_skein":{"since":null}}]`)},
-	{"push", 1, "topics: push, push: handler", replyTo(`["1","1","push","phx_join",{}]`, `["1","2","push","e",{}]`)},
-	{"send", 3, "topics: send, push: handler", replyTo(`["1","1","send","phx_join",{}]`, `["1","2;key=k","send","e",{}]`)},
-	{"stream", 3, "topics: stream, join: handler, history: {size: 1}", statusOf("/socket/sse?topic=stream", "")},
-	{"Supabase join", 2, "topics: 'realtime:join', dialect: supabase, join: handler", broadcastTo("join")},
-	{"Supabase push", 2, "topics: 'realtime:push', dialect: supabase, push: handler", broadcastTo("push")},
+	{"long-poll", "", statusOf("/guarded/longpoll?vsn=2.0.0", "")},
+	{"EventSource", "", statusOf("/guarded/sse?topic=open", "", "Accept: text/event-stream")},
+	{"join", "topics: join, join: handler, push: deny", replyTo(`["1","1","join","phx_join",{}]`)},
+	{"resume", "topics: resume, join: handler, push: deny, history: {size: 1}", replyTo(`["1","1","resume","phx_join",{"_skein":{"since":null}}]`)},
+	{"push", "topics: push, join: open, push: handler", replyTo(`["1","1","push","phx_join",{}]`, `["1","2","push","e",{}]`)},
+	{"send", "topics: send, join: open, push: handler", replyTo(`["1","1","send","phx_join",{}]`, `["1","2;key=k","send","e",{}]`)},
+	{"stream", "topics: stream, join: handler, push: deny, history: {size: 1}", statusOf("/socket/sse?topic=stream", "")},
+	{"Supabase join", "topics: 'realtime:join', dialect: supabase, join: handler, push: deny", broadcastTo("join")},
+	{"Supabase push", "topics: 'realtime:push', dialect: supabase, join: open, push: handler", broadcastTo("push")},
 }
 
 func broadcastTo(topic string) func(*testing.T, string) string {
@@ -63,7 +62,7 @@ func statusOf(path, body string, headers ...string) func(*testing.T, string) str
 	}
 }
 
-// random matches epochs, and the time to wait, which 0.4.0 has added to some replies.
+// random matches epochs, and the time to wait.
 var random = regexp.MustCompile(`s:\w+:|,"retry_after_ms":\d+`)
 
 // replyTo sends frames one after the other. Its result is the frame that follows the last one.
@@ -77,23 +76,21 @@ func replyTo(frames ...string) func(*testing.T, string) string {
 	}
 }
 
-// observe returns the result of each visit that the programs serve. Each namespace has its own
-// handler, so that its result does not depend on the failures of others.
-func observe(t *testing.T, a application, programs, config string) []string {
-	version := releaseOf(t, programs)
-	config += fmt.Sprintf("mounts: [{path: /guarded, connect: handler}]\nconnect_handler: %q\nconnect_timeout: %s\n", a.start(t), a.timeout())
-	if version >= 2 {
-		config += "supabase: true\n"
-	}
-	if version >= 3 {
-		config += "sse: true\n"
-	}
-	config += "namespaces:\n- {topics: open}\n"
+// observe returns the result of each visit. Each namespace has its own handler, so that its result does not depend on
+// the failures of others.
+func observe(t *testing.T, a application, programs string) []string {
+	config := fmt.Sprintf(`
+supabase: true
+sse: true
+connect: open
+mounts: [{path: /guarded, connect: handler}]
+connect_handler: %q
+connect_timeout: %s
+namespaces:
+- {topics: open, join: open, push: deny}
+`, a.start(t), a.timeout())
 	byHandler := map[string][]int{}
 	for i, v := range visits {
-		if version < v.since {
-			continue
-		}
 		byHandler[v.namespace] = append(byHandler[v.namespace], i)
 		if v.namespace != "" {
 			config += fmt.Sprintf("- {%s, handler: %q, timeout: %s}\n", v.namespace, a.start(t), a.timeout())
@@ -113,34 +110,22 @@ func observe(t *testing.T, a application, programs, config string) []string {
 	return results
 }
 
-// TestClientsSeeTheSameOfEachApplication runs slow and failing handlers behind the releases.
+// TestClientsSeeTheSameOfEachApplication runs slow and failing handlers behind both versions.
 func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 	t.Parallel()
-	folders := releases(t) // a sample would leave most levels of the option compatibility without their release
+	released := lastRelease(t)
 	for _, a := range applications() {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()
-			var all sync.WaitGroup // subtests in goroutines, because they mostly wait
-			begin := func(programs, config string) []string {
-				results, name := make([]string, len(visits)), releaseOf(t, programs).String()
-				all.Go(func() { t.Run(name, func(t *testing.T) { copy(results, observe(t, a, programs, config)) }) })
-				return results
-			}
-			before, now := map[string][]string{}, map[string][]string{}
-			for _, released := range folders {
-				if a.grpc || releaseOf(t, released) >= 2 {
-					before[released] = begin(released, "")
-				}
-				if config := like(t, released); now[config] == nil {
-					now[config] = begin(current(t), config)
-				}
-			}
-			all.Wait()
-			for released, results := range before {
-				for i, v := range visits {
-					if releaseOf(t, released) >= v.since {
-						compare(t, released, a.name+": "+v.name, results[i], now[like(t, released)][i])
-					}
+			var before, now []string
+			var both sync.WaitGroup // subtests in goroutines, because they mostly wait
+			both.Go(func() { t.Run("released", func(t *testing.T) { before = observe(t, a, released) }) })
+			both.Go(func() { t.Run("now", func(t *testing.T) { now = observe(t, a, current(t)) }) })
+			both.Wait()
+
+			for i := range min(len(before), len(now)) { // a side that did not start has failed already
+				if before[i] != now[i] {
+					t.Errorf("%s\nin the release: %s\nnow: %s", visits[i].name, before[i], now[i])
 				}
 			}
 		})
@@ -149,9 +134,9 @@ func TestClientsSeeTheSameOfEachApplication(t *testing.T) {
 
 func TestCompatibilityMakesTheSpreadAMaximum(t *testing.T) {
 	t.Parallel()
-	f, a := startFleet(t, current(t), "{}"), process.Addresses(t, 3)
+	f, a := startFleet(t, current(t), openAPI+openTopics), process.Addresses(t, 3)
 	edge := process.New(t, "edge", current(t)+"/skein-edge", a[0], "--admin", a[0], "--listen", a[1], "--agent", a[2], "--routers", f.grpc[0],
-		"--compatibility", "0.3", "--drain-spread", "10h", "--drain-delay", "0s", "--drain-wait", "100ms")
+		process.OpenTopics, "--compatibility", "0.3", "--drain-spread", "10h", "--drain-delay", "0s", "--drain-wait", "100ms")
 	edge.Start(t)
 	var sockets []*wsclient.Conn
 	for range 10 {

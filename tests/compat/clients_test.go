@@ -17,38 +17,31 @@ import (
 func TestJavaScriptClientsAndServersMix(t *testing.T) {
 	t.Parallel()
 	const groups = "^(receiving|sending|tokens|store|users):"
-	eachSampledRelease(t, func(t *testing.T, released string) {
-		old := releasedDriver(t, released)
-		clientSuite(t, released, "run.mjs", "--only", groups+"|^expected: (on an older|a stored|users share)", driver)
-		clientSuite(t, current(t), "run.mjs", "--only", groups, old)
-	})
+	released := lastRelease(t)
+	old := releasedDriver(released)
+	clientSuite(t, released, "run.mjs", "--only", groups+"|^expected: (on an older|a stored|users share)", driver)
+	clientSuite(t, current(t), "run.mjs", "--only", groups, old)
 }
 
 // TestStoresOfJavaScriptClientsOpenWhole lets today's client take over the store of a released one, and share it.
 func TestStoresOfJavaScriptClientsOpenWhole(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		clientSuite(t, current(t), "upgrade.mjs", releasedDriver(t, released), driver)
-		clientSuite(t, current(t), "old-tab.mjs", filepath.Dir(released)+"/clients/js/index.js")
-	})
+	released := lastRelease(t)
+	clientSuite(t, current(t), "upgrade.mjs", releasedDriver(released), driver)
+	clientSuite(t, current(t), "old-tab.mjs", filepath.Dir(released)+"/clients/js/index.js")
 }
 
-// TestMovesCostNoMoreThanWithAPause compares today's client with the last one that paused after every move.
-func TestMovesCostNoMoreThanWithAPause(t *testing.T) {
+func TestMovesCostNoMoreThanInTheRelease(t *testing.T) {
 	t.Parallel()
-	released := programsOf(t, 13)
+	released := lastRelease(t)
 	clientSuite(t, current(t), "move-costs.mjs", filepath.Dir(released)+"/clients/js/index.js")
 }
 
 // driver is the command with which the conformance suite runs today's JavaScript client.
 const driver = "node drivers/js.mjs"
 
-// releasedDriver returns the [driver] for the client of a release. It skips the test if the release has none.
-func releasedDriver(t *testing.T, released string) string {
-	t.Helper()
-	if releaseOf(t, released) < 4 {
-		t.Skip("the reliable client began with 0.4.0")
-	}
+// releasedDriver returns the [driver] for the client of a release.
+func releasedDriver(released string) string {
 	return driver + " '" + filepath.Dir(released) + "/clients/js/index.js'"
 }
 

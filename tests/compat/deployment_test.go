@@ -20,10 +20,9 @@ type plannedEdge struct {
 	Published   int    `json:"published"`
 }
 
-// TestDeploymentOutlastsAnUpgradeAndItsRollback begins with the last release that stored no choice.
 func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 	t.Parallel()
-	released, today := releases(t, "b0ae7f0c")[0], current(t)
+	released, today := lastRelease(t), current(t)
 	address := func() string { return process.Addresses(t, 1)[0] }
 	start := func(service, id string, args ...string) *process.Process {
 		admin := address()
@@ -51,7 +50,8 @@ func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 		"--dashboard", "")
 	startEdge := func(group, listen string) *process.Process {
 		return start("edge", group, "--group", group, "--listen", listen, "--agent", address(), "--routers", routerAddress,
-			"--idle-timeout", "1h", "--drain-delay", "100ms", "--drain-spread", "100ms", "--drain-wait", "100ms")
+			"--idle-timeout", "1h", "--drain-delay", "100ms", "--drain-spread", "100ms", "--drain-wait", "100ms",
+			process.OpenTopics)
 	}
 
 	skein := func(programs, line string) (string, error) {
@@ -66,7 +66,7 @@ func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 			return err == nil
 		})
 	}
-	greenWaits := func(when, chosen string, testers int) {
+	greenWaits := func(when string, testers int) {
 		t.Helper()
 		process.Eventually(t, process.Patience, "green waits "+when, func() bool {
 			var status struct {
@@ -82,7 +82,7 @@ func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 				return false
 			}
 			blue, green := status.Plan.Edges[0], status.Plan.Edges[1]
-			return status.Choice.Chosen == chosen && blue.Published > 1 && green == plannedEdge{"green", testers, 1, 1}
+			return status.Choice.Chosen == "blue" && blue.Published > 1 && green == plannedEdge{"green", testers, 1, 1}
 		})
 	}
 
@@ -90,28 +90,28 @@ func TestDeploymentOutlastsAnUpgradeAndItsRollback(t *testing.T) {
 	startEdge("blue", blueAddress)
 	connect(blueAddress, 20)
 	green := startEdge("green", greenAddress)
-	greenWaits("in the release", "", 0)
+	greenWaits("in the release", 0)
 
 	replace(presence, today)
-	greenWaits("after the upgrade of presence", "blue", 0)
+	greenWaits("after the upgrade of presence", 0)
 	replace(router, today)
 	replace(green, today)
 	connect(greenAddress, 10)
-	greenWaits("beside its testers", "blue", 10)
+	greenWaits("beside its testers", 10)
 
 	succeeds(today, "rebalance pause") // so that the clients, which do not return, stay connected
 	succeeds(released, "rollout --from blue --to green --detach")
 	succeeds(today, "rollout abort --detach")
-	greenWaits("after the abort", "blue", 10)
+	greenWaits("after the abort", 10)
 
 	replace(presence, released)
 	succeeds(today, "rollout pause")
 	succeeds(today, "rollout resume")
-	greenWaits("after the rollback of presence", "blue", 10)
+	greenWaits("after the rollback of presence", 10)
 	if out, err := skein(today, "rollout abort --detach"); err == nil || !strings.Contains(out, "already aborted") {
 		t.Errorf("the second abort printed %q", out)
 	}
 
 	replace(presence, today)
-	greenWaits("after the second upgrade", "blue", 10)
+	greenWaits("after the second upgrade", 10)
 }

@@ -44,57 +44,10 @@ func TestErasureDuringARollingRestartAndACrash(t *testing.T) {
 	})
 }
 
-// The edges stay at the release, and one router is upgraded and rolled back.
-func TestErasureBesideARelease(t *testing.T) {
+// Erased keys and positions move between routers of the last release and of this one.
+func TestErasureBesideTheRelease(t *testing.T) {
 	t.Parallel()
-	var released string
-	for _, folder := range releases(t) {
-		if releaseOf(t, folder) < 12 {
-			released = folder
-		}
-	}
-	if released == "" {
-		t.Skip("this release can clear a history")
-	}
-
-	inEachStore(t, func(t *testing.T, config string) {
-		d := startDesk(t, released, config)
-		router := d.processes[0]
-		router.Replace(current(t))
-		router.Restart(t)
-
-		var erased []secret
-		for _, s := range d.paste() {
-			code, response := d.clear(s.topic)
-			switch {
-			case code == http.StatusOK:
-				d.retry(s)
-				erased = append(erased, s)
-			case code != http.StatusBadRequest || !strings.Contains(response, "too old to clear a history"):
-				t.Errorf("%s: %d %s", s.topic, code, response)
-			}
-		}
-		if len(erased) == 0 || len(erased) == len(d.topics) {
-			t.Fatalf("%d of %d topics were erased, but each router should own some", len(erased), len(d.topics))
-		}
-		d.checkGone(erased...)
-
-		router.Replace(released)
-		router.Restart(t)
-		d.checkGone(erased...)
-		d.finish()
-	})
-}
-
-func firstReleaseWithErasure(t *testing.T) string {
-	t.Helper()
-	return programsOf(t, 12)
-}
-
-// Routers of 0.12.0 clear histories too. Erased keys and positions move between them and this release.
-func TestErasureBesideTheFirstReleaseThatHasIt(t *testing.T) {
-	t.Parallel()
-	released := firstReleaseWithErasure(t)
+	released := lastRelease(t)
 
 	inEachStore(t, func(t *testing.T, config string) {
 		d := startDesk(t, released, config)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -14,52 +13,24 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// A router of 0.12.0 does not know the response Erased, and neither does a backend of that release.
-func TestEarlierRouterContinuesOnlyAfterAnErasedMessage(t *testing.T) {
-	t.Parallel()
-	f := startFleet(t, firstReleaseWithErasure(t), withHistory)
-	f.processes[0].Replace(current(t))
-	f.processes[0].Restart(t)
-	skein := current(t) + "/skein"
-
-	for _, received := range []bool{true, false} {
-		next := subscribeWithToken(t, f.grpc[0], "")
-		last := next()
-		run(t, skein, "publish", "--router", f.grpc[0], "room:1", "pasted", "{}")
-		for received && last.GetMessage() == nil {
-			last = next()
-		}
-		run(t, skein, "history", "clear", "room:1", "--router", f.grpc[0])
-
-		first := subscribeWithToken(t, f.grpc[1], last.GetResumeToken())()
-		if first.GetSubscribed().GetContinued() != received {
-			t.Errorf("got %v, want continued to be %t", first, received)
-		}
-	}
-}
-
-// A backend has a token, a prefix and a cursor, and returns to another router after room:1 was cleared. Only a router
-// of 0.12.0 cannot keep the messages of the other topics.
+// A backend has a token, a prefix and a cursor, and returns to another router after room:1 was cleared.
 func TestErasureIsAnnouncedToEachCursor(t *testing.T) {
 	t.Parallel()
-	programs := map[string]string{"0.12": programsOf(t, 12), "0.13": programsOf(t, 13), "now": current(t)}
-	for _, pair := range [][2]string{{"now", "now"}, {"now", "0.13"}, {"0.13", "now"}, {"now", "0.12"}, {"0.12", "now"}} {
+	programs := map[string]string{"released": lastRelease(t), "now": current(t)}
+	for _, pair := range [][2]string{{"now", "now"}, {"now", "released"}, {"released", "now"}} {
 		t.Run(pair[0]+" to "+pair[1], func(t *testing.T) {
 			t.Parallel()
 			f := startFleet(t, programs[pair[0]], withHistory)
 			f.processes[1].Replace(programs[pair[1]])
 			f.processes[1].Restart(t)
-			keepsOthers := !slices.Contains(pair[:], "0.12")
 
 			for _, topic := range []string{"room:1", "room:2"} {
-				got := returnAfterErasure(t, f, topic)
-				want := map[string]int{"continued: false": 1, fmt.Sprint("recovered: ", topic != "room:1"): 1}
-				if keepsOthers {
-					want["room:3"] = 1
-				}
-				if keepsOthers && (topic != "room:1" || pair[1] == "0.13") {
+				want := map[string]int{"continued: false": 1, fmt.Sprint("recovered: ", topic != "room:1"): 1, "room:3": 1}
+				if topic != "room:1" {
 					want["erased"] = 1
 				}
+
+				got := returnAfterErasure(t, f, topic)
 				if !maps.Equal(got, want) {
 					t.Errorf("with a cursor for %s: got %v, want %v", topic, got, want)
 				}

@@ -71,6 +71,24 @@ func startDev(t *testing.T, programs, config string) (clients, api string) {
 	return a[1], a[2]
 }
 
+// server is skein serve, with the address of its gRPC API.
+type server struct {
+	*process.Process
+
+	grpc string
+}
+
+// newServer prepares skein serve without starting it.
+func newServer(t *testing.T, config string, flags ...string) *server {
+	t.Helper()
+	a := process.Addresses(t, 6)
+	args := []string{
+		"serve", "--config", configFile(t, config), "--grpc", a[0], "--admin", a[1], "--listen", a[2], "--http", a[3],
+		"--dashboard", a[4], "--presence-grpc", a[5],
+	}
+	return &server{process.New(t, "serve", current(t)+"/skein", a[1], append(args, flags...)...), a[0]}
+}
+
 func configFile(t *testing.T, config string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "skein.yaml")

@@ -35,25 +35,24 @@ func (announcer) Push(_ context.Context, req *handlerv1.PushRequest) (*handlerv1
 // router calls the handler for some rooms, and the other one owns the rest.
 func TestBroadcastsOfHandlersArriveOnceBeforeTheReply(t *testing.T) {
 	t.Parallel()
-	eachSampledRelease(t, func(t *testing.T, released string) {
-		listener, err := net.Listen("tcp", process.Addresses(t, 1)[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		backend := grpc.NewServer()
-		handlerv1.RegisterChannelHandlerServer(backend, announcer{})
-		go backend.Serve(listener)
-		defer backend.Stop()
-		f := startFleet(t, released, fmt.Sprintf("namespaces: [{topics: '*', push: handler, handler: %q}]", listener.Addr()))
-		for _, p := range []*process.Process{f.processes[0], f.processes[3]} {
-			p.Replace(current(t))
-			p.Restart(t)
-		}
-		for range f.clients {
-			pushInEveryRoom(t, f)
-			slices.Reverse(f.clients)
-		}
-	})
+	released := lastRelease(t)
+	listener, err := net.Listen("tcp", process.Addresses(t, 1)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	backend := grpc.NewServer()
+	handlerv1.RegisterChannelHandlerServer(backend, announcer{})
+	go backend.Serve(listener)
+	defer backend.Stop()
+	f := startFleet(t, released, fmt.Sprintf(openAPI+"namespaces: [{topics: '*', join: open, push: handler, handler: %q}]", listener.Addr()))
+	for _, p := range []*process.Process{f.processes[0], f.processes[3]} {
+		p.Replace(current(t))
+		p.Restart(t)
+	}
+	for range f.clients {
+		pushInEveryRoom(t, f)
+		slices.Reverse(f.clients)
+	}
 }
 
 func pushInEveryRoom(t *testing.T, f *fleet) {

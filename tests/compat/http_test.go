@@ -52,10 +52,10 @@ func httpRequests() []string {
 var varying = regexp.MustCompile(`s:\w+:|\x{a0}| `)
 
 // httpAPI starts skein dev, and returns a function that describes its response to a request.
-func httpAPI(t *testing.T, programs, config string) func(request string) string {
+func httpAPI(t *testing.T, programs string) func(request string) string {
 	t.Helper()
-	config += fmt.Sprintf(`
-namespaces: [{topics: "room:*", history: {size: 10}}, {topics: plain}]
+	config := fmt.Sprintf(`
+namespaces: [{topics: "room:*", join: open, push: deny, history: {size: 10}}, {topics: plain, join: open, push: deny}]
 api_keys:
   - {name: all, sha256: %s, scopes: [admin]}
   - {name: reader, sha256: %s, scopes: [subscribe]}
@@ -93,13 +93,11 @@ api_keys:
 }
 
 func TestResponsesOverHTTPStay(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released string) {
-		if releaseOf(t, released) == 1 {
-			t.Skip("skein dev of this release has no API keys")
+	released := lastRelease(t)
+	before, now := httpAPI(t, released), httpAPI(t, current(t))
+	for _, request := range httpRequests() {
+		if got, want := now(request), before(request); got != want {
+			t.Errorf("%.200s\nin the release: %s\nnow: %s", request, want, got)
 		}
-		before, now := httpAPI(t, released, ""), httpAPI(t, current(t), like(t, released))
-		for _, request := range httpRequests() {
-			compare(t, released, request, before(request), now(request))
-		}
-	})
+	}
 }

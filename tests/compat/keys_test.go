@@ -26,12 +26,13 @@ func TestKeysOfPushesSurviveAnUpgrade(t *testing.T) {
 		fmt.Fprint(w, `{"user":"ada"}`)
 	}))
 	t.Cleanup(app.Close)
-	last := releases(t, "--last")[0]
+	last := lastRelease(t)
 	for name, store := range map[string]string{"memory": "memory", "redis": redistest.Start(t).Address()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startFleet(t, last, fmt.Sprintf(`{history_store: %q, connect: handler, connect_handler: %q, namespaces: [
-  {topics: "relayed:*", history: {size: 9}}, {topics: "handled:*", history: {size: 9}, push: handler, handler: %[2]q}]}`, store, app.URL))
+			f := startFleet(t, last, fmt.Sprintf(`{history_store: %q, api_keys: [], connect: handler, connect_handler: %q, namespaces: [
+  {topics: "relayed:*", history: {size: 9}, join: open, push: relay},
+  {topics: "handled:*", history: {size: 9}, join: open, push: handler, handler: %[2]q}]}`, store, app.URL))
 			for step, p := range f.processes {
 				sendAtEachEdge(t, f, step, `{"a":1.0,"b":"\/"}`, 1)
 				p.Replace(current(t))

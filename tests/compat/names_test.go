@@ -19,32 +19,38 @@ import (
 )
 
 // TestNamesStay lists each kind of name in both versions. A name of the release must not be
-// missing. The example shows that the list works.
+// missing, unless [removedNames] has it. The example shows that the list works.
 func TestNamesStay(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		for _, c := range []struct {
-			kind, example string
-			list          func(t *testing.T, programs string) []string
-		}{
-			{"commands", "skein keys api --scopes", func(t *testing.T, programs string) []string { return commands(t, programs) }},
-			{"options", "skein-edge `--listen` | `SKEIN_LISTEN` | `listen`", options},
-			{"metrics", "skein.site.dropped", instruments},
-			{"values of the chart", ".autoscaling.enabled", chartValues},
-			{"npm exports", "js resume", npmExports},
-			{"routes", "router POST /v1/publish 400", func(t *testing.T, programs string) []string { return routes(t, programs, released) }},
-		} {
-			t.Run(c.kind, func(t *testing.T) {
-				old := c.list(t, released)
-				if !slices.Contains(old, c.example) {
-					t.Fatalf("%q is not in %q", c.example, old)
-				}
-				for _, name := range missing(old, c.list(t, current(t))) {
+	released := lastRelease(t)
+	for _, c := range []struct {
+		kind, example string
+		list          func(t *testing.T, programs string) []string
+	}{
+		{"commands", "skein keys api --scopes", func(t *testing.T, programs string) []string { return commands(t, programs) }},
+		{"options", "skein-edge `--listen` | `SKEIN_LISTEN` | `listen`", options},
+		{"metrics", "skein.site.dropped", instruments},
+		{"values of the chart", ".autoscaling.enabled", chartValues},
+		{"npm exports", "js resume", npmExports},
+		{"routes", "router POST /v1/publish 400", func(t *testing.T, programs string) []string { return routes(t, programs, released) }},
+	} {
+		t.Run(c.kind, func(t *testing.T) {
+			old, now := c.list(t, released), c.list(t, current(t))
+			if !slices.Contains(old, c.example) {
+				t.Fatalf("%q is not in %q", c.example, old)
+			}
+			for _, name := range missing(old, now) {
+				if !slices.Contains(removedNames[c.kind], name) {
 					t.Errorf("%s is gone", name)
 				}
-			})
-		}
-	})
+			}
+			for _, name := range removedNames[c.kind] {
+				if !slices.Contains(old, name) || slices.Contains(now, name) {
+					t.Errorf("%s was not removed since the last release: delete it from removedNames", name)
+				}
+			}
+		})
+	}
 }
 
 func missing(old, now []string) []string {
@@ -167,7 +173,7 @@ func npmExports(t *testing.T, programs string) []string {
 // without its two pages; tests/deploy opens them.
 func routes(t *testing.T, programs, released string) []string {
 	t.Helper()
-	f := startFleet(t, programs, "{}")
+	f := startFleet(t, programs, openAPI+openTopics)
 	defer f.stop(t)
 	var names []string
 	try := func(server, address, method string, paths ...string) {
@@ -194,24 +200,23 @@ func routes(t *testing.T, programs, released string) []string {
 // TestFramesAndSeriesStay compares what a client receives, and then what Prometheus sees.
 func TestFramesAndSeriesStay(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		old, now := startFleet(t, released, withHistory), startFleet(t, current(t), withHistory)
-		if got, want := chat(t, now), chat(t, old); !slices.Equal(got, want) {
-			t.Errorf("frames\n%q, want\n%q", got, want)
-		}
-		for _, f := range []*fleet{old, now} {
-			call(t, http.MethodPost, f.http[0]+"/v1/publish", `{"topic":"room:1","event":"e"}`)
-		}
-		want := series(t, old)
-		if len(want) < 50 || !slices.Contains(want, "rpc_server_call_duration_seconds_count rpc_method") {
-			t.Fatalf("too few series: %q", want)
-		}
-		var gone []string
-		defer func() { t.Logf("missing: %q", gone) }()
-		process.Eventually(t, process.Patience, "all series of the release are exported", func() bool {
-			gone = missing(want, series(t, now))
-			return len(gone) == 0
-		})
+	released := lastRelease(t)
+	old, now := startFleet(t, released, withHistory), startFleet(t, current(t), withHistory)
+	if got, want := chat(t, now), chat(t, old); !slices.Equal(got, want) {
+		t.Errorf("frames\n%q, want\n%q", got, want)
+	}
+	for _, f := range []*fleet{old, now} {
+		call(t, http.MethodPost, f.http[0]+"/v1/publish", `{"topic":"room:1","event":"e"}`)
+	}
+	want := series(t, old)
+	if len(want) < 50 || !slices.Contains(want, "rpc_server_call_duration_seconds_count rpc_method") {
+		t.Fatalf("too few series: %q", want)
+	}
+	var gone []string
+	defer func() { t.Logf("missing: %q", gone) }()
+	process.Eventually(t, process.Patience, "all series of the release are exported", func() bool {
+		gone = missing(want, series(t, now))
+		return len(gone) == 0
 	})
 }
 

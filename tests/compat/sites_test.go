@@ -5,7 +5,6 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -22,50 +21,43 @@ const rooms = 8
 // client of each one counts in several rooms.
 func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
 	t.Parallel()
-	eachSampledRelease(t, func(t *testing.T, released string) {
-		for _, store := range []string{"memory", "redis"} {
-			t.Run(store, func(t *testing.T) {
-				address := "redis://" + redistest.Start(t).Host + "/3"
-				var fleets []*fleet
-				for _, site := range []string{"eu", "us"} {
-					f := startFleet(t, released, fmt.Sprintf("%ssite: %s\ncluster: %[2]s\nbridge: %s\nhistory_store: %s\n",
-						withHistory, site, address, strings.Replace(store, "redis", address, 1)))
-					fleets = append(fleets, f)
-					// Without a subscription to all topics, a released router misses messages when it takes one over.
-					response, err := http.Post("http://"+f.http[1]+"/v1/subscribe", "application/json", strings.NewReader(`{"topics":[{"pattern":"none:*"}]}`))
-					if err != nil || response.StatusCode != http.StatusOK {
-						t.Fatal(response, err)
-					}
-					defer response.Body.Close()
+	released := lastRelease(t)
+	for _, store := range []string{"memory", "redis"} {
+		t.Run(store, func(t *testing.T) {
+			address := "redis://" + redistest.Start(t).Host + "/3"
+			var fleets []*fleet
+			for _, site := range []string{"eu", "us"} {
+				f := startFleet(t, released, fmt.Sprintf("%ssite: %s\ncluster: %[2]s\nbridge: %s\nhistory_store: %s\n",
+					withHistory, site, address, strings.Replace(store, "redis", address, 1)))
+				fleets = append(fleets, f)
+			}
+			var clients []*wsclient.Conn
+			process.Eventually(t, time.Minute, "the released sites exchange messages", func() bool {
+				for _, c := range clients {
+					_ = c.Close()
 				}
-				var clients []*wsclient.Conn
-				process.Eventually(t, time.Minute, "the released sites exchange messages", func() bool {
-					for _, c := range clients {
-						_ = c.Close()
-					}
-					clients = []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
-					return greet(t, clients)
-				})
-				var running sync.WaitGroup
-				defer running.Wait()
-				upgraded := make(chan struct{})
-				defer close(upgraded)
-				for site, c := range clients {
-					running.Go(func() { count(t, c, site, upgraded) })
-					running.Go(func() { checkCounts(t, c, len(clients), store == "memory") })
-				}
-				for _, f := range fleets {
-					for _, p := range f.processes[:3] { // edges know nothing of sites
-						<-time.After(time.Second) // for messages through this mix of versions
-						p.Replace(current(t))
-						p.Restart(t)
-					}
-				}
-				fleets[0].processes[0].Restart(t)
-				<-time.After(6 * time.Second) // a router that ended without its last status would be noticed
+				clients = []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
+				return greet(t, clients)
 			})
-		}
-	})
+			var running sync.WaitGroup
+			defer running.Wait()
+			upgraded := make(chan struct{})
+			defer close(upgraded)
+			for site, c := range clients {
+				running.Go(func() { count(t, c, site, upgraded) })
+				running.Go(func() { checkCounts(t, c, len(clients), store == "memory") })
+			}
+			for _, f := range fleets {
+				for _, p := range f.processes[:3] { // edges know nothing of sites
+					<-time.After(time.Second) // for messages through this mix of versions
+					p.Replace(current(t))
+					p.Restart(t)
+				}
+			}
+			fleets[0].processes[0].Restart(t)
+			<-time.After(6 * time.Second) // a router that ended without its last status would be noticed
+		})
+	}
 }
 
 func enterRooms(t *testing.T, f *fleet) *wsclient.Conn {

@@ -17,34 +17,37 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-const withHistory = "namespaces: [{topics: '*', history: {size: 1000, ttl: 1h}}]\n"
+const (
+	openAPI     = "api_keys: []\n"
+	openTopics  = "namespaces: [{topics: '*', join: open, push: relay}]\n"
+	withHistory = openAPI + "namespaces: [{topics: '*', join: open, push: relay, history: {size: 1000, ttl: 1h}}]\n"
+)
 
 func TestStoredHistoriesOpenWhole(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		config := withHistory + "history_store: " + redistest.Start(t).Address()
-		old := startFleet(t, released, config)
-		var cursors []string
-		for n := range 5 {
-			cursors = append(cursors, publishNumber(t, old, n))
-		}
-		old.stop(t)
+	released := lastRelease(t)
+	config := withHistory + "history_store: " + redistest.Start(t).Address()
+	old := startFleet(t, released, config)
+	var cursors []string
+	for n := range 5 {
+		cursors = append(cursors, publishNumber(t, old, n))
+	}
+	old.stop(t)
 
-		f := startFleet(t, current(t), config)
-		if again := publishNumber(t, f, 4); again != cursors[4] {
-			t.Errorf("a repeated key has the cursor %s, want %s", again, cursors[4])
+	f := startFleet(t, current(t), config)
+	if again := publishNumber(t, f, 4); again != cursors[4] {
+		t.Errorf("a repeated key has the cursor %s, want %s", again, cursors[4])
+	}
+	cursors = append(cursors, publishNumber(t, f, 5))
+	frames := exchange(t, connect(t, f, ""), fmt.Sprintf(`["1","1","room:1","phx_join",{"_skein":{"since":%q}}]`, cursors[0]), len(cursors))
+	if !strings.Contains(frames[0], `"recovered":true`) {
+		t.Errorf("reply %s", frames[0])
+	}
+	for n := 1; n < len(cursors); n++ {
+		if want := fmt.Sprintf(`[null,%q,"room:1","count",{"n":%d}]`, cursors[n], n); frames[n] != want {
+			t.Errorf("got %s, want %s", frames[n], want)
 		}
-		cursors = append(cursors, publishNumber(t, f, 5))
-		frames := exchange(t, connect(t, f, ""), fmt.Sprintf(`["1","1","room:1","phx_join",{"_skein":{"since":%q}}]`, cursors[0]), len(cursors))
-		if !strings.Contains(frames[0], `"recovered":true`) {
-			t.Errorf("reply %s", frames[0])
-		}
-		for n := 1; n < len(cursors); n++ {
-			if want := fmt.Sprintf(`[null,%q,"room:1","count",{"n":%d}]`, cursors[n], n); frames[n] != want {
-				t.Errorf("got %s, want %s", frames[n], want)
-			}
-		}
-	})
+	}
 }
 
 // sharedHistories is in the log and the output of doctor if another fleet uses the same keys.
@@ -53,8 +56,8 @@ const sharedHistories = "routers outside this fleet write to the same histories"
 func TestFleetsWithTheSameHistoriesAreReported(t *testing.T) {
 	t.Parallel()
 	config := withHistory + "history_store: " + redistest.Start(t).Address()
-	named := newServer(t, current(t), config, "--redis-fleet", "staging")
-	unnamed := []*server{newServer(t, current(t), config), newServer(t, current(t), config)}
+	named := newServer(t, config, "--redis-fleet", "staging")
+	unnamed := []*server{newServer(t, config), newServer(t, config)}
 	for _, s := range []*server{named, unnamed[0], unnamed[1]} {
 		s.Start(t)
 	}
@@ -93,51 +96,50 @@ func publishNumber(t *testing.T, f *fleet, n int) string {
 
 func TestKeysOfTheReleaseWork(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		skein, dir := released+"/skein", t.TempDir()
-		run(t, skein, "keys", "gossip", "--out", dir+"/gossip.key")
-		run(t, skein, "keys", "certs", "fleet", "--dir", dir, "--san", process.Host())
-		var api struct{ Key, SHA256 string }
-		if err := json.Unmarshal([]byte(run(t, skein, "keys", "api", "chat", "--scopes", "publish", "-o", "json")), &api); err != nil {
-			t.Fatal(err)
+	released := lastRelease(t)
+	skein, dir := released+"/skein", t.TempDir()
+	run(t, skein, "keys", "gossip", "--out", dir+"/gossip.key")
+	run(t, skein, "keys", "certs", "fleet", "--dir", dir, "--san", process.Host())
+	var api struct{ Key, SHA256 string }
+	if err := json.Unmarshal([]byte(run(t, skein, "keys", "api", "chat", "--scopes", "publish", "-o", "json")), &api); err != nil {
+		t.Fatal(err)
+	}
+	var files, tokens []string
+	for alg, suffix := range map[string]string{"HS256": "", "HS512": "", "RS256": ".pub", "PS256": ".pub", "ES256": ".pub", "EdDSA": ".pub"} {
+		file := dir + "/" + alg
+		run(t, skein, "keys", "token", "--alg", alg, "--out", file)
+		files = append(files, file+suffix)
+		for _, signer := range []string{skein, current(t) + "/skein"} {
+			tokens = append(tokens, run(t, signer, "token", "make", "--key", file, "--alg", alg, "--sub", "ada"))
 		}
-		var files, tokens []string
-		for alg, suffix := range map[string]string{"HS256": "", "HS512": "", "RS256": ".pub", "PS256": ".pub", "ES256": ".pub", "EdDSA": ".pub"} {
-			file := dir + "/" + alg
-			run(t, skein, "keys", "token", "--alg", alg, "--out", file)
-			files = append(files, file+suffix)
-			for _, signer := range []string{skein, current(t) + "/skein"} {
-				tokens = append(tokens, run(t, signer, "token", "make", "--key", file, "--alg", alg, "--sub", "ada"))
-			}
-		}
-		f := startFleet(t, current(t), fmt.Sprintf(`
+	}
+	f := startFleet(t, current(t), fmt.Sprintf(`
 gossip_key_file: %[1]s/gossip.key
 tls_cert: %[1]s/fleet.crt
 tls_key: %[1]s/fleet.key
 tls_ca: %[1]s/ca.crt
 api_keys: [{name: chat, sha256: %[2]q, scopes: [publish]}]
+namespaces: []
 connect: token
 token_keys: [%[3]s]
 `, dir, api.SHA256, strings.Join(files, ", ")))
-		for _, token := range tokens {
-			connect(t, f, "&token="+token)
-		}
-		run(t, skein, "publish", "room:1", "message", "{}", "--router", f.grpc[0], "--tls-ca", dir+"/ca.crt", "--api-key", api.Key)
-		run(t, current(t)+"/skein", "keys", "certs", "another", "--dir", dir)
-	})
+	for _, token := range tokens {
+		connect(t, f, "&token="+token)
+	}
+	run(t, skein, "publish", "room:1", "message", "{}", "--router", f.grpc[0], "--tls-ca", dir+"/ca.crt", "--api-key", api.Key)
+	run(t, current(t)+"/skein", "keys", "certs", "another", "--dir", dir)
 }
 
 func TestConfigurationsOfTheReleaseLoad(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, released string) {
-		for _, service := range []string{"edge", "router", "presence", "dev"} {
-			file := t.TempDir() + "/skein.yaml"
-			if err := os.WriteFile(file, []byte(run(t, released+"/skein", "config", "show", service)), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			run(t, current(t)+"/skein", "config", "show", service, "--config", file)
+	released := lastRelease(t)
+	for _, service := range []string{"edge", "router", "presence", "dev"} {
+		file := t.TempDir() + "/skein.yaml"
+		if err := os.WriteFile(file, []byte(run(t, released+"/skein", "config", "show", service)), 0o600); err != nil {
+			t.Fatal(err)
 		}
-	})
+		run(t, current(t)+"/skein", "config", "show", service, "--config", file)
+	}
 }
 
 func connect(t *testing.T, f *fleet, query string) *wsclient.Conn {

@@ -32,7 +32,7 @@ func TestOneServiceIsUpdatedUnderTraffic(t *testing.T) {
 	t.Parallel()
 	t.Run("this version", func(t *testing.T) { updateUnderTraffic(t, process.Root()) })
 	t.Run("last release", func(t *testing.T) {
-		folder, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
+		folder, err := exec.CommandContext(t.Context(), root+"/.ci/baselines").Output()
 		if err != nil {
 			t.Fatal("build the last release: ", err)
 		}

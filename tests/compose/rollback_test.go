@@ -14,7 +14,7 @@ import (
 // last release.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
+	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines").Output()
 	if err != nil {
 		t.Fatal("build the last release: ", err)
 	}

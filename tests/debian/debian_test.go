@@ -26,7 +26,7 @@ func TestPackageUnderSystemd(t *testing.T) {
 // packLastRelease builds the package of the last release, with its own units, settings and scripts.
 func packLastRelease(t *testing.T, file string) {
 	t.Helper()
-	folder := run(t, ".ci/baselines", "--last")
+	folder := run(t, ".ci/baselines")
 	run(t, "sh", "-ec", `cd "$0"
 		cp -r bin/* README.md docs proto "$1"
 		ARCH=amd64 VERSION=$(cat pkg/version/VERSION) BINARIES=$1 .ci/tool nfpm package --config deploy/package/nfpm.yaml --target "$2"`,

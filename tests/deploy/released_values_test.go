@@ -126,21 +126,18 @@ func TestChartKeepsWhatReleasesPassed(t *testing.T) {
 		t.Error("the comparison does not notice lost settings")
 	}
 
-	const since0100 = `source .ci/lib.sh; echo "${releases[@]:9}"`
-	for commit := range strings.FieldsSeq(output(t, "bash", "-c", since0100)) {
-		released, reused := releasedCharts(t, commit)
-		for name, args := range setups {
-			if paths := lost("", configured(t, released, args), today[name]); paths != nil {
-				t.Errorf("%s, %s: an upgrade loses %q", commit, name, paths)
-			}
-			if names := changed(configured(t, reused, args), today[name]); names != nil {
-				t.Errorf("%s, %s: --reuse-values changes %q", commit, name, names)
-			}
+	released, reused := releasedCharts(t, output(t, "bash", "-c", `source .ci/lib.sh; printf %s "$last_release"`))
+	for name, args := range setups {
+		if paths := lost("", configured(t, released, args), today[name]); paths != nil {
+			t.Errorf("%s: an upgrade loses %q", name, paths)
 		}
+		if names := changed(configured(t, reused, args), today[name]); names != nil {
+			t.Errorf("%s: --reuse-values changes %q", name, names)
+		}
+	}
 
-		later := []string{"--set=router.image.tag=b,edgeGroups.green.image.tag=c"}
-		if names := changed(configured(t, reused, later), configured(t, "deploy/helm/skein", later)); names != nil {
-			t.Errorf("%s: --reuse-values with later values changes %q", commit, names)
-		}
+	later := []string{"--set=router.image.tag=b,edgeGroups.green.image.tag=c"}
+	if names := changed(configured(t, reused, later), configured(t, "deploy/helm/skein", later)); names != nil {
+		t.Errorf("--reuse-values with later values changes %q", names)
 	}
 }

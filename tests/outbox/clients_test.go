@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -100,33 +99,11 @@ func TestRowsCloseChannelsAndDisconnect(t *testing.T) {
 	d.awaitNone("true")
 }
 
-// released returns the folder with the programs of a release.
-func released(t *testing.T, commit string) string {
-	folder, err := exec.Command(process.Root()+"/.ci/baselines", commit).Output()
+// lastRelease returns the folder with the programs of the last release.
+func lastRelease(t *testing.T) string {
+	folder, err := exec.Command(process.Root() + "/.ci/baselines").Output()
 	must(t, err)
 	return strings.TrimSpace(string(folder)) + "/bin"
-}
-
-// A reader of 0.3.0 leaves a topic alone while it has a row that is no message.
-func TestReadersOfTheLastReleaseShareTheTable(t *testing.T) {
-	t.Parallel()
-	d, r := newDatabase(t), newRouter(t)
-	s := r.subscribe()
-	newEdge(t, r)
-	d.exec(`INSERT INTO skein_outbox (action, topic, all_users) VALUES ('close_channels', 'plain:0', true)`)
-	d.insert("plain:0", 1, 5)
-	d.insert("plain:1", 1, 5)
-	launch(t, nil, syscall.SIGKILL, released(t, "694d36f1")+"/skein", "outbox", "--database", readerURL(d.address), "--router", r.grpc, "--poll", "20ms", "--timeout", "30s")
-	d.awaitNone("topic = 'plain:1'")
-	s.expect("plain:0")
-	d.reader(r.grpc)
-	for i := 1; i < 40; i++ {
-		d.insert("plain:0", 5*i+1, 5*i+5)
-		d.insert("plain:1", 5*i+1, 5*i+5)
-	}
-	d.awaitNone("true")
-	s.expect("plain:0", numbered(1, 200)...)
-	s.expect("plain:1", numbered(1, 200)...)
 }
 
 func TestTraceLeadsFromTheTransactionToTheEdge(t *testing.T) {

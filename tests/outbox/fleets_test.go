@@ -176,9 +176,9 @@ func TestServerThatHidesItsLocks(t *testing.T) {
 	d.expectAllAt(r)
 }
 
-func TestReadersAndRoutersMixWithThoseBeforeClaims(t *testing.T) {
+func TestReadersAndRoutersMixWithThoseOfTheRelease(t *testing.T) {
 	t.Parallel()
-	folder := released(t, "4bffea57")
+	folder := lastRelease(t)
 	d, r, old := newDatabase(t), newRouter(t), address()
 	admin := address()
 	earlier := launch(t, nil, syscall.SIGKILL, folder+"/skein-router", "--grpc", old, "--gossip", address(), "--admin", admin, "--join", r.gossip, "--namespaces", namespaces)

@@ -66,7 +66,8 @@ func (r *rehearsal) fleetDelivers(t *testing.T, dir, launcher string) {
 	edge, router, gossip := free(), free(), free()
 	start("skein-router", "--grpc", router, "--gossip", gossip)
 	start("skein-presence", "--grpc", free(), "--gossip", free(), "--join", gossip)
-	start("skein-edge", "--listen", edge, "--agent", free(), "--routers", router, "--drain-delay=0s")
+	start("skein-edge", "--listen", edge, "--agent", free(), "--routers", router, "--drain-delay=0s",
+		process.OpenTopics)
 	receives(t, edge, func() {
 		r.run(t, dir, script, "skein", "publish", "--router", router, "--timeout=30s", "room:1", "message", `{"text":"Hello"}`)
 	})

@@ -3,6 +3,7 @@
 package release
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -112,8 +113,16 @@ func (r *rehearsal) reproducible(t *testing.T) {
 func (r *rehearsal) earlier(t *testing.T) {
 	origin := t.TempDir()
 	r.run(t, r.clone, `git clone -q --bare . "$1"; git remote set-url origin "$1"`+"\n"+manual(t, "git tag v0.1.0"), origin)
-	got := r.run(t, origin, "git rev-parse v0.{1..4}.0")
-	if want := r.run(t, r.clone, `source .ci/lib.sh; git rev-parse "${releases[@]:0:4}"`); got != want {
-		t.Errorf("the tags name\n%s, want\n%s", got, want)
+
+	changelog := read(t, r.clone, "CHANGELOG.md")
+	headings := regexp.MustCompile(`(?m)^## (\S+) \(.*, commit (\w+)\)$`).FindAllStringSubmatch(changelog, -1)
+	if len(headings) == 0 {
+		t.Fatal("no heading of the changelog names a commit")
+	}
+	for _, heading := range headings {
+		tag, commit := "v"+heading[1], heading[2]
+		if got := r.run(t, origin, `git rev-parse "$1"`, tag); !strings.HasPrefix(got, commit) {
+			t.Errorf("the tag %s names %s, want %s", tag, got, commit)
+		}
 	}
 }

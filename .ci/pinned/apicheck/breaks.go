@@ -11,7 +11,7 @@ import (
 func breaks(old, now *module) []string {
 	var found []string
 	for _, before := range old.public {
-		after := now.imports[before.Path()]
+		after := now.find(before.Path())
 		if after == nil {
 			found = append(found, old.relative(before)+": removed")
 			continue
@@ -47,7 +47,7 @@ func (m *module) seenFrom(from *types.Package, release *module) (restore func())
 	for _, p := range slices.Concat(m.internal, m.public) {
 		for _, t := range typeNames(p) {
 			moved := aliases[t] != nil && aliases[t].Pkg() != p && !release.exports(t)
-			if t.IsAlias() || !isInternal(p.Path()) && !moved {
+			if t.IsAlias() || slices.Contains(m.public, p) && !moved {
 				continue
 			}
 			home, name := from, "internal"+t.Name()
@@ -67,6 +67,6 @@ func (m *module) seenFrom(from *types.Package, release *module) (restore func())
 
 // exports reports whether m has the name of an object from any version.
 func (m *module) exports(o types.Object) bool {
-	p := m.imports[o.Pkg().Path()]
+	p := m.find(o.Pkg().Path())
 	return o.Exported() && p != nil && p.Scope().Lookup(o.Name()) != nil
 }

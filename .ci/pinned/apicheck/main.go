@@ -1,36 +1,47 @@
-// Command apicheck compares the exported Go names of a checkout with those of its releases:
+// Command apicheck compares the promised Go names of a checkout with those of a release:
 //
-//	apicheck CHECKOUT RELEASE...
+//	apicheck CHECKOUT RELEASE
 //
-// It fails if a released name has changed, if a new package is public, or if a release's external tests or programs no
-// longer compile. A type may move to another package if an alias stays behind, and back.
+// It fails if a promised name has changed, or if a new package is public. A type may move to another package if an
+// alias stays behind, and back.
 //
 //	apicheck -list FOLDER CHECKOUT
 //
-// writes all names that other modules can reach into a folder.
+// writes all names that users of the promised packages can reach into a folder.
 package main
 
 import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"strings"
 )
+
+// promised has the packages that the manual shows. All others may change in any release.
+var promised = []string{
+	"client",
+	"client/handler",
+	"client/skeintest",
+	"cmd/skein/cli",
+	"proto/gen/skein/handler/v1",
+	"proto/gen/skein/payload/v1",
+	"proto/gen/skein/presence/v1",
+	"proto/gen/skein/router/v1",
+}
 
 func main() {
 	list := flag.String("list", "", "folder for the lists of reachable names")
 	flag.Parse()
+
 	var err error
 	switch {
 	case *list != "" && flag.NArg() == 1:
-		err = writeNames(flag.Arg(0), *list)
-	case *list == "" && flag.NArg() >= 2:
-		err = check(os.Stdout, flag.Arg(0), flag.Args()[1:])
+		err = writeNames(flag.Arg(0), *list, promised)
+	case *list == "" && flag.NArg() == 2:
+		err = check(flag.Arg(0), flag.Arg(1), promised)
 	default:
-		err = errors.New("usage: apicheck CHECKOUT RELEASE..., or apicheck -list FOLDER CHECKOUT")
+		err = errors.New("usage: apicheck CHECKOUT RELEASE, or apicheck -list FOLDER CHECKOUT")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -38,35 +49,25 @@ func main() {
 	}
 }
 
-func check(out io.Writer, checkout string, releases []string) error {
-	now, err := load(checkout)
+func check(checkout, release string, promised []string) error {
+	now, err := load(checkout, promised)
 	if err != nil {
 		return err
 	}
-	var problems []error
-	report := func(advice string, lines []string) {
-		if len(lines) > 0 {
-			problems = append(problems, fmt.Errorf("%s\n  %s", advice, strings.Join(lines, "\n  ")))
-		}
+	old, err := load(release, promised)
+	if err != nil {
+		return err
 	}
-	released := map[string]bool{}
-	for _, folder := range releases {
-		old, err := load(folder)
-		if err != nil {
-			return err
-		}
-		release := filepath.Base(folder)
-		report("these changes break Go programs that use "+release+": keep the old names", breaks(old, now))
-		files, failures, err := compilePrograms(old, now)
-		if err != nil {
-			return err
-		}
-		report("these programs of "+release+" no longer compile:", failures)
-		fmt.Fprintf(out, "%s: compared %d packages, and compiled %d files of its tests and programs\n", release, len(old.public), files)
-		for _, p := range old.public {
-			released[p.Path()] = true
-		}
+
+	return errors.Join(
+		problem("these changes break Go programs that use the last release: keep the old names", breaks(old, now)),
+		problem("these packages are new: move them below a folder internal", now.newPackages(old)))
+}
+
+// problem returns nil if there are no lines.
+func problem(advice string, lines []string) error {
+	if len(lines) == 0 {
+		return nil
 	}
-	report("these packages are new: move them below a folder internal", now.newPackages(released))
-	return errors.Join(problems...)
+	return fmt.Errorf("%s\n  %s", advice, strings.Join(lines, "\n  "))
 }

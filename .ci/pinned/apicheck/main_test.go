@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -18,13 +17,15 @@ const (
 	live  = "package live\ntype Value[T any] func() T\n"
 )
 
+var shown = []string{"client", "client/later", "geo", "line"}
+
 var release = map[string]string{
 	"go.mod":                "module m\ngo 1.26\n",
 	"client/client.go":      "package client\nfunc Dial() {}\n",
 	"internal/live/live.go": live,
 	"geo/geo.go":            head + point + rest,
-	"geo/geo_test.go":       "package geo_test\nimport \"m/geo\"\nvar _ = geo.Hook\nvar _ = geo.Origin().Sum()\n",
-	"geo/export_test.go":    "package geo\nvar Hook int\n",
+	"tools/tools.go":        "package tools\ntype Size int\nfunc Measure() {}\n",
+	"line/size.go":          "package line\nimport \"m/tools\"\nvar Width tools.Size\n",
 	"line/line.go":          "package line\nimport \"m/geo\"\ntype Line struct{ From geo.Point }\n",
 }
 
@@ -70,18 +71,20 @@ func TestChanges(t *testing.T) {
 		"it gets a method":         {change: behindAlias(place + "func (Place) Len() {}")},
 		"a renamed internal type":  {change: map[string]string{"internal/live/live.go": "package live\ntype Ref[T any] func() T", "geo/geo.go": strings.ReplaceAll(release["geo/geo.go"], "Value", "Ref")}},
 		"it loses a method":        {behindAlias("type Place struct{ X, Y int }"), "Point.Sum: removed"},
-		"which a test had called":  {behindAlias("type Place struct{ X, Y int }"), "geo/geo_test.go:4"},
 		"a field changes its type": {behindAlias("type Place struct{ X, Y uint }\nfunc (Place) Sum() int { return 0 }"), "Point.X: changed from int to uint"},
 		"a changed internal type":  {map[string]string{"internal/live/live.go": "package live\ntype Value[T any] []T"}, "internalValue: changed from func()"},
 		"a removed function":       {map[string]string{"client/client.go": "package client"}, "client: Dial: removed"},
-		"a removed package":        {map[string]string{"line/line.go": ""}, "line: removed"},
+		"a removed package":        {map[string]string{"line/line.go": "", "line/size.go": ""}, "line: removed"},
 		"a new method":             {change: map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}},
 		"a new package of protos":  {change: map[string]string{"proto/gen/v2/c.go": "package v2\nconst N = 1"}},
+		"a name without a promise": {change: map[string]string{"tools/tools.go": "package tools\ntype Size int"}},
+		"a type that one leads to": {map[string]string{"tools/tools.go": "package tools\ntype Size bool"}, "internalSize: changed from int"},
+		"a new promised package":   {change: map[string]string{"client/later/c.go": "package later\nconst N = 1"}},
 		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "internal\n  clients"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := check(io.Discard, write(t, release, c.change), []string{old})
+			err := check(write(t, release, c.change), old, shown)
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
@@ -93,7 +96,7 @@ func TestATypeMayReturnFromItsInternalPackage(t *testing.T) {
 	old := write(t, release, map[string]string{
 		"geo/geo.go": moved, "internal/live/live.go": live + strings.ReplaceAll(point, "Point", "Place"),
 	})
-	if err := check(io.Discard, write(t, release), []string{old}); err != nil {
+	if err := check(write(t, release), old, shown); err != nil {
 		t.Error(err)
 	}
 }
@@ -109,7 +112,7 @@ func TestATypeMayMoveToAPublicPackage(t *testing.T) {
 			"geo/geo.go":      head + "import \"m/client\"\ntype Point = client.Place\n" + rest,
 			"client/place.go": "package client\n" + declaration,
 		})
-		if got := fmt.Sprint(check(io.Discard, now, []string{old})); !strings.Contains(got, want) {
+		if got := fmt.Sprint(check(now, old, shown)); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", declaration, got, want)
 		}
 	}
@@ -117,7 +120,8 @@ func TestATypeMayMoveToAPublicPackage(t *testing.T) {
 
 func TestTheListHasEachReachableName(t *testing.T) {
 	checkout, lists := write(t, map[string]string{
-		"go.mod": release["go.mod"],
+		"go.mod":           release["go.mod"],
+		"geo/draw/draw.go": "package draw\nfunc WithoutPromise() {}",
 		"geo/geo.go": head + `
 type Point = live.Place
 type Line struct { *more; Style struct{ Width int }; secret live.Secret }
@@ -133,7 +137,7 @@ type Item struct{ Next *Item }
 type Secret struct{ Text string }
 func New() {}`,
 	}), t.TempDir()
-	if err := writeNames(checkout, lists); err != nil {
+	if err := writeNames(checkout, lists, shown); err != nil {
 		t.Fatal(err)
 	}
 	short := strings.NewReplacer("internal/live.", "", "geo.", "", "\n", " ")

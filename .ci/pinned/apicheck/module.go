@@ -6,8 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -16,41 +14,66 @@ import (
 
 // module has the types of one version.
 type module struct {
-	path, folder string
-	public       []*types.Package // that other modules can import
-	internal     []*types.Package
-	imports      map[string]*types.Package // its packages and their direct imports, by path
+	path       string
+	importable []string         // the folders of the packages that other modules can import
+	public     []*types.Package // the promised packages
+	internal   []*types.Package // the other packages of the module that these depend on
 }
 
-func load(folder string) (*module, error) {
-	patterns, err := withImports(folder)
+// load reads the promised packages that a version has, with their dependencies.
+func load(folder string, promised []string) (*module, error) {
+	m := &module{}
+	err := m.list(folder)
 	if err != nil {
 		return nil, err
 	}
-	// With NeedDeps, the types come from the sources. Otherwise Go would compile the libraries of each release.
+
+	var patterns []string
+	for _, name := range promised {
+		if slices.Contains(m.importable, name) {
+			patterns = append(patterns, m.path+"/"+name)
+		}
+	}
+	if len(patterns) == 0 {
+		return nil, fmt.Errorf("%s has none of the packages %q", folder, promised)
+	}
+
+	// With NeedDeps, the types come from the sources. Otherwise Go would compile the libraries of the release.
 	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule | packages.NeedImports | packages.NeedDeps
-	list, err := packages.Load(&packages.Config{Dir: folder, Mode: mode, ParseFile: parseDeclarations}, patterns...)
+	roots, err := packages.Load(&packages.Config{Dir: folder, Mode: mode, ParseFile: parseDeclarations}, patterns...)
 	if err != nil {
 		return nil, fmt.Errorf("load %s: %w", folder, err)
 	}
-	m := &module{folder: folder, imports: map[string]*types.Package{}}
-	for _, p := range list {
-		m.imports[p.PkgPath] = p.Types
+
+	for p := range packages.Postorder(roots) {
 		switch {
-		case p.Module == nil || !p.Module.Main || p.Name == "main":
+		case p.Module == nil || !p.Module.Main:
 		case firstError(p) != nil:
 			return nil, fmt.Errorf("load %s: %w", folder, firstError(p))
-		case isInternal(p.PkgPath):
-			m.internal = append(m.internal, p.Types)
+		case slices.Contains(roots, p):
+			m.public = append(m.public, p.Types)
 		default:
-			m.path, m.public = p.Module.Path, append(m.public, p.Types)
+			m.internal = append(m.internal, p.Types)
 		}
-	}
-	if len(m.public) == 0 {
-		return nil, fmt.Errorf("%s has no public package", folder)
 	}
 	slices.SortFunc(m.public, func(a, b *types.Package) int { return strings.Compare(a.Path(), b.Path()) })
 	return m, nil
+}
+
+// list finds the path of the module, and its importable packages.
+func (m *module) list(folder string) error {
+	all, err := packages.Load(&packages.Config{Dir: folder, Mode: packages.NeedName | packages.NeedModule}, "./...")
+	if err != nil {
+		return fmt.Errorf("list %s: %w", folder, err)
+	}
+
+	for _, p := range all {
+		if p.Module != nil && p.Name != "main" && !isInternal(p.PkgPath) {
+			m.path = p.Module.Path
+			m.importable = append(m.importable, strings.TrimPrefix(p.PkgPath, m.path+"/"))
+		}
+	}
+	return nil
 }
 
 // parseDeclarations replaces the body of each function by an endless loop, which suits every signature.
@@ -84,23 +107,14 @@ func firstError(p *packages.Package) error {
 
 func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
 
-// withImports returns the packages of a module, and all that they or their external tests import.
-func withImports(folder string) ([]string, error) {
-	list := exec.Command("go", "list", "-f", `{{.ImportPath}} {{join .Imports " "}} {{join .XTestImports " "}}`, "./...")
-	list.Dir, list.Stderr = folder, os.Stderr
-	out, err := list.Output()
-	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", folder, err)
+// find returns a promised package, or nil.
+func (m *module) find(path string) *types.Package {
+	for _, p := range m.public {
+		if p.Path() == path {
+			return p
+		}
 	}
-	return slices.Compact(slices.Sorted(strings.FieldsSeq(string(out)))), nil
-}
-
-// Import implements [types.Importer].
-func (m *module) Import(path string) (*types.Package, error) {
-	if p := m.imports[path]; p != nil {
-		return p, nil
-	}
-	return nil, fmt.Errorf("no package %s", path)
+	return nil
 }
 
 // relative returns the folder of a package.

@@ -9,8 +9,8 @@ import (
 )
 
 // writeNames lists the reachable names of a checkout, in one file for each of its top folders.
-func writeNames(checkout, to string) error {
-	m, err := load(checkout)
+func writeNames(checkout, to string, promised []string) error {
+	m, err := load(checkout, promised)
 	if err != nil {
 		return err
 	}
@@ -27,8 +27,8 @@ func writeNames(checkout, to string) error {
 	return nil
 }
 
-// reachableNames returns each name that another module can use. That includes the fields and methods of internal and
-// unexported types, if a public name leads to a value of such a type.
+// reachableNames returns each name that a user of the promised packages can use. That includes the fields and methods
+// of internal and unexported types, if a promised name leads to a value of such a type.
 func (m *module) reachableNames() []string {
 	w := walker{module: m, seen: map[*types.Named]bool{}}
 	for _, p := range m.public {
@@ -101,12 +101,12 @@ func (w *walker) named(t *types.Named) {
 	w.follow(name, t.Underlying())
 }
 
-// newPackages returns the public packages that no release has. Generated ones follow the protos, and may be new.
-func (m *module) newPackages(released map[string]bool) (added []string) {
-	for _, p := range m.public {
-		folder := m.relative(p)
-		forBackends := folder == "client/handler" || folder == "client/skeintest"
-		if !released[p.Path()] && !forBackends && !strings.HasPrefix(folder, "proto/gen/") {
+// newPackages returns the importable packages that a release lacks, unless they are promised. Generated ones follow the
+// protos, and may be new.
+func (m *module) newPackages(release *module) (added []string) {
+	for _, folder := range m.importable {
+		expected := m.find(m.path+"/"+folder) != nil || strings.HasPrefix(folder, "proto/gen/")
+		if !expected && !slices.Contains(release.importable, folder) {
 			added = append(added, folder)
 		}
 	}

@@ -46,7 +46,7 @@ func TestCallsAreAimedAtKeepAliveTimes(t *testing.T) {
 		}
 	}
 	must(t, os.WriteFile(to.trusted, certificates, 0o600))
-	sides := untraced.startBeside(t, beforeWarmth, to)
+	sides := untraced.startBoth(t, to)
 	sideBySide(t, running, func(t *testing.T, r *runningSite) { r.judge(t, sides) })
 }
 

@@ -16,29 +16,23 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-const (
-	beforeOwnClient = "b0ae7f0c" // 0.12.0, the last release that has left all requests to net/http
-	beforeWarmth    = "23d25bcd" // 0.13.0, the last one that has closed each connection after 1.5 idle seconds
-)
-
-// The tests have a network of their own, so the releases are built first.
+// The tests have a network of their own, so the release is built first.
 func TestMain(m *testing.M) {
-	if os.Getenv(rerun.Inside) == "" && os.Getenv("SKEIN_RELEASED_BIN") == "" {
-		for _, commit := range []string{beforeOwnClient, beforeWarmth} {
-			if _, err := programsOf(commit); err != nil {
-				fmt.Fprintln(os.Stderr, "build", commit, err)
-				os.Exit(1)
-			}
+	if os.Getenv(rerun.Inside) == "" {
+		if _, err := lastRelease(); err != nil {
+			fmt.Fprintln(os.Stderr, "build the last release:", err)
+			os.Exit(1)
 		}
 	}
 	os.Exit(namespaces.Run(m))
 }
 
-func programsOf(commit string) (string, error) {
+// lastRelease returns the folder with the programs of the last release.
+func lastRelease() (string, error) {
 	if chosen := os.Getenv("SKEIN_RELEASED_BIN"); chosen != "" {
 		return chosen, nil
 	}
-	build := exec.Command(process.Root()+"/.ci/baselines", commit)
+	build := exec.Command(process.Root() + "/.ci/baselines")
 	build.Stderr = os.Stderr
 	folder, err := build.Output()
 	return strings.TrimSpace(string(folder)) + "/bin", err
@@ -74,18 +68,18 @@ type routes struct {
 	trusted string
 }
 
-// start returns the sides of 0.12.0 and of the current programs.
+// start returns the sides for one backend.
 func (how setup) start(t *testing.T, b *backend, namespaces []string) [2]*side {
 	to := routes{targets: map[string]string{}, trusted: b.file("cert.pem")}
 	for _, namespace := range namespaces {
 		to.targets[namespace] = b.target(namespace)
 	}
-	return how.startBeside(t, beforeOwnClient, to)
+	return how.startBoth(t, to)
 }
 
-// startBeside returns the released side and the current one.
-func (how setup) startBeside(t *testing.T, commit string, to routes) [2]*side {
-	released, err := programsOf(commit)
+// startBoth returns the released side and the current one.
+func (how setup) startBoth(t *testing.T, to routes) [2]*side {
+	released, err := lastRelease()
 	must(t, err)
 	return [2]*side{how.startSide(t, "released", released, to), how.startCurrent(t, to)}
 }
@@ -119,6 +113,7 @@ func (how setup) startSide(t *testing.T, name, bin string, to routes) *side {
 
 	commands := [][]string{{
 		"skein", "serve", "--listen", a[0], "--grpc", a[1], "--http", a[2], "--presence-grpc", a[3], "--dashboard", a[4],
+		process.OpenAPI,
 	}}
 	if how.fleet {
 		commands = [][]string{

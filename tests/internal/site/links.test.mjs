@@ -48,7 +48,7 @@ test("llms.txt leads to every page that has not moved, and their links work", ()
 
 test("the pages and anchors of the last release are still there", () => {
   const git = (...args) => execFileSync("git", args, { cwd: root, encoding: "utf8" });
-  const release = readFileSync(path.join(root, ".ci/lib.sh"), "utf8").match(/^releases=\(.* (\w+)\)/m)[1];
+  const release = readFileSync(path.join(root, ".ci/lib.sh"), "utf8").match(/^last_release=(\w+)/m)[1];
   const released = git("ls-tree", "-r", "--name-only", release).match(/^(docs\/.*|clients\/\w+\/README)\.md$/gm);
 
   const gone = released.flatMap((file) => {

@@ -1,0 +1,9 @@
+//go:build e2e
+
+package compat
+
+// This file lists all breaks since the last release. Each needs its upgrade step in the changelog. Empty the lists when
+// the next release begins.
+
+// removedNames has the names that are gone, by their kind in [TestNamesStay].
+var removedNames = map[string][]string{}
