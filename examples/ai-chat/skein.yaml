@@ -1,5 +1,4 @@
 demo: false
-strict: true
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
 token_keys: secret.key

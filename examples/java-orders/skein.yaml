@@ -1,5 +1,7 @@
+connect: token
+token_keys: secret.key
 namespaces:
-  - topics: "order:*"
+  - topics: "order:{orders}" # the claim orders lists the orders of the user
     history: {size: 100}
     push: handler
     handler: 127.0.0.1:50051

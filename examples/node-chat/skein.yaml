@@ -2,7 +2,6 @@
 # in topics room:*, and names the user of each channel for the presence list.
 grpc: 127.0.0.1:5000 # for skein tail and skein publish
 demo: false # the demo page does not follow the rules of this chat
-strict: true
 namespaces:
   - topics: "room:*"
     join: handler

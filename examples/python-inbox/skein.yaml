@@ -3,7 +3,6 @@ grpc: 127.0.0.1:5000 # only for commands such as skein tail and skein doctor
 presence_grpc: 127.0.0.1:6000
 demo: false
 
-strict: true
 connect: handler
 connect_handler: http://127.0.0.1:8000/skein
 connect_cookies: [inbox_session]

@@ -6,9 +6,9 @@ connect: handler
 connect_handler: 127.0.0.1:50051
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
-strict: true
 namespaces:
   - topics: chat
+    join: open # for every user whom the connect handler has admitted
     push: handler
     handler: 127.0.0.1:50051
     history: {size: 1000, ttl: 1h}
@@ -21,6 +21,7 @@ namespaces:
     latest_events: [cursor] # a slow client skips positions instead of falling behind
     sender: from
   - topics: feed
+    join: open
     push: deny
     history: {size: 1000, ttl: 24h}
     replay: 100

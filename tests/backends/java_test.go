@@ -4,6 +4,7 @@ package backends
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -64,13 +65,21 @@ func TestCommandsOfTheJavaPage(t *testing.T) {
 	start("skein", commands[1], "127.0.0.1:4000")
 	backend := start("backend", commands[2], "subscribed")
 
-	conn, err := wsclient.Open(t.Context(), "127.0.0.1:4000")
+	sign := []string{"token", "make", "--sub", "ada", "--claim", "orders=[1]", "--key", filepath.Join(dir, "secret.key")}
+	token, err := exec.CommandContext(t.Context(), program("skein"), sign...).Output()
 	if err != nil {
 		t.Fatal(err)
+	}
+
+	path := wsclient.Path + "&token=" + strings.TrimSpace(string(token))
+	conn, response, err := wsclient.Upgrade(t.Context(), "127.0.0.1:4000", path, nil)
+	if conn == nil {
+		t.Fatalf("got status %d and %v, want a socket", response.Status, err)
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(patience))
 	for _, step := range []struct{ ref, frame, want string }{
+		{"0", `["0","0","order:2","phx_join",{}]`, `"reason":"not allowed for this user"`},
 		{"1", `["1","1","order:1","phx_join",{}]`, `"status":"ok"`},
 		{"2", `["1","2","order:1","cancel",{}]`, `"reason":"unknown event"`},
 		{"3", `["1","3","order:1","note",{"text":"ring twice"}]`, `"status":"ok"`},

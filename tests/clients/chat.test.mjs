@@ -60,8 +60,8 @@ test("the chats greet each other, catch up after an outage, and end at the logou
   });
   await fleet.start();
 
-  async function allShow(text) {
-    const line = JSON.stringify({ text });
+  async function allShow(text, from) {
+    const line = JSON.stringify({ text, from });
     for (const { child, lines, expected } of chats) {
       expected.push(line);
       await until(text, () => lines.includes(line) || child.exitCode !== null);
@@ -73,12 +73,12 @@ test("the chats greet each other, catch up after an outage, and end at the logou
     const cwd = path.join(folder, user);
     mkdirSync(cwd);
     const [program, ...args] = prepare(cwd);
-    const env = { ...process.env, TOKEN: sign({ sub: user }) };
+    const env = { ...process.env, TOKEN: sign({ sub: user, rooms: [1] }) };
     const child = spawn(program, [...args, `${network.url}/socket`, user], { cwd, env, stdio: ["pipe", "pipe", "inherit"] });
     const lines = [];
     createInterface(child.stdout).on("line", (line) => lines.push(line));
     chats.push({ child, lines, expected: ["loaded"], closed: once(child, "close") });
-    await allShow(`Hello from ${user}`);
+    await allShow(`Hello from ${user}`, user);
   }
 
   network.disconnect();

@@ -53,7 +53,7 @@ func BenchmarkThroughput(b *testing.B) {
 	for _, topics := range []int{1, 10, 100} {
 		b.Run(fmt.Sprint("topics=", topics), func(b *testing.B) {
 			api := address()
-			d, r := newDatabase(b), newRouter(b, "--http", api)
+			d, r := newDatabase(b), newRouter(b, "--http", api, process.OpenAPI)
 			measure := func(rows int, work func()) float64 {
 				d.exec("TRUNCATE skein_outbox")
 				d.exec(`INSERT INTO skein_outbox (topic, event, payload)

@@ -30,7 +30,7 @@ import (
 func newEdge(t *testing.T, r *router, args ...string) string {
 	listen := address()
 	serve(t, "skein-edge", append([]string{"--listen", listen, "--agent", address(), "--routers", r.grpc, "--token-keys", tokenKeys(t),
-		"--namespaces", namespaces}, args...)...).ready()
+		"--connect", "open", "--namespaces", namespaces}, args...)...).ready()
 	return listen
 }
 

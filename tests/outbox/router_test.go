@@ -15,9 +15,11 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/rpc"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/tests/process"
 )
 
-const namespaces = `[{topics: "room:*", history: {size: 1000}, skip_history: [typing]}, {topics: "short:*", history: {size: 2}}, {topics: "*"}]`
+const namespaces = `[{topics: "room:*", join: open, push: relay, history: {size: 1000}, skip_history: [typing]}, ` +
+	`{topics: "short:*", join: open, push: relay, history: {size: 2}}, {topics: "*", join: open, push: relay}]`
 
 type router struct {
 	*program
@@ -37,7 +39,7 @@ func newServer(tb testing.TB, command, url string) *router {
 	r := &router{grpc: address()}
 	args := []string{command, "--listen", address(), "--grpc", r.grpc, "--presence-grpc", address(), "--http", address(), "--namespaces", namespaces, "--database", url}
 	if command == "serve" {
-		args = append(args, "--dashboard", address())
+		args = append(args, "--dashboard", address(), process.OpenAPI)
 	}
 	r.program = serve(tb, "skein", args...).ready()
 	return r.dial()

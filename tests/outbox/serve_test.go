@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/redistest"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
@@ -22,7 +23,7 @@ func TestWhatARestartOfOneServerCosts(t *testing.T) {
 	for store, recovered := range map[string]bool{"memory": false, redistest.Start(t).Address(): true} {
 		listen, grpc := address(), address()
 		server := serve(t, "skein", "serve", "--listen", listen, "--grpc", grpc, "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
-			"--database", readerURL(d.address), "--history-store", store, "--namespaces", `[{topics: "room:*", history: {size: 10}}]`).ready()
+			process.OpenAPI, "--database", readerURL(d.address), "--history-store", store, "--namespaces", `[{topics: "room:*", join: open, push: deny, history: {size: 10}}]`).ready()
 		var client *wsclient.Conn
 		await := func(pattern string) string {
 			t.Helper()
@@ -75,7 +76,7 @@ func TestRowsWaitForTheClientsOfARestartedServer(t *testing.T) {
 	d.insert("room:1", 1, 1)
 	began := time.Now()
 	serve(t, "skein", "serve", "--listen", address(), "--grpc", address(), "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
-		"--database", readerURL(d.address), "--namespaces", `[{topics: "room:*"}]`).ready()
+		process.OpenAPI, "--database", readerURL(d.address), "--namespaces", `[{topics: "room:*", join: open, push: deny}]`).ready()
 	d.awaitNone("true")
 	if waited := time.Since(began); waited < 5*time.Second {
 		t.Errorf("the row was published after %s, but phoenix.js pauses for up to 5s", waited)
@@ -100,7 +101,7 @@ func TestOneServerWaitsForItsTable(t *testing.T) {
 	d, grpc := newDatabase(t), address()
 	d.exec("ALTER TABLE skein_outbox RENAME TO not_yet")
 	serve(t, "skein", "serve", "--listen", address(), "--grpc", grpc, "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
-		"--database", readerURL(d.address)).ready()
+		process.OpenAPI, "--database", readerURL(d.address)).ready()
 	eventually(t, "doctor names the remedy", func() bool {
 		out, _ := exec.Command(built("skein"), "doctor", "--router", grpc).CombinedOutput()
 		return strings.Contains(string(out), "skein outbox migrate")

@@ -65,10 +65,10 @@ func documented(t *testing.T) map[string][]port {
 // commands has the command of each program, with the arguments without which it would not run.
 func commands() map[string][]string {
 	return map[string][]string{
-		"edge":     {"skein-edge"},
-		"router":   {"skein-router"},
+		"edge":     {"skein-edge", "--namespaces=[]"},
+		"router":   {"skein-router", process.OpenAPI},
 		"presence": {"skein-presence", "--join", "127.0.0.1:7946"},
-		"serve":    {"skein", "serve"},
+		"serve":    {"skein", "serve", process.OpenAPI},
 		"dev":      {"skein", "dev"},
 		"outbox":   {"skein", "outbox", "--database", "postgres://127.0.0.1:1/none"},
 	}

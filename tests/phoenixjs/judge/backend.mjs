@@ -6,6 +6,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Process, addresses, host } from "../lib/fleet.mjs";
 import { scratch } from "../lib/scratch.mjs";
+import { acceptKey, apiKey } from "../manual/api-key.mjs";
 import { Gates, Relay, failure, forward } from "./network.mjs";
 
 /**
@@ -15,6 +16,11 @@ import { Gates, Relay, failure, forward } from "./network.mjs";
 
 // Skein gives up a push at last, and only the sender's retry would bring its broadcasts. That sender may have left.
 const longestPush = 1500;
+
+const appAdditions = `
+os.environ["SKEIN_API_KEY"] = "${apiKey}"
+app.get("/readyz")(lambda: "")
+`;
 
 export class Backend {
   gates = new Gates();
@@ -53,8 +59,8 @@ export class Backend {
     [this.#appAddress, this.socketAddress, this.#apiAddress] = [app, listen, api];
     const folder = scratch(name);
     for (const [file, text] of Object.entries({
-      "skein.yaml": rules.replaceAll("127.0.0.1:8000", this.#handlers.address),
-      "app.py": `${python.replaceAll("127.0.0.1:5002", this.#api.address)}\napp.get("/readyz")(lambda: "")\n`,
+      "skein.yaml": acceptKey("publish", "disconnect") + rules.replaceAll("127.0.0.1:8000", this.#handlers.address),
+      "app.py": `${python.replaceAll("127.0.0.1:5002", this.#api.address)}\n${appAdditions}`,
       "token.key": randomBytes(32).toString("hex"),
       "handler.secret": `whsec_${randomBytes(32).toString("base64")}`,
     })) {

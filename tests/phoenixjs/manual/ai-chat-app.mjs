@@ -72,7 +72,7 @@ export class App {
     await run("skein", ["keys", "token", "--out", keys]);
     if (store === "redis") this.#redis = await startRedis();
     const config = `${this.#config.replace("secret.key", keys)}history_store: ${this.#redis?.url ?? "memory"}\n`;
-    this.fleet = new Fleet({ routers: 2, http: true, config, edge: ["--drain-spread", "200ms"] });
+    this.fleet = new Fleet({ routers: 2, config, edge: ["--drain-spread", "200ms"] });
 
     const data = this.#folder;
     Object.assign(this.#env, { SKEIN_DATABASE: `postgres:///postgres?user=postgres&host=${data}` });

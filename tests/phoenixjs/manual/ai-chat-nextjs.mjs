@@ -34,7 +34,7 @@ test("the chat works in Next.js, which can restart during an answer", async (t) 
   // Next.js resolves packages only below its root, so the app lies beside them.
   const app = mkdtempSync(path.join(root, "tests/workspace/.nextjs-"));
   const data = mkdtempSync(path.join(tmpdir(), "ai-chat-"));
-  const [web, listen, admin, http, grpc, presence] = await addresses(6);
+  const [web, listen] = await addresses(2);
   const env = {
     ...process.env,
     PATH: `${binaries}:${process.env.PATH}`,
@@ -83,8 +83,7 @@ test("the chat works in Next.js, which can restart during an answer", async (t) 
   const { stdout, stderr } = await shell("npx next build");
   assert.doesNotMatch(stdout + stderr, /tracing of the whole project/);
 
-  const ports = `--listen ${listen} --admin ${admin} --http ${http} --grpc ${grpc} --presence-grpc ${presence}`;
-  start(`${serve.trim()} ${ports} --dashboard ""`);
+  start(`${serve.trim()} --listen ${listen}`);
   start(work);
   async function startNext() {
     const stop = start(`${develop.trim().replace("dev", "start")} --hostname ${host} --port ${web.split(":")[1]}`);

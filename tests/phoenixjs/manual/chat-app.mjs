@@ -13,6 +13,7 @@ import pg from "pg";
 import { Webhook } from "standardwebhooks";
 import { Fleet, host } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
+import { acceptKey, apiKey } from "./api-key.mjs";
 
 const file = (name) => path.join(import.meta.dirname, "../../..", name);
 const guide = readFileSync(file("docs/chat.md"), "utf8");
@@ -48,7 +49,8 @@ export class ChatApp {
     await once(this.#server.listen(0, host), "listening");
     this.url = `http://${host}:${this.#server.address().port}`;
     const secret = `whsec_${randomBytes(32).toString("base64")}`;
-    const settings = `${config.replaceAll("http://127.0.0.1:8000", this.url)}handler_secret: ${secret}\n`;
+    const rules = config.replaceAll("http://127.0.0.1:8000", this.url);
+    const settings = `${rules}handler_secret: ${secret}\n${acceptKey("disconnect")}`;
     this.fleet = new Fleet({ routers: 1, edges: 1, presence: 0, http: true, config: settings });
     [this.edge] = (await this.fleet.start()).edges;
     this.#route(secret);
@@ -72,7 +74,7 @@ export class ChatApp {
       response.set("cache-control", "max-age=3600");
       next();
     });
-    const environment = { env: { SKEIN_HANDLER_SECRET: secret } };
+    const environment = { env: { SKEIN_HANDLER_SECRET: secret, SKEIN_API_KEY: apiKey } };
     const scope = { app, express, Webhook, process: environment, db: this.db, mayRead: () => true };
     const code = backend.replace(/^import .*$/gm, "").replace("127.0.0.1:5002", this.fleet.routers[0].http);
     const logOut = Function(...Object.keys(scope), `${code}\nreturn logOut`)(...Object.values(scope));

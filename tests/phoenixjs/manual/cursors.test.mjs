@@ -10,16 +10,20 @@ import * as phoenix from "phoenix";
 import { Client as Backend } from "../../../clients/node/index.js";
 import { Client } from "../lib/client.mjs";
 import { Fleet, addresses } from "../lib/fleet.mjs";
+import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 const page = readFileSync(new URL("../../../docs/live-cursors.md", import.meta.url), "utf8");
 const [http] = await addresses(1);
-const fleet = new Fleet({ routers: 1, config: `${page.match(/```yaml\n(.*?)```/s)[1]}http: ${http}\nsse: true\n` });
+const rules = page.match(/```yaml\n(.*?)```/s)[1].replace("token.key", keyFile);
+const fleet = new Fleet({ routers: 1, config: `${rules}http: ${http}\napi_keys: []\nsse: true\n` });
 before(() => fleet.start());
 after(() => fleet.stop());
 
+const token = sign({ sub: "ada", boards: [1, 2, 4] });
+
 function connect(t, edge) {
-  const client = new Client(phoenix, fleet.edges[edge].socket);
+  const client = new Client(phoenix, fleet.edges[edge].socket, { params: { token } });
   t.after(() => client.close());
   return client;
 }
@@ -33,7 +37,15 @@ test("two pages share a cursor", async (t) => {
   await eventually("the joins", () => pages.every(({ channel }) => channel.isJoined()));
   pages[0].move(10, 20);
   await eventually("the cursor", () => drawn.length);
-  assert.deepEqual(drawn, [[1, null, 10, 20]]);
+  assert.deepEqual(drawn, [[1, "ada", 10, 20]]);
+});
+
+test("a user reaches only their own boards, and sends only cursors", async (t) => {
+  const client = connect(t, 0);
+  await assert.rejects(client.join("board:9"), { response: { reason: "not allowed for this user" } });
+
+  const member = await client.join("board:1");
+  await assert.rejects(member.push("progress", {}), { response: { reason: "event not allowed" } });
 });
 
 /** progress publishes 9 MB in 30 steps of 30 jobs, and then one more step of job 0 over HTTP. */
@@ -63,7 +75,7 @@ test("a socket that pauses stays open, and receives the last value of each key",
 });
 
 test("so does a stream of server-sent events, without pings", async (t) => {
-  const [response] = await once(get(`http://${fleet.edges[0].host}/socket/sse?topic=board:4`), "response");
+  const [response] = await once(get(`http://${fleet.edges[0].host}/socket/sse?topic=board:4&token=${token}`), "response");
   t.after(() => response.destroy());
   await progress(t, "board:4");
   const payloads = [];

@@ -30,10 +30,6 @@ export class Reader {
       PATH: `${binaries}:${process.env.PATH}`,
       SKEIN_BIN: "",
       SKEIN_LISTEN: `${host}:4000`,
-      SKEIN_ADMIN: `${host}:4001`,
-      SKEIN_GRPC: `${host}:5000`,
-      SKEIN_HTTP: `${host}:5002`,
-      SKEIN_PRESENCE_GRPC: `${host}:6000`,
     };
   }
 
@@ -102,7 +98,7 @@ export class Reader {
 
   /** @type {(commands: string) => Promise<void>} */
   restartSkein(commands) {
-    return this.#restart("skein", commands, () => this.output("skein").includes("reading the outbox"));
+    return this.#restart("skein", commands, () => this.output("skein").includes("is up"));
   }
 
   /** @type {(name: string, commands: string, isReady: () => unknown) => Promise<void>} */

@@ -17,11 +17,12 @@ import { eventually } from "../lib/wait.mjs";
 const fleet = new Fleet({
   routers: 1, edges: 1, config: `
 supabase: true
+connect: open
 token_keys: ${keyFile}
 namespaces:
-  - {topics: "room:*", history: {size: 2}}
-  - {topics: "chat:*"}
-  - {topics: "realtime:*", history: {size: 2}}
+  - {topics: "room:*", join: open, push: relay, history: {size: 2}}
+  - {topics: "chat:*", join: open, push: relay}
+  - {topics: "realtime:*", join: open, push: relay, history: {size: 2}}
 ${blocks("docs/presence.md", "yaml")[0].split("namespaces:\n")[1]}`,
 });
 before(() => fleet.start());

@@ -69,7 +69,11 @@ const script = (url) => `
 const stayAway = ["phoenix", "resume", "supabase", "supabaseWithWorker"];
 const comeBack = ["phoenix17", "remediedPhoenix", "remediedResume", "remediedSupabase", "skeinClient", "eventSource"];
 
-const config = 'supabase: true\nsse: true\nnamespaces: [{topics: "*", history: {size: 100}}]\n';
+const config = `
+supabase: true
+sse: true
+api_keys: []
+namespaces: [{topics: "*", join: open, push: relay, history: {size: 100}}]`;
 const fleet = new Fleet({ routers: 1, edges: 2, http: true, config });
 const browser = new DevTools([process.env.CHROMIUM ?? "/usr/bin/chromium", "--headless"]);
 const [site] = await addresses(1);

@@ -24,10 +24,11 @@ function block(page, text) {
 const fleet = new Fleet({
   routers: 1, edges: 1, presence: 0,
   config: [
+    "connect: open",
     `token_keys: ${keyFile}`,
     block("cors.md", "check_origin:"),
     block("limits.md", "pushes_per_second:"),
-    'namespaces: [{topics: "room:*"}]',
+    'namespaces: [{topics: "room:*", join: open, push: relay}]',
   ].join("\n"),
 });
 before(() => fleet.start());

@@ -32,7 +32,12 @@ const supabaseScript = blocks("docs/supabase.md", "js").find((code) => code.incl
 const [, supabaseNamespace, supabaseTopic] =
   read("supabase.md").match(/namespace `(realtime.*?)`, and pass the topic `(.*?)`/);
 const yaml = rules.replace("topics: users", recipes.match(/`(topics: \[users.*?)`/)[1]);
-const config = `supabase: true\ntoken_keys: ${keyFile}\n${yaml}  - {topics: ["user:{sub}", "${supabaseNamespace}"]}\n`;
+const config = `
+supabase: true
+connect: open
+token_keys: ${keyFile}
+api_keys: []
+${yaml}  - {topics: ["user:{sub}", "${supabaseNamespace}"], push: deny}`;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config, http: true });
 const folder = mkdtempSync(path.join(tmpdir(), "skein-tables-"));
 const database = `postgres:///postgres?user=postgres&host=${folder}`;

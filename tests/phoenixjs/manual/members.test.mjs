@@ -11,9 +11,10 @@ import { eventually } from "../lib/wait.mjs";
 
 const config = `
 token_keys: ${keyFile}
+api_keys: []
 namespaces:
   - {topics: "user:{sub}", push: deny, history: {size: 2}}
-  - {topics: "room:{rooms}", history: {size: 2}}`;
+  - {topics: "room:{rooms}", push: relay, history: {size: 2}}`;
 
 test("a page joins and leaves the rooms of its user, also after a gap", async (t) => {
   const fleet = await new Fleet({ routers: 1, edges: 1, presence: 0, http: true, config }).start();

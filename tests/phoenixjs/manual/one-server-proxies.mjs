@@ -77,8 +77,8 @@ async function start(t, { command, config }, address) {
 const skein = {
   command: [path.join(binaries, "skein"), "serve", "--config"],
   config: JSON.stringify({
-    listen, http: api, grpc: "", presence_grpc: "", admin: "", dashboard: "",
-    sse: true, connect: "token", token_keys: [keyFile], namespaces: [{ topics: "room:*" }],
+    listen, http: api, grpc: "", presence_grpc: "", admin: "", dashboard: "", api_keys: [],
+    sse: true, connect: "token", token_keys: [keyFile], namespaces: [{ topics: "room:*", join: "open", push: "relay" }],
   }),
 };
 

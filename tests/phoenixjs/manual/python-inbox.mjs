@@ -13,6 +13,7 @@ import { Browser, checkScreens, checkTabOrder } from "../lib/browser.mjs";
 import { addresses, binaries, Fleet, host } from "../lib/fleet.mjs";
 import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
+import { acceptKey, apiKey } from "./api-key.mjs";
 
 const cwd = path.join(import.meta.dirname, "../../../examples/python-inbox");
 
@@ -231,12 +232,14 @@ test("no lost reply and no false notice while all processes restart and an edge 
   const inbox = new Inbox();
   await inbox.prepare();
   const secret = `whsec_${randomBytes(32).toString("base64")}`;
-  const fleet = new Fleet({ routers: 2, http: true, config: `${inbox.config}handler_secret: ${secret}\n` });
+  const config = `${inbox.config}handler_secret: ${secret}\n${acceptKey("publish", "disconnect")}`;
+  const fleet = new Fleet({ routers: 2, http: true, config });
   let edge;
   const proxy = await new Proxy(() => [edge.host], { webSockets: true }).start();
   t.after(() => inbox.stop().finally(() => Promise.all([proxy.stop(), fleet.stop()])));
   [edge] = (await fleet.start()).edges;
   Object.assign(inbox.env, { SKEIN_HANDLER_SECRET: secret, INBOX_SOCKET: proxy.socket, INBOX_ROUTERS: fleet.routers.map(({ http }) => `http://${http}`).join() });
+  inbox.env.INBOX_API_KEY = apiKey;
   await once(inbox.spawn("./python", "-m", "inbox.db"), "exit");
   const programs = [inbox.spawn("./python", "-m", "flask", "--app", "inbox.app", "run"), inbox.spawn("./python", "-m", "inbox.outbox")];
 

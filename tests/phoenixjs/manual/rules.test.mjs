@@ -11,7 +11,8 @@ import { eventually } from "../lib/wait.mjs";
 
 const [, documented] = readFileSync(new URL("../../../docs/rules.md", import.meta.url), "utf8").match(/```yaml\n(connect: token.*?)```/s);
 const [http] = await addresses(1);
-const fleet = new Fleet({ routers: 1, config: `${documented.replace("secret.key", keyFile)}http: ${http}\n` });
+const config = `${documented.replace("secret.key", keyFile)}http: ${http}\napi_keys: []\n`;
+const fleet = new Fleet({ routers: 1, config });
 const clients = [];
 before(() => fleet.start());
 after(async () => {

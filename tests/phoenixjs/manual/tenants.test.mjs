@@ -54,7 +54,7 @@ test("devices push and are listed, and receive nothing", async (t) => {
   const topic = "fleet:acme";
   const rights = { topics: [], push: [topic] };
   const desk = await connect(t, { sub: "desk", topics: [topic] }).join(topic, ["position"]);
-  const listed = await connect(t, { sub: "map" }).join(topic, ["presence_diff"]);
+  const listed = await connect(t, { sub: "map", topics: [topic] }).join(topic, ["presence_diff"]);
   await fleet.publish(topic, "position", { before: true });
 
   const received = [];

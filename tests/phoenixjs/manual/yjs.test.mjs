@@ -9,6 +9,7 @@ import * as Y from "yjs";
 import { SkeinClient } from "../../../clients/js/index.js";
 import { handlerService } from "../../../clients/node/index.js";
 import { addresses, Fleet } from "../lib/fleet.mjs";
+import { keyFile, sign } from "../lib/signed.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 const grpc = createRequire(new URL("../../../clients/node/", import.meta.url))("@grpc/grpc-js");
@@ -27,14 +28,16 @@ test("documents converge through edits offline, a failing store, a killed edge a
     },
     list: async () => rows,
   };
-  const { server, load } = run(backend, { grpc, handlerService, Y, store, console: { error() {} } }, "{ server, load }");
+  const mayEdit = async (user, topic) => user === "ada" && topic === "doc:1";
+  const scope = { grpc, handlerService, Y, store, mayEdit, console: { error() {} } };
+  const { server, load } = run(backend, scope, "{ server, load }");
   let loads = true;
   const fetch = async (url, { cache }) => {
     assert.equal(cache, "no-store");
     return new Response(await load(url.match(/^\/documents\/(.*)\?_=\d+$/)[1]), { status: loads ? 200 : 500 });
   };
   const share = run(frontend, { Y, fetch }, "share");
-  const fleet = new Fleet({ routers: 1, presence: 0, edges: 2, config });
+  const fleet = new Fleet({ routers: 1, presence: 0, edges: 2, config: config.replace("token.key", keyFile) });
   const [users, errors] = [[], []];
   t.after(() => {
     for (const { client } of users) client.close();
@@ -43,7 +46,8 @@ test("documents converge through edits offline, a failing store, a killed edge a
   });
   await fleet.start();
   const open = (edge) => {
-    const [client, doc] = [new SkeinClient(edge.socket, { transport: WebSocket, onError() {} }), new Y.Doc()];
+    const options = { transport: WebSocket, getToken: () => sign({ sub: "ada" }), onError() {} };
+    const [client, doc] = [new SkeinClient(edge.socket, options), new Y.Doc()];
     const user = { client, text: doc.getText(), complete: false };
     client.connect();
     user.channel = share(client, "doc:1", doc, (complete) => (user.complete = complete), (error) => errors.push(error));
@@ -54,6 +58,10 @@ test("documents converge through edits offline, a failing store, a killed edge a
 
   const [ada, grace] = fleet.edges.map(open);
   await eventually("both have joined", () => users.every(({ complete }) => complete));
+  const foreign = ada.client.join("doc:2", { onError() {} });
+  await eventually("the rejection", () => foreign.error?.reason === "not your document");
+  foreign.leave();
+
   failures = 1;
   ada.text.insert(0, "Hello world");
   await allShow(/^Hello world$/);
