@@ -38,24 +38,69 @@ func guides(t *testing.T) map[string]string {
 	return texts
 }
 
-func TestDocumentedYAMLIsValid(t *testing.T) {
+// documentedYAML returns the configurations in the guides and in the examples, by their file.
+func documentedYAML(t *testing.T) map[string][]string {
+	t.Helper()
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|presence:\n|rules:\n|http:\n|services:\n)`) // tests/deploy, tests/balancer and tests/compose check these
+	// tests/deploy, tests/balancer and tests/compose check these.
+	foreign := regexp.MustCompile(`^ *(settings:|edgeGroups:|presence:\n|rules:\n|http:\n|services:\n)`)
+	found := map[string][]string{}
 	for page, text := range guides(t) {
 		for _, block := range blocks.FindAllStringSubmatch(text, -1) {
-			if foreign.MatchString(block[1]) {
-				continue
+			if !foreign.MatchString(block[1]) {
+				found[page] = append(found[page], block[1])
 			}
+		}
+	}
+
+	examples, err := filepath.Glob("../../../examples/*/skein.yaml")
+	if err != nil || len(examples) == 0 {
+		t.Fatalf("no example has a configuration (%v)", err)
+	}
+	for _, example := range examples {
+		text, err := os.ReadFile(example)
+		if err != nil {
+			t.Fatal(err)
+		}
+		found[example] = []string{string(text)}
+	}
+	return found
+}
+
+// A configuration with namespaces must state all its rules. Only the API key is the reader's own.
+func TestDocumentedYAMLIsValid(t *testing.T) {
+	ownKey := `api_keys: [{name: app, scopes: [publish], sha256: "` + strings.Repeat("5a", 32) + "\"}]\n"
+	statesKeys := regexp.MustCompile(`(?m)^api_keys:`)
+	fromEarlierPages := map[string]string{"docs/live-tables.md": "connect: token\ntoken_keys: token.key\n"}
+
+	for file, texts := range documentedYAML(t) {
+		for _, text := range texts {
+			excerpt := !strings.Contains(text, "namespaces:")
+			if !excerpt && !statesKeys.MatchString(text) {
+				text = ownKey + text
+			}
+
 			path := filepath.Join(t.TempDir(), "skein.yaml")
-			if err := os.WriteFile(path, []byte(block[1]), 0o600); err != nil {
+			if err := os.WriteFile(path, []byte(fromEarlierPages[file]+text), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
+			source := conf.Source{Args: []string{"--config", path}, Draft: excerpt, Stderr: io.Discard}
+			source.Getenv = func(string) string { return "" }
 			for _, c := range configurations() {
-				source := conf.Source{Args: []string{"--config", path}, Getenv: func(string) string { return "" }, Stderr: io.Discard}
 				if err := conf.Load(c.config, source); err != nil {
-					t.Errorf("%s: %s: %v\n%s", page, c.command, err, block[1])
+					t.Errorf("%s: %s: %v\n%s", file, c.command, err, text)
 				}
 			}
+		}
+	}
+}
+
+func TestDocumentedYAMLHasNoLineThatReadersShouldNotCopy(t *testing.T) {
+	unwanted := regexp.MustCompile(`(?m)^(api_keys: *\[\]|strict:).*`)
+	for file, texts := range documentedYAML(t) {
+		for _, line := range unwanted.FindAllString(strings.Join(texts, ""), -1) {
+			t.Errorf("%s has the line %q", file, line)
 		}
 	}
 }
