@@ -68,7 +68,8 @@ func subjectOf(claims string) string {
 }
 
 // LogIn names the user of a socket that has another login than a token, such as a session cookie. Rules and later
-// functions read claims like those of a token. Pass nil if the user has no further claims.
+// functions read claims like those of a token, but they open a topic with "join: token" only if the claim topics lists
+// it, or if its pattern uses a claim. Pass nil if the user has no further claims.
 func (c *Connect[C]) LogIn(user string, claims any) {
 	c.Response.User = user
 	if claims != nil {

@@ -51,7 +51,8 @@ func OnJoin[C, P any](topics string, f func(ctx context.Context, join *Join[C], 
 	return Route{topics: pattern(topics), event: "*", join: serve}
 }
 
-// Reply sets the payload of the reply to the join.
+// Reply sets the payload of the reply to the join. It never rejects the join: for that, return an error. Skein treats
+// a payload that has only the status "error" and a response as a fault of the handler.
 func (j *Join[C]) Reply(payload any) {
 	j.Response.Reply = j.encoder.payload(payload)
 }

@@ -107,8 +107,8 @@ var (
 	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", since080).
 			headline("Nothing has failed, but some processes allow what others forbid")
 
-	// Released applications rely on the rules that strict turns off.
-	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080).
+	// Only a process of 0.14.0 without strict: true reports it. The operator is about to replace that process.
+	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#explicit-consent", before080).
 			headline("Nothing has failed, but without strict: true, clients may get in by accident")
 
 	// Such a response is valid, and may be meant as it is.

@@ -21,7 +21,7 @@ type version struct {
 
 var (
 	// protects matches the options whose defaults accept more clients or callers.
-	protects = regexp.MustCompile(`^(namespaces|strict|connect|check_origin|api_keys|supabase_keys|handler_secret(_files?)?|token_(keys|jwks|issuer|audience|require_exp))$`)
+	protects = regexp.MustCompile(`^(namespaces|connect|check_origin|api_keys|supabase_keys|handler_secret(_files?)?|token_(keys|jwks|issuer|audience|require_exp))$`)
 	// protectsMount matches the same for a mount.
 	protectsMount = regexp.MustCompile(`^mounts\[.*\]\.(connect|check_origin)$`)
 	// endMarker is the line with which YAML ends a document, at the end of a file.

@@ -28,7 +28,6 @@ type Recent struct {
 
 	steps      [allSteps]Counter
 	broadcasts Counter
-	claims     Loose
 	needed     Claims
 	renewals   renewals
 	limits     [allLimits]reached

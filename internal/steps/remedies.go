@@ -34,11 +34,17 @@ type remedy struct {
 // LostQuery is the likely cause of a request without the parameter vsn, which Phoenix libraries send.
 const LostQuery = "a proxy or CDN may have removed the query string"
 
+// LoginWithoutTopics is the reason for a join that needs a token, by a client that has only claims of the connect
+// handler, which name no topics.
+const LoginWithoutTopics = "token required, or the claim topics from the connect handler"
+
 const correctRequest = "Correct the request. Over HTTP, it is POST /v1/publish with JSON such as " +
 	`{"topic": "room:1", "event": "message", "payload": {}}.`
 
 // remedies is searched from the top.
 var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
+	{Join, LoginWithoutTopics, usual, `Let the connect handler list the topics of the user, as in {"claims": {"topics": ["room:1"]}}. ` +
+		`The pattern "*" allows all topics. Otherwise the client needs a token.`},
 	{allSteps, "token_missing|token required", usual, "Let the client send its token in the parameter that token_param names. " +
 		"A proxy or CDN must forward the query string, and the header Sec-WebSocket-Protocol, which carries authToken. " +
 		"With connect: open, an invalid token of a socket counts as none."},

@@ -20,7 +20,7 @@ func YAML(cfg Config) string {
 
 func document(cfg Config, undecided func(*option) bool) string {
 	var b strings.Builder
-	for i, o := range options(cfg) {
+	for i, o := range slices.DeleteFunc(options(cfg), (*option).isAlwaysOn) {
 		if i > 0 {
 			b.WriteByte('\n')
 		}

@@ -21,7 +21,7 @@ func flags(opts []*option) *pflag.FlagSet {
 				f.Shorthand = o.tag.Get("short") // only for the help; sift replaces it
 			}
 			f.DefValue = o.shown()
-			f.Hidden = name != o.name
+			f.Hidden = name != o.name || o.isAlwaysOn()
 			if o.Type() == "bool" {
 				f.NoOptDefVal = "true"
 			}
@@ -146,7 +146,7 @@ func flagNames(fs *pflag.FlagSet) []string {
 	return names
 }
 
-// visible returns the flags without their former names.
+// visible returns the flags without their former names, and without those that are [AlwaysOn].
 func visible(fs *pflag.FlagSet) []*pflag.Flag {
 	var all []*pflag.Flag
 	fs.VisitAll(func(f *pflag.Flag) {

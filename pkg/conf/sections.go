@@ -10,7 +10,7 @@ import (
 // end in a star. The first heading has the options of each service that most fleets
 // set; an option that is below two headings belongs to the first one.
 var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a constant table
-	{"Main options", `namespaces strict config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
+	{"Main options", `namespaces config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
 		check-origin connect token-keys api-keys max-moves-per-second log-level`},
 	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse
 		proxy-protocol proxy-protocol-from`},
@@ -37,7 +37,7 @@ const tuning = `engine writer loops uplink-bytes edge-bytes peer-bytes buffer-by
 	discovery-interval token-jwks-refresh max-pending-pushes drain-wait`
 
 // oneServer lists the options in the --help of a process that runs alone.
-const oneServer = `namespaces strict config listen http grpc presence-grpc admin check-origin connect token-keys api-keys log-level
+const oneServer = `namespaces config listen http grpc presence-grpc admin check-origin connect token-keys api-keys log-level
 	demo sse supabase token-jwks token-issuer token-audience connect-cookies connect-handler events-handler handler-secret
 	database watch-config public-tls-* dashboard output help* version`
 

@@ -36,6 +36,7 @@ type typed struct {
 	Idle     time.Duration `conf:"idle-timeout"`
 	Pending  int           `conf:"max-pending-pushes"`
 	Compress bool          `conf:"compress"`
+	Strict   AlwaysOn      `conf:"strict" reload:"true" usage:"Remove it"`
 	Ratio    float64       `conf:"ratio"`
 	Names    []string      `conf:"names"`
 	Filter   []string      `conf:"filter-params"`

@@ -67,14 +67,6 @@ func (e *Edge) rejections(what string) (all reasonCounts) {
 	return all
 }
 
-// looseFindings describes the channels that strict would not have allowed, until it is set.
-func (e *Edge) looseFindings() []*adminv1.Finding {
-	if e.current().Strict {
-		return nil
-	}
-	return e.rejected.LooseClaimsFindings()
-}
-
 // describe returns what the edge reports about itself to operators.
 func (e *Edge) describe() *adminv1.NodeInfo {
 	info := e.node.Describe()

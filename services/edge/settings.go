@@ -106,6 +106,6 @@ func (e *Edge) sessionOptions(c Config, m Mount, names *namespace.Set) session.O
 	connect := map[admit.Connect]protocol.Connect{admit.ConnectToken: protocol.ConnectToken, admit.ConnectHandler: protocol.ConnectHandler}
 	return session.Options{
 		Namespaces: names, Limits: limits, Connect: connect[m.Connect], CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
-		Strict: c.Strict, Volatile: rights.NewVolatile(c.TokenVolatileClaims),
+		Volatile: rights.NewVolatile(c.TokenVolatileClaims),
 	}
 }

@@ -31,7 +31,7 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		"--token-keys=a.key|--mounts=[{path: /a, connect: token}]":           "through /socket",
 		"--token-keys=a.key|--connect=token|--supabase|--supabase-keys=sb_1": "need no token",
 
-		"--token-keys=a.key|--strict": "token-keys: no rule requires a token",
+		"--token-keys=a.key": "token-keys: no rule requires a token",
 		"--token-keys=a.key|--namespaces=[{topics: a}, {topics: b, join: token}]": "",
 		"--token-keys=a.key|--namespaces=[{topics: 'user:{sub}'}]":                "",
 		"--token-keys=a.key|--connect=open":                                       "",

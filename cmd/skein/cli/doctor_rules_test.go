@@ -138,9 +138,9 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 		},
 		"other options of edges": {
 			[]string{
-				"e1 --check-origin=off", "e2 --strict --token-issuer=a --token-audience=b --token-require-exp --supabase-keys=c",
+				"e1 --check-origin=off", "e2 --token-issuer=a --token-audience=b --token-require-exp --supabase-keys=c",
 			},
-			[]string{finding, "At e1, ", "every origin", "consent", "any issuer", "any audience", "never expire", "any API key"},
+			[]string{finding, "At e1, ", "every origin", "any issuer", "any audience", "never expire", "any API key"},
 		},
 		"a group forgets the audience": {
 			[]string{"e1 --group=a", "e2 --group=b --token-audience=app"}, []string{note, "at e1, tokens for any audience"},
@@ -181,7 +181,6 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
 	const room, history = ` --namespaces=[{topics: a, push: handler, handler: "app:1"`, ", history: {size: 1}"
 	for key, flags := range map[string][2]string{
-		"strict":                        {"", " --strict"},
 		"tenant_claim":                  {"", " --tenant-claim=org"},
 		"compatibility":                 {"", " --compatibility=0.3"},
 		"events_handler":                {"", " --events-handler=app:1"},
@@ -195,6 +194,27 @@ func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
 		checkVerdicts(t, key+" at both", fleetWith(t, "e1"+flags[1], "r1"+flags[1]), nil)
 	}
 }
+
+func TestDoctorReportsStrictOnlyForAProcessOf0140WithoutIt(t *testing.T) {
+	// released gives the first process the digest that 0.14.0 reports for its boolean option.
+	released := func(strict bool, processes ...string) doctor.Fleet {
+		f := fleetWith(t, processes...)
+		f.Rules[0].Digests["strict"] = conf.Rules(&releasedStrict{strict}, nil)["strict"]
+		return f
+	}
+
+	checkVerdicts(t, "only the line differs", fleetWith(t, "r1", "r2 --strict", "e1 --strict", "e2"), nil)
+	checkVerdicts(t, "a strict router", released(true, "r1", "r2", "r3 --strict", "e1"), nil)
+	checkVerdicts(t, "a strict edge", released(true, "e1", "e2", "e3 --strict", "r1"), nil)
+	checkVerdicts(t, "a lenient router", released(false, "r1", "r2", "r3"), []string{"At r1, ", "explicit consent"})
+	checkVerdicts(t, "only lenient routers", released(false, "r1", "e1"), []string{"edges and routers differ in strict"})
+}
+
+type releasedStrict struct {
+	Strict bool `conf:"strict" reload:"true"`
+}
+
+func (*releasedStrict) Validate() error { return nil }
 
 func TestOnlyPresenceWithoutASiteIsANote(t *testing.T) {
 	f := doctor.Fleet{

@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
-func TestStrictClaimsOpenOnlyWhatTheyName(t *testing.T) {
+func TestTheClaimsOfALoginOpenOnlyWhatTheyName(t *testing.T) {
 	const missing = "token required"
 	for name, c := range map[string]struct {
 		topics, claims, token string
@@ -32,17 +32,21 @@ func TestStrictClaimsOpenOnlyWhatTheyName(t *testing.T) {
 		"an open topic":         {topics: "room:*", claims: `{}`, open: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ns := namespace.Namespace{Topics: c.topics, Join: namespace.JoinToken}
+			ns := namespace.Namespace{Topics: c.topics, Join: namespace.JoinToken, Push: namespace.PushRelay}
 			if c.open {
 				ns.Join, ns.Sender = namespace.JoinOpen, "from"
 			}
-			var log strings.Builder
-			recent := steps.NewRecent(slog.New(slog.NewTextHandler(&log, nil)))
-			m := newMeshOf(t, session.DefaultLimits(), session.Deps{Tokens: tokens{}, Steps: recent}, ns)
+			recent, logged := steps.NewRecent(slog.New(slog.DiscardHandler)), ""
+			deps := session.Deps{Tokens: tokens{}, Steps: recent, Rejected: func(_, _, reason string) { logged = reason }}
 			login, err := rights.NewLogin("7", []byte(c.claims))
 			if err != nil {
 				t.Fatal(err)
 			}
+
+			// The first client joins while the topic is open, so that a reload applies the rule to it.
+			m := newMeshOf(t, session.DefaultLimits(), deps, namespace.Namespace{
+				Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushRelay, Sender: "from",
+			})
 			join := func(id uint64) *client {
 				a := m.clientOf(id, session.Client{User: "7", Login: login})
 				a.text(fmt.Sprintf(`["1","1","room:7","phx_join",{"token":%q}]`, c.token))
@@ -51,19 +55,21 @@ func TestStrictClaimsOpenOnlyWhatTheyName(t *testing.T) {
 			}
 			early := join(1)
 			early.got(t, ok("1", "1", "room:7"))
-			found, logged := len(recent.LooseClaimsFindings()) > 0, strings.Contains(log.String(), "strict: true")
-			if loose := c.refused != ""; found != loose || logged != loose {
-				t.Errorf("finding: %t, log: %q", found, log.String())
+
+			m.reload(t, session.Options{}, ns)
+			early.session.Reload(session.Change{})
+			late := join(2)
+			if c.refused == "" {
+				late.got(t, ok("1", "1", "room:7"))
+				early.got(t)
+				return
 			}
 
-			m.reload(t, session.Options{Strict: true}, ns)
-			early.session.Reload(session.Change{})
-			if late := join(2); c.refused == "" {
-				early.got(t)
-				late.got(t, ok("1", "1", "room:7"))
-			} else {
-				early.got(t, fmt.Sprintf(`["1","1","room:7","phx_error",{"reason":%q}]`, c.refused))
-				late.got(t, refusal("1", "1", "room:7", c.refused))
+			early.got(t, fmt.Sprintf(`["1","1","room:7","phx_error",{"reason":%q}]`, c.refused))
+			late.got(t, refusal("1", "1", "room:7", c.refused))
+			claims := fmt.Sprint(steps.ClaimsOf(recent).Steps("sub"))
+			if !strings.Contains(logged, "claim topics") || !strings.Contains(claims, "from the connect handler") {
+				t.Errorf("got the reason %q in the log, and the claims %s", logged, claims)
 			}
 		})
 	}

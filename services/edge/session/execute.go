@@ -142,8 +142,6 @@ func (s *Session) observe(effect protocol.Effect) {
 		deps.counter(steps.Join).Worked(e.Channel.Topic())
 	case protocol.Limited:
 		s.limited(e.Limit, e.Topic)
-	case protocol.LooseClaims:
-		deps.Steps.LooseClaims(e.Channel.Topic())
 	case protocol.ClaimChecked:
 		deps.claimChecked(e)
 	case protocol.Renewed:

@@ -29,7 +29,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 
 	r := &Rules{settings: protocol.Settings{
 		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Connect: o.Connect, Start: s.start,
-		Strict: o.Strict, Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
+		Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
 		CloseOnError: o.CloseOnError, CloseReasonEvent: o.CloseReasonEvent, Volatile: o.Volatile,
 		Claims: steps.ClaimsOf(s.Steps),
 	}}

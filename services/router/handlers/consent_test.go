@@ -16,12 +16,12 @@ import (
 )
 
 // consenting returns a proxy whose handler has one response to all calls.
-func consenting(t *testing.T, strict bool, code int, body string) *world {
+func consenting(t *testing.T, code int, body string) *world {
 	t.Helper()
 	server := httptest.NewServer(respond(code, body))
 	t.Cleanup(server.Close)
 	cfg := Config{Calls: webCalls, MinCalls: webCalls, Settings: namespace.Settings{
-		Strict: strict, ConnectHandler: server.URL, ConnectTimeout: time.Minute,
+		ConnectHandler: server.URL, ConnectTimeout: time.Minute,
 		Namespaces: []namespace.Namespace{{Topics: "room:*", Handler: server.URL, Timeout: time.Minute}},
 	}}
 	cfg.EventsHandler = server.URL
@@ -44,29 +44,45 @@ func TestOnlyAnObjectOrStatus204IsExplicitConsent(t *testing.T) {
 		{200, "", false}, {202, " \n", false}, {200, "null", false}, {200, "[]", false}, {200, "OK", false},
 	} {
 		for _, method := range append(slices.Clone(methods), "events") {
-			for _, strict := range []bool{false, true} {
-				t.Run(fmt.Sprint(response, method, strict), func(t *testing.T) {
-					w, loose := consenting(t, strict, response.code, response.body), !response.explicit && method != "leave"
-					for range 2 {
-						var err error
-						if method == "events" {
-							_, err = w.HandleEvents(t.Context(), &handlerv1.HandleEventsRequest{})
-						} else {
-							err = w.call(t.Context(), method, "room:1")
-						}
-						if (err != nil) != (strict && loose) || err != nil && !strings.Contains(err.Error(), "strict") {
-							t.Fatalf("got %v", err)
-						}
-					}
-					found := slices.ContainsFunc(w.Findings(), func(f *adminv1.Finding) bool {
-						return f.GetCheck() == "loose-consent" && strings.Contains(f.GetAdvice(), "strict: true")
-					})
-					lines := strings.Count(w.log.String(), "strict: true")
-					if want := loose && !strict; found != want || (lines > 0) != want || lines > 1 {
-						t.Errorf("finding: %t, log: %s", found, w.log.String())
-					}
+			t.Run(fmt.Sprint(response, method), func(t *testing.T) {
+				w := consenting(t, response.code, response.body)
+				var err error
+				if method == "events" {
+					_, err = w.HandleEvents(t.Context(), &handlerv1.HandleEventsRequest{})
+				} else {
+					err = w.call(t.Context(), method, "room:1")
+				}
+
+				refused := !response.explicit && method != "leave"
+				if (err != nil) != refused {
+					t.Fatalf("got %v", err)
+				}
+				advised := slices.ContainsFunc(w.Findings(), func(f *adminv1.Finding) bool {
+					return strings.Contains(f.GetAdvice(), "Respond with {} or status 204")
 				})
-			}
+				logged := strings.Contains(w.log.String(), "such as {}, or with status 204")
+				if advised != refused || logged != refused {
+					t.Errorf("got the findings %v and the log %s", w.Findings(), w.log.String())
+				}
+			})
 		}
 	}
+}
+
+func TestAnErrorReplyToAJoinOverGRPCFails(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("chat:1", &fake{join: func(*handlerv1.JoinRequest) *handlerv1.JoinResponse {
+			return &handlerv1.JoinResponse{Reply: jsonOf(` {"status": "error", "response": {}}`)}
+		}})
+		if got := w.fate("join"); got != "fails" {
+			t.Errorf("the join %s", got)
+		}
+
+		advised := slices.ContainsFunc(w.Findings(), func(f *adminv1.Finding) bool {
+			return strings.Contains(f.GetAdvice(), `{"rejection"`)
+		})
+		if !advised || !strings.Contains(w.log.String(), "return a rejection") {
+			t.Errorf("got the findings %v and the log %s", w.Findings(), w.log.String())
+		}
+	})
 }

@@ -222,13 +222,8 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 }
 
 func (c call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	check := checkJoin
-	if c.routes().settings.Strict {
-		check = checkStrictJoin
-	}
-
 	resp, err := forwardEntry(ctx, c, req, client.Join, responseRules[handlerv1.JoinRequest, handlerv1.JoinResponse]{
-		check: check,
+		check: checkJoin,
 		reject: func(rejection *handlerv1.Rejection) *handlerv1.JoinResponse {
 			return &handlerv1.JoinResponse{Rejection: rejection}
 		},

@@ -73,7 +73,7 @@ func TestHTTPRequestsAreSignedAndTraced(t *testing.T) {
 	ctx, span := sdktrace.NewTracerProvider().Tracer("test").Start(t.Context(), "join")
 	defer span.End()
 	paths := make(chan string, 1)
-	w, _ := withWeb(t, func(_ http.ResponseWriter, r *http.Request) {
+	w, _ := withWeb(t, func(response http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		for _, secret := range secrets {
 			verifier, _ := standardwebhooks.NewWebhook(secret)
@@ -86,6 +86,7 @@ func TestHTTPRequestsAreSignedAndTraced(t *testing.T) {
 			t.Errorf("got %v %s", r.Header, body)
 		}
 		paths <- r.Method + " " + r.RequestURI
+		response.WriteHeader(http.StatusNoContent)
 	})
 	for _, method := range methods {
 		w.expect(w.call(ctx, method, "room:1"), codes.OK)
@@ -97,9 +98,10 @@ func TestHTTPRequestsAreSignedAndTraced(t *testing.T) {
 
 func TestHTTPRequestsHavePlainJSON(t *testing.T) {
 	bodies := make(chan []byte, 1)
-	w, _ := withWeb(t, func(_ http.ResponseWriter, r *http.Request) {
+	w, _ := withWeb(t, func(response http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		bodies <- body
+		response.WriteHeader(http.StatusNoContent)
 	})
 	for member, payload := range map[string]*payloadv1.Payload{
 		`"payload":{"z":9007199254740993,"a":"<"}`: {Kind: &payloadv1.Payload_Json{Json: `{"z":9007199254740993,"a":"<"}`}},
@@ -136,13 +138,10 @@ func TestResponsesOfWebFrameworks(t *testing.T) {
 		"Rails head":              {204, ``, ``},
 		"Rails time":              {200, `{"expires_at":"1970-01-01T01:00:09.500+01:00"}`, `expires_at{seconds:9 nanos:500000000}`},
 		"Rails error":             {403, `{"error":"no"}`, rejected(403, "no")},
-		"Laravel empty array":     {200, `[]`, ``},
 		"Laravel nested arrays":   {200, `{"assigns":[],"presence":{"key":7,"meta":[]}}`, `assigns:"{}" presence{key:"7" meta:"{}"}`},
 		"Laravel empty rejection": {200, `{"rejection":[]}`, rejected(0, "")},
 		"Laravel abort":           {403, `{"message":"no","trace":[{"file":"a.php"}]}`, rejected(403, "no")},
 		"PHP byte order mark":     {200, "\ufeff\n{}", ``},
-		"FastAPI None":            {200, `null`, ``},
-		"Express sendStatus":      {200, `OK`, ``},
 		"Express send":            {403, `staff only`, rejected(403, "staff only")},
 		"Express camel case":      {201, `{"expiresAt":"1970-01-01T00:00:09.000Z"}`, `expires_at{seconds:9}`},
 	} {
@@ -250,11 +249,12 @@ func TestHTTPLeaveIsOptional(t *testing.T) {
 
 func TestHangingWebBackendDelaysNoOther(t *testing.T) {
 	arrived := make(chan struct{})
-	w, _ := withWeb(t, func(_ http.ResponseWriter, r *http.Request) {
+	w, _ := withWeb(t, func(response http.ResponseWriter, r *http.Request) {
 		if io.ReadAll(r.Body); r.URL.Path == "/skein/join" {
 			arrived <- struct{}{}
 			<-r.Context().Done()
 		}
+		response.WriteHeader(http.StatusNoContent)
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var hanging sync.WaitGroup

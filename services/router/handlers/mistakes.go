@@ -29,11 +29,6 @@ const howToReject = `return {"rejection": {"reason": "..."}}`
 
 //nolint:gochecknoglobals // a constant table
 var (
-	errorReplyToJoin = &mistake{
-		`its reply has the status "error" and a response, like the error reply to a push`,
-		"The client was admitted, because the reply of a join is only data.",
-		"To reject a join, " + howToReject + ". With strict: true, a join with such a reply fails.",
-	}
 	refusalInJoinReply = &mistake{
 		`its reply reads like a refusal, such as {"status": "error"} or {"ok": false}`,
 		"The client was admitted, because the reply of a join is only data.",

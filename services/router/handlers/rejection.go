@@ -46,15 +46,14 @@ func (b *backend) gatewayFindings() []*adminv1.Finding {
 		return nil
 	}
 
-	all := web.LooseFindings(b.target)
 	response := web.Blocked()
 	if response == "" {
-		return all
+		return nil
 	}
-	return append(all, checks.HandlerRejectsAll.Finding(checks.Details{
+	return checks.HandlerRejectsAll.Findings(checks.Details{
 		Subject: b.target,
 		Text:    fmt.Sprintf("handler %s has rejected all recent calls without a reason: %s", b.target, response),
 		Meaning: "Clients are rejected. Probably the calls end at a host check, a CSRF check, a login or a gateway, and do not reach the handler.",
 		Advice:  "Exempt the routes of the handler from these checks, or send a key or a Host with handler-headers. If the handler itself rejects the calls, let it return a reason.",
-	}))
+	})
 }

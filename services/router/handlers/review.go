@@ -27,11 +27,7 @@ func mistakeIn(resp proto.Message) *mistake {
 			return unknownFields
 		}
 	case *handlerv1.JoinResponse:
-		switch reply := jsonIn(resp.GetReply()); {
-		case resp.GetRejection() != nil:
-		case isErrorReply(reply):
-			return errorReplyToJoin
-		case onlyRefuses(reply):
+		if resp.GetRejection() == nil && onlyRefuses(jsonIn(resp.GetReply())) {
 			return refusalInJoinReply
 		}
 	case *handlerv1.PushResponse:

@@ -69,11 +69,11 @@ func TestNoRefusalPassesInSilence(t *testing.T) {
 	fates := map[call]string{
 		{"connect", errorReply}:      "fails",
 		{"check_origin", errorReply}: "fails",
-		{"join", errorReply}:         "noted, but fails with strict",
+		{"join", errorReply}:         "fails",
 		{"push", errorReply}:         "rejected",
 		{"events", errorReply}:       "noted",
 
-		{"join", `{"reply":{ "response": null, "status": "error" }}`}:        "noted, but fails with strict",
+		{"join", `{"reply":{ "response": null, "status": "error" }}`}:        "fails",
 		{"join", `{"reply":{"rejection":{}}}`}:                               "noted",
 		{"join", `{"reply":false}`}:                                          "noted",
 		{"join", `{"reply":"Forbidden"}`}:                                    "noted",
@@ -112,17 +112,11 @@ func TestNoRefusalPassesInSilence(t *testing.T) {
 		fates[call{"push", `{"reply":{"response":` + no + `}}`}] = "noted"
 	}
 	for c, fate := range fates {
-		for _, strict := range []bool{false, true} {
-			t.Run(fmt.Sprint(c, strict), func(t *testing.T) {
-				want, _, differs := strings.Cut(fate, ", but fails with strict")
-				if differs && strict {
-					want = "fails"
-				}
-				if got := consenting(t, strict, 200, c.body).fate(c.method); got != want {
-					t.Errorf("got %q, want %q", got, want)
-				}
-			})
-		}
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			if got := consenting(t, 200, c.body).fate(c.method); got != fate {
+				t.Errorf("got %q, want %q", got, fate)
+			}
+		})
 	}
 }
 
@@ -134,8 +128,8 @@ func TestRefusalsOverGRPCAreNotedForAWhile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, resp := range map[string]*handlerv1.JoinResponse{
-		"like the error reply to a push": {Reply: jsonOf(` {"status": "error", "response": {}}`)},
-		"fields that the response":       wrongType,
+		"reads like a refusal":     {Reply: jsonOf(` {"status": "error"}`)},
+		"fields that the response": wrongType,
 	} {
 		inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 			w.serve("chat:1", &fake{join: func(*handlerv1.JoinRequest) *handlerv1.JoinResponse { return resp }})
@@ -194,11 +188,11 @@ func TestAdviceFitsTheFailure(t *testing.T) {
 		`{"reply":{"status":"error","response":{}}}`: `{"rejection"`,
 		`{"allow":false}`: "Correct the response",
 	} {
-		w := consenting(t, true, 200, body)
+		w := consenting(t, 200, body)
 		w.expect(w.call(t.Context(), "join", "room:1"), codes.Internal)
 		expect(w, want)
 	}
-	refusing := consenting(t, true, 503, `{}`)
+	refusing := consenting(t, 503, `{}`)
 	refusing.expect(refusing.call(t.Context(), "push", "room:1"), codes.Unavailable)
 	expect(refusing, "respond with a rejection")
 	for method, want := range map[string]string{"join": "Raise timeout", "connect": "connect_timeout"} {

@@ -60,7 +60,7 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 		uses:     cfg.uses(),
 		metadata: metadataOf(headers),
 		requests: webhook.Settings{
-			Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Strict: cfg.Strict, Calls: cfg.Calls,
+			Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls,
 		},
 		limits: schedule.Limits{
 			Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
@@ -111,7 +111,7 @@ func (r *Routes) forTarget(target string) *Routes {
 	if found := r.latest(func(r *Routes) bool { return r.uses[target] != nil }); found != nil {
 		return found
 	}
-	return &Routes{requests: webhook.Settings{Strict: r.requests.Strict, Calls: r.requests.Calls}}
+	return &Routes{requests: webhook.Settings{Calls: r.requests.Calls}}
 }
 
 // route selects the backend and the timeout of one call.

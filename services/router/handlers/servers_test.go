@@ -100,7 +100,10 @@ func TestPushThatAGRPCBackendReceivedIsNotRepeated(t *testing.T) {
 
 func TestPushWaitsForAWebBackendThatRestarts(t *testing.T) {
 	var calls, hellos atomic.Int32
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		calls.Add(1)
+		w.WriteHeader(http.StatusNoContent)
+	}))
 	server.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if hellos.Add(1) <= 5 { // as a load balancer without a server does
 			hello.Conn.Close()
@@ -143,7 +146,7 @@ func TestOnlyUnprocessedHTTP2RequestsAreRepeated(t *testing.T) {
 		return func(f *http2.Framer, stream uint32) { f.WriteRSTStream(stream, code) }
 	}
 	var ok bytes.Buffer
-	hpack.NewEncoder(&ok).WriteField(hpack.HeaderField{Name: ":status", Value: "200"})
+	hpack.NewEncoder(&ok).WriteField(hpack.HeaderField{Name: ":status", Value: "204"})
 	for name, c := range map[string]struct {
 		fault         func(*http2.Framer, uint32)
 		pushes, joins int32 // attempts, of which the first four fail
@@ -180,11 +183,12 @@ func TestOnlyUnprocessedHTTP2RequestsAreRepeated(t *testing.T) {
 
 func TestCutResponsesAreErrors(t *testing.T) {
 	for text, want := range map[string]codes.Code{
-		"HTTP/1.0 200 OK\r\n\r\n{}":                                                       codes.OK,
-		"HTTP/1.0 200 OK\r\n\r\nOK":                                                       codes.OK,
+		"HTTP/1.0 200 OK\r\n\r\n{}": codes.OK,
+		"HTTP/1.0 200 OK\r\n\r\nOK": codes.Internal, // complete, but no consent
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n":       codes.OK,
 		"HTTP/1.0 204 No Content\r\n\r\n":                                                 codes.OK,
-		"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n":                                    codes.OK,
-		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n":                  codes.OK,
+		"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n":                                    codes.Internal, // complete, but no consent
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n":                  codes.Internal, // complete, but no consent
 		"HTTP/1.0 200 OK\r\n":                                                             codes.Unavailable,
 		"HTTP/1.0 200 OK\r\n\r\n":                                                         codes.Unavailable,
 		"HTTP/1.1 201 Created\r\n\r\n":                                                    codes.Unavailable,
@@ -205,7 +209,8 @@ func TestCutResponsesAreErrors(t *testing.T) {
 		})
 	}
 	w := proxyFor(t, serveWeb(t, raw("HTTP/1.0 200 OK\r\n\r\n")), Config{}, Deps{})
-	w.expect(w.events("a"), codes.OK) // the status is the whole response
+	w.expect(w.call(t.Context(), "leave", "room:1"), codes.OK) // the status is the whole response
+	w.expect(w.events("a"), codes.Internal)
 }
 
 func TestFixedHeadersAndFinalSlash(t *testing.T) {
@@ -335,7 +340,12 @@ func TestRetryAfterReachesTheSenderOfEvents(t *testing.T) {
 func TestConnectionsToHandlersCountAsDescriptors(t *testing.T) {
 	arrived, release := make(chan struct{}, 4), make(chan struct{})
 	limiter := descriptors.NewLimiter(func() descriptors.Budget { return descriptors.Budget{Connections: 4} }, nil)
-	w := proxyFor(t, serveWeb(t, func(http.ResponseWriter, *http.Request) { arrived <- struct{}{}; <-release }), Config{}, Deps{Limiter: limiter})
+	hold := func(response http.ResponseWriter, _ *http.Request) {
+		arrived <- struct{}{}
+		<-release
+		response.WriteHeader(http.StatusNoContent)
+	}
+	w := proxyFor(t, serveWeb(t, hold), Config{}, Deps{Limiter: limiter})
 	var slow sync.WaitGroup
 	for range 3 {
 		slow.Go(func() { w.expect(w.call(t.Context(), "join", "room:1"), codes.OK) })

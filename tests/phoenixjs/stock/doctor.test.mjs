@@ -103,7 +103,7 @@ async function says(t, server, expected, traffic = () => {}) {
 // A visitor of a correct server looks the same as all other cases, so doctor exits with 0 for them.
 const faults = [
   "no join route", "a push route that crashes", "a form in place of JSON", "a batch without events", "a publish to a pattern",
-  "an empty response with strict", "PHP's empty array with strict", "an error reply to a join with strict",
+  "an empty response", "PHP's empty array", "an error reply to a join",
   "a publish to a pattern beside working broadcasts", "a publish with an empty variable",
 ];
 
@@ -125,11 +125,9 @@ const cases = [
   ["a topic without a namespace", { topic: "rooms:1" }, /every join fails: unmatched topic: topic "rooms:1"/],
   ["no join route", { routes: { join: [404, {}] } }, /404.*every join fails/s],
   ["a join route that refuses", { routes: { join: [403, { reason: "no member" }] } }, /every join fails.*no member/],
-  ["an empty response", { routes: { join: [200] } }, /^Nothing has failed.*loose-consent.*\/join.*empty\s+body.*strict:\s+true/s],
-  ["an empty response with strict", { routes: { join: [200] }, options: { strict: true } }, /strict\s+requires.*every join fails/s],
-  ["PHP's empty array with strict", { routes: { join: [200, []] }, options: { strict: true } }, /Respond\s+with\s+\{\}.*stdClass/s],
-  ["an error reply to a join", { routes: { join: errorReply } }, /^Nothing has failed.*doubtful-response.*"rejection".*strict/s],
-  ["an error reply to a join with strict", { routes: { join: errorReply }, options: { strict: true } }, /"rejection".*every join fails/s],
+  ["an empty response", { routes: { join: [200] } }, /empty\s+body.*Respond\s+with\s+\{\}\s+or\s+status\s+204.*every join fails/s],
+  ["PHP's empty array", { routes: { join: [200, []] } }, /Respond\s+with\s+\{\}.*stdClass/s],
+  ["an error reply to a join", { routes: { join: errorReply } }, /"rejection".*every join fails/s],
   ["a broadcast to a topic without a namespace", { routes: { push: broadcastTo("", "users:bob") } },
     /publish +[1-9]\d* +[1-9].*handler: topic "users:bob" has no namespace/],
   ["a publish to a pattern beside working broadcasts", { routes: { push: broadcastTo("") }, publish: { topic: "room:*" } },
@@ -142,7 +140,7 @@ const cases = [
   ["another claim as the tenant", { ...withClaims({ sub: "ada", org: 7 }), options: { tenant_claim: "org_id" } }, /claim "org_id": tenant_claim/],
   ["the topics in another claim", { ...withClaims({ sub: "ada", channels: ["room:2"] }), namespace: { join: "token" } }, /claim "topics".*"channels"/s],
   ["claims without topics", { routes: { connect: [200, { claims: {} }] }, namespace: { join: "token" } },
-    /^Nothing has failed.*loose-consent.*"room:1".*strict:\s+true/s],
+    /every join fails: token required, or the claim topics.*"room:1".*\{"topics":\s+\["room:1"\]\}/s],
   ["pushes are denied", { namespace: { push: "deny" } }, /every push fails: push not allowed/],
   ["an event that is not listed", { namespace: { client_events: ["typing"] } }, /every push fails.*"say".*client_events/s],
   ["a string as the payload", { namespace: { push: "relay" }, payload: "hello" }, /every push fails: payload must be a JSON object/],

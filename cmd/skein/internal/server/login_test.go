@@ -122,7 +122,7 @@ func TestRulesReadTheClaimsOfAConnectHandler(t *testing.T) {
 	}
 }
 
-func TestStrictNeedsClaimsThatListTheTopic(t *testing.T) {
+func TestTheClaimsOfAConnectHandlerMustListTheTopic(t *testing.T) {
 	for _, target := range []string{loginOverHTTP(t), loginOverGRPC(t)} {
 		s := serve(t, loginRules+target)
 		c := s.login(claimsParam(`{"team":7}`))

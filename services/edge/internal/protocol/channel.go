@@ -141,7 +141,7 @@ func (c *Channel) rules(s *step) rights.Rules { return c.rulesIn(s, c.ns) }
 // rulesIn returns the rules that the channel would have in the namespace ns.
 func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
 	return rights.Rules{
-		Namespace: ns, Name: c.Name(), Private: c.private(), User: s.who().user, Strict: s.Strict, Volatile: s.Volatile,
+		Namespace: ns, Name: c.Name(), Private: c.private(), User: s.who().user, Volatile: s.Volatile,
 	}
 }
 

@@ -24,7 +24,6 @@ type Settings struct {
 	Claims     *steps.Claims // which needed claims clients have had so far; only read, and may be nil
 	Start      time.Time     // not after the time of any step
 
-	Strict           bool // a login that names no topics cannot replace a token; see [rights.Rules.Loose]
 	Tokens           bool // the edge can verify tokens
 	Presence         bool // the edge has presence lists
 	Traced           bool // the edge records spans
@@ -38,7 +37,6 @@ type MountOptions struct {
 	Limits                         Limits
 	CloseOnError, CloseReasonEvent bool
 	Connect                        Connect
-	Strict                         bool
 	Volatile                       *rights.Volatile
 }
 

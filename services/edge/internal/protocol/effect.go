@@ -160,9 +160,6 @@ type (
 type (
 	// JoinWorked counts a successful join.
 	JoinWorked struct{ Channel *Channel }
-	// LooseClaims reports a channel that was admitted without a token, by a login that names no topics. Strict rules
-	// would require a token.
-	LooseClaims struct{ Channel *Channel }
 	// Renewed reports the checksum of a new token, and the names of its claims that need a new decision of a handler.
 	Renewed struct {
 		Token   uint32
@@ -238,7 +235,6 @@ func (Unwatch) isEffect()      {}
 func (Occupy) isEffect()       {}
 func (Vacate) isEffect()       {}
 func (JoinWorked) isEffect()   {}
-func (LooseClaims) isEffect()  {}
 func (Renewed) isEffect()      {}
 func (PushWorked) isEffect()   {}
 func (PushRejected) isEffect() {}

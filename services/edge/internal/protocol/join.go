@@ -9,6 +9,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -200,6 +201,11 @@ func (j *join) authorize(s *step) bool {
 	}
 	if errors.Is(err, rights.ErrNotOwnTopic) {
 		c.reportNeededClaims(s, false)
+	}
+	if errors.Is(err, rights.ErrLoginWithoutTopics) {
+		c.reportNeededClaims(s, false)
+		j.reject(s, steps.LoginWithoutTopics, rejection{j.refusal(err), err, JoinUnauthorized})
+		return false
 	}
 	if err != nil {
 		j.refuse(s, JoinUnauthorized, err)

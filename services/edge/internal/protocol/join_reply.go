@@ -152,7 +152,6 @@ func (j *join) admit(s *step, p phase) {
 
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
-	c.reportLoose(s)
 	c.reportNeededClaims(s, true)
 	j.finish(s, JoinedOK, nil)
 

@@ -64,7 +64,7 @@ func (c *Channel) reportNeededClaims(s *step, admitted bool) {
 		}
 
 		// A claim is open until some client has had it, which proves that the app issues it.
-		counts := admitted || need.Use == rights.InTopics
+		counts := admitted || need.Use == rights.InTopics || need.Use == rights.InLogin
 		if !s.Claims.Open(claim) || !counts {
 			continue
 		}

@@ -119,10 +119,6 @@ func (e Reload) apply(s *step) {
 
 		if err := c.applyReload(s, ns, e); err != nil {
 			c.expire(s, err)
-		} else if c.breaksStrictRules(s) {
-			c.expire(s, grant.ErrMissing)
-		} else {
-			c.reportLoose(s)
 		}
 
 		c.watchRights(s)
@@ -146,8 +142,6 @@ func (e Reload) review(s *step, t *rights.Token) {
 func (j *join) applyReload(s *step, ns *namespace.Namespace) {
 	c := j.channel
 	switch {
-	case c.breaksStrictRules(s):
-		j.revoked = cmp.Or[error](j.revoked, grant.ErrMissing)
 	case ns != nil && c.sameStages(s, ns):
 		c.ns = ns
 	case j.revoked == nil:

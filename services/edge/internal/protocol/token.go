@@ -51,17 +51,6 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return t
 }
 
-// breaksStrictRules reports whether the channel was admitted by a login that names no topics, although the settings now
-// require a token in that case.
-func (c *Channel) breaksStrictRules(s *step) bool { return s.Strict && c.rules(s).Loose(c.token()) }
-
-// reportLoose tells operators about a channel that strict rules would end.
-func (c *Channel) reportLoose(s *step) {
-	if !s.Strict && c.rules(s).Loose(c.token()) {
-		s.do(LooseClaims{c})
-	}
-}
-
 // watchExpiry returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) watchExpiry(s *step) error {

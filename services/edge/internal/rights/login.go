@@ -63,6 +63,11 @@ func (l *Login) Token() *Token {
 	return &Token{grant: &l.grant}
 }
 
+// isLoginWithoutTopics reports whether t has only the claims of a login, and these lack the claim topics.
+func (t *Token) isLoginWithoutTopics() bool {
+	return t != nil && t.signed == nil && t.Claim("topics") == nil
+}
+
 // Over returns a verified token whose claims yield to those of the login, or nil without a grant. The token
 // keeps its user and its expiry, so that it is renewed and revoked like any other.
 func (l *Login) Over(signed *grant.Grant) *Token {

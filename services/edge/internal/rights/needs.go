@@ -27,6 +27,7 @@ const (
 	AsSender
 	ForDisconnects // needs a user only if the token seems to name one
 	AsTopicList    // needs the claim topics only if the token seems to list them
+	InLogin        // needs the claim topics only if the client has no token
 )
 
 // Effect says what happens to a client without the claim. It has a placeholder for the topics of the namespace.
@@ -38,6 +39,7 @@ func (u Use) Effect() string {
 		AsSender:       "sender of %q needs the user, so messages do not say who has sent them",
 		ForDisconnects: "clients in %q have no user, so a disconnect of a user closes nothing",
 		AsTopicList:    "join: token in %q reads only this claim, so every token opens all of these topics",
+		InLogin:        "join: token in %q needs it from the connect handler, so it rejects clients without a token",
 	}[u]
 }
 
@@ -72,6 +74,7 @@ func (r Rules) Needs(yield func(Need) bool) {
 	need(grant.UserClaim, ForDisconnects)
 	if ns.Join == namespace.JoinToken && !ns.Bound() {
 		need("topics", AsTopicList)
+		need("topics", InLogin)
 	}
 }
 
@@ -81,6 +84,8 @@ func (n Need) Check(t *Token, user string) (has, lacks bool) {
 	case n.Use == AsTopicList: // a scan, because most tokens without this claim are meant that way
 		has = t.names(isTopics)
 		return has, !has && t.names(suggestsTopics)
+	case n.Use == InLogin:
+		return false, t.isLoginWithoutTopics()
 	case n.Claim == grant.UserClaim:
 		if user != "" {
 			return true, false

@@ -8,6 +8,7 @@ package rights
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -30,13 +31,16 @@ const (
 	ErrRulesChanged    Error = "rules changed"
 )
 
+// ErrLoginWithoutTopics is the [grant.ErrMissing] of a client that has only the claims of a connect handler, without
+// the claim topics. They may be meant for something else, such as the end of the session, so they replace no token.
+var ErrLoginWithoutTopics = fmt.Errorf("%w: the connect handler has returned no claim topics", grant.ErrMissing)
+
 // Rules decides about one channel.
 type Rules struct {
 	Namespace *namespace.Namespace
 	Name      string // the topic as the client joins it
 	Private   bool   // the channel needs a right even in an open namespace
 	User      string // from the handler's Connect; empty leaves it to the token
-	Strict    bool   // see [Rules.Loose]
 	Volatile  *Volatile
 }
 
@@ -78,8 +82,10 @@ func (r Rules) HandlerChecks(err error) bool {
 func (r Rules) mayEnter(t *Token) error {
 	switch ns := r.Namespace; {
 	case r.Open():
-	case t == nil && ns.Join == namespace.JoinToken, r.Strict && r.Loose(t):
+	case t == nil && ns.Join == namespace.JoinToken:
 		return grant.ErrMissing
+	case ns.Join == namespace.JoinToken && !ns.Bound() && t.isLoginWithoutTopics():
+		return ErrLoginWithoutTopics
 	case t != nil && !t.grant.MayJoin(r.Name) && !r.PushOnly(t):
 		return grant.ErrTopic
 	case ns.Bound():
@@ -90,13 +96,6 @@ func (r Rules) mayEnter(t *Token) error {
 		return ErrPrivate // a public key for all clients is a valid token, too
 	}
 	return nil
-}
-
-// Loose reports whether t opens the topic only because the claims of a connect handler name no topics. They
-// may be meant for something else, such as the end of the session, so strict rules still require a token.
-func (r Rules) Loose(t *Token) bool {
-	ns := r.Namespace
-	return ns.Join == namespace.JoinToken && !ns.Bound() && t != nil && t.signed == nil && t.Claim("topics") == nil
 }
 
 // PushOnly reports whether a client with the token may join only to push and to be listed. Its

@@ -59,7 +59,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	case mayBeCut(resp, body):
 		return status.Errorf(codes.Unavailable, "POST %s: the response may be cut: it has neither Content-Length nor complete JSON; respond with {} or status 204", at.path)
 	case emptyForm(resp.StatusCode, body) != "":
-		return c.consent(ctx, at, resp.StatusCode, emptyForm(resp.StatusCode, body))
+		return consent(at, resp.StatusCode, emptyForm(resp.StatusCode, body))
 	case !utf8.Valid(body):
 		return InvalidError{"body", "must be UTF-8"}
 	}
