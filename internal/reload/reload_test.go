@@ -121,10 +121,13 @@ log_level: info
 check_origin: https://app.example
 namespaces:
   - topics: "*"
+    join: open
+    push: relay
   - topics: ["team:*", "org:*"]
     join: token
     push: deny
   - topics: "user:{sub}"
+    push: relay
     client_events: [typing]
 connect: token
 handler_secret: 0123456789abcdef
@@ -145,12 +148,13 @@ func TestResults(t *testing.T) {
 		"an omitted rule": {
 			text: change("    client_events: [typing]\n", "").Replace(protected), changed: []string{`namespaces["user:{sub}"].client_events`},
 		},
-		"a namespace":          {text: change(`"*"`, "\"a\"\n    join: token").Replace(protected), changed: []string{`namespaces["*"]`, `namespaces["a"]`}},
+		"a namespace":          {text: change(`"*"`, `"a"`).Replace(protected), changed: []string{`namespaces["*"]`, `namespaces["a"]`}},
+		"a missing rule":       {text: change("    push: deny\n", "").Replace(protected) + "...\n", problem: "push is missing"},
 		"a secret":             {text: change("0123", "4567").Replace(protected), changed: []string{"handler_secret"}},
 		"a port and more":      {text: change("a:1", "a:2", "info", "debug").Replace(protected), changed: []string{"log_level"}, restart: []string{"listen"}},
 		"invalid":              {text: change("deny", "never").Replace(protected), problem: "none of relay"},
 		"a secret with a star": {text: change("0123", "*0123").Replace(protected), problem: "put it in quotes"},
-		"an unindented rule":   {text: change("connect: token", "join: token\nconnect: token").Replace(protected), problem: "skein.yaml:11: \"join: token\" is a rule of a namespace"},
+		"an unindented rule":   {text: change("connect: token", "join: token\nconnect: token").Replace(protected), problem: "skein.yaml:14: \"join: token\" is a rule of a namespace"},
 		"empty":                {text: "", problem: "has no options"},
 		"only an end":          {text: "...\n", problem: "skein.yaml"},
 		"no connect":           {text: change("connect: token\n", "").Replace(protected), problem: "has no connect any more"},
@@ -205,7 +209,8 @@ func TestHalfWrittenFilesChangeNothing(t *testing.T) {
 
 // Without the end marker, only the options that protect access are missed.
 func TestTheEndMarkerProtectsEveryOption(t *testing.T) {
-	const text = "namespaces:\n  - topics: a\n    history:\n      size: 10\n  - topics: b\nlog_level: debug\n"
+	const text = "namespaces:\n  - topics: a\n    join: open\n    push: deny\n    history:\n      size: 10\n" +
+		"  - {topics: b, join: open, push: deny}\nlog_level: debug\n"
 	for marker, want := range map[string]int{"": 3, "...\n": 0} {
 		applied, cut := 0, ""
 		for line := range strings.Lines(text) {
@@ -223,8 +228,8 @@ func TestTheEndMarkerProtectsEveryOption(t *testing.T) {
 }
 
 func TestTheLastNamespaceCanBeRemovedIfThatOpensNothing(t *testing.T) {
-	const first = "namespaces:\n  - topics: a\n"
-	p := start(t, first+"  - topics: b\n    join: token\n")
+	const first = "namespaces:\n  - {topics: a, join: open, push: deny}\n"
+	p := start(t, first+"  - {topics: b, join: token, push: deny}\n")
 	write(t, p.path, first)
 	if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), []string{`namespaces["b"]`}) {
 		t.Errorf("got %v", got)
@@ -235,7 +240,7 @@ func TestAFileWithoutNamespacesNamesItsEffect(t *testing.T) {
 	const first = "log_level: info\n"
 	want := "clients could join no topic"
 	path := filepath.Join(t.TempDir(), "skein.yaml")
-	write(t, path, first+"namespaces:\n  - topics: a\n")
+	write(t, path, first+"namespaces:\n  - {topics: a, join: open, push: deny}\n")
 	closed := func() config { // as skein serve
 		c := config{Settings: namespace.DefaultSettings(), Config: telemetry.Default()}
 		c.Namespaces = nil
@@ -265,7 +270,7 @@ func TestRemovingStrictChangesNothing(t *testing.T) {
 }
 
 func TestAFileInBracesIsComplete(t *testing.T) {
-	const text = `{"namespaces": [{"topics": "a", "join": "token"}], "connect": "token"}`
+	const text = `{"namespaces": [{"topics": "a", "join": "token", "push": "deny"}], "connect": "token"}`
 	p := start(t, text)
 	for i := range len(text) {
 		write(t, p.path, text[:i])
@@ -273,18 +278,18 @@ func TestAFileInBracesIsComplete(t *testing.T) {
 			t.Fatalf("%q is accepted", text[:i])
 		}
 	}
-	write(t, p.path, `{"namespaces": [{"topics": "a"}]}`)
+	write(t, p.path, `{"namespaces": [{"topics": "a", "join": "open", "push": "deny"}]}`)
 	if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), []string{"connect", `namespaces["a"].join`}) {
 		t.Errorf("got %v", got)
 	}
 }
 
 func TestAnEarlierFileCanBeRestored(t *testing.T) {
-	const open = "namespaces:\n  - topics: a\n"
+	const open = "namespaces:\n  - topics: a\n    join: open\n    push: relay\n"
 	p := start(t, open)
-	for _, text := range []string{open + "    join: token\n", open} {
+	for _, text := range []string{open + "    sender: from\n", open} {
 		write(t, p.path, text)
-		if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), []string{`namespaces["a"].join`}) {
+		if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), []string{`namespaces["a"].sender`}) {
 			t.Errorf("got %v", got)
 		}
 	}

@@ -63,9 +63,6 @@ var _ warned = (*Loaded)(nil)
 // Warnings returns what [Load] has found.
 func (l *Loaded) Warnings() []Warning { return l.warnings }
 
-// Given reports whether a flag, a variable or the file has set an option, even if only to its default.
-func (l *Loaded) Given(option string) bool { return slices.Contains(l.given, option) }
-
 // Settings returns the YAML keys of the options that any source has set, and the settings of other programs.
 func (l *Loaded) Settings() (given []string, ignored []Ignored) {
 	for _, name := range l.given {

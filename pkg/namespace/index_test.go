@@ -22,6 +22,7 @@ func TestIndexFindsTheFirstMatch(t *testing.T) {
 		seen := map[string]string{}
 		for range 1 + random.IntN(60) {
 			n := Namespace{Topics: text("a", "b", ":", "é", "{sub}") + []string{"", "*"}[random.IntN(2)]}
+			n.Join, n.Push = JoinOpen, PushRelay
 			if n.SetDefaults(); n.Validate() == nil && n.distinct(seen) == nil {
 				all = append(all, n)
 			}

@@ -13,7 +13,7 @@ func set(tb testing.TB, patterns ...string) *namespace.Set {
 	tb.Helper()
 	var all []namespace.Namespace
 	for _, p := range patterns {
-		n := namespace.Namespace{Topics: p}
+		n := namespace.Namespace{Topics: p, Join: namespace.JoinOpen, Push: namespace.PushRelay}
 		n.SetDefaults()
 		all = append(all, n)
 	}
@@ -129,7 +129,7 @@ func TestValidate(t *testing.T) {
 		"max listed":       {func(n *namespace.Namespace) { n.Presence.MaxListed = -1 }, "presence.max_listed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := namespace.Namespace{Topics: "room:*"}
+			n := namespace.Namespace{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushRelay}
 			n.SetDefaults()
 			c.change(&n)
 			err := n.Validate()

@@ -14,7 +14,9 @@ func TestPrecedenceOfPatterns(t *testing.T) {
 	s, err := load(t, `
 namespaces:
   - topics: ["*", "user:{sub}", "user:{sub}:*", "user:all", "org:*", "org:{org}:*", "org:{org}:chat", "{tenant}/news"]
-  - {topics: ["realtime:a", "realtime:{sub}:inbox"], dialect: supabase}
+    join: open
+    push: deny
+  - {topics: ["realtime:a", "realtime:{sub}:inbox"], join: open, push: deny, dialect: supabase}
 `)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +72,15 @@ func TestNoSettingIsIgnoredSilently(t *testing.T) {
 		{keys: `topics: t, push: deny, sender: from`, rejected: "relayed pushes"},
 		{keys: `topics: t, sender: true`, rejected: "name of a field"},
 	} {
-		s, err := load(t, "namespaces: [{"+c.keys+"}]")
+		keys := c.keys
+		if !strings.Contains(keys, "join:") {
+			keys += ", join: open"
+		}
+		if !strings.Contains(keys, "push:") {
+			keys += ", push: relay"
+		}
+
+		s, err := load(t, "namespaces: [{"+keys+"}]")
 		if (err != nil) != (c.rejected != "") || !strings.Contains(fmt.Sprint(err), c.rejected) {
 			t.Errorf("%s: got the error %v, want %q", c.keys, err, c.rejected)
 		}

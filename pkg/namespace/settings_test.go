@@ -19,6 +19,7 @@ import (
 type service struct {
 	Listen string `conf:"listen" usage:"address"`
 	namespace.Settings
+	conf.Loaded
 }
 
 // Validate implements [conf.Config].
@@ -47,6 +48,7 @@ namespaces:
     timeout: 2s
     presence: {key: claims.sub, meta: [name, meta.*], max_listed: 7}
   - topics: "*"
+    join: open
     push: deny
 `)
 	if err != nil {
@@ -72,7 +74,7 @@ namespaces:
 	if err != nil || again.Namespaces[0].Presence.Key != "claims.sub" || again.ConnectHandler != want.ConnectHandler {
 		t.Errorf("read back: %+v, %v", again, err)
 	}
-	flagged, err := load(t, "", `--namespaces=[{topics: "room:*", join: handler, handler: "127.0.0.1:50051"}]`)
+	flagged, err := load(t, "", `--namespaces=[{topics: "room:*", join: handler, push: deny, handler: "127.0.0.1:50051"}]`)
 	if err != nil || len(flagged.Namespaces) != 1 || flagged.Namespaces[0].Join != namespace.JoinHandler {
 		t.Errorf("flag: %+v, %v", flagged, err)
 	}
@@ -83,10 +85,10 @@ func TestEveryProblemOfSettings(t *testing.T) {
 connect_handler: http:/chat
 connect_timeout: 0s
 namespaces:
-  - {topics: "room:*", join: handler, handler: chat}
+  - {topics: "room:*", join: handler, push: deny, handler: chat}
   - {topics: "room:*", join: some, push: "no"}
-  - {topics: "a*b", handler: "chat :1"}
-  - {join: token}
+  - {topics: "a*b", join: open, push: deny, handler: "chat :1"}
+  - {join: token, push: deny}
 `)
 	var bad *conf.Error
 	if !errors.As(err, &bad) {

@@ -10,7 +10,7 @@ import (
 func TestOptionSupabaseLoosensNoRule(t *testing.T) {
 	// All configured namespaces require a token.
 	for topics, want := range map[string]namespace.Join{
-		"room:*":         namespace.JoinOpen,
+		"room:*":         "",
 		"*":              namespace.JoinToken,
 		"realtime:* *":   namespace.JoinToken,
 		"realtime:{sub}": namespace.JoinToken,

@@ -137,8 +137,9 @@ func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
 func disconnectClosedSession(t *testing.T, sessions func(*mountServer) *session.Shared) {
 	t.Helper()
 	e := servingWith(t, func(cfg *Config, _ *Deps) {
-		cfg.Namespaces = []namespace.Namespace{{Topics: "t", Join: namespace.JoinHandler, Handler: "app:1", Timeout: time.Minute}}
+		cfg.Namespaces = []namespace.Namespace{{Topics: "t", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "app:1", Timeout: time.Minute}}
 		cfg.Namespaces[0].SetDefaults()
+		cfg.Namespaces = append(cfg.Namespaces, namespace.Default()...) // for the channels of Supabase
 		cfg.Supabase = true
 	})
 	message := func(event string) phx.Message {

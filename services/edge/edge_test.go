@@ -48,7 +48,7 @@ func TestValidateReportsAllErrors(t *testing.T) {
 func TestTokensNeedKeys(t *testing.T) {
 	cfg := Default()
 	cfg.Connect = "token"
-	cfg.Namespaces = []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinToken}}
+	cfg.Namespaces = []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinToken, Push: namespace.PushRelay}}
 	cfg.Namespaces[0].SetDefaults()
 	err := cfg.Validate()
 	for _, what := range []string{`mount "/socket"`, `namespace "room:*"`} {

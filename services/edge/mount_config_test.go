@@ -37,7 +37,7 @@ func TestMountInheritsEveryOption(t *testing.T) {
 func TestMountKeepsWhatItSets(t *testing.T) {
 	cfg := Default()
 	err := conf.Load(&cfg, conf.Source{Name: "test", Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: []string{
-		"--compress", "--subprotocols=mqtt", "--pushes-per-second=9", "--max-joins=8",
+		"--demo", "--compress", "--subprotocols=mqtt", "--pushes-per-second=9", "--max-joins=8",
 		"--mounts", "[{path: /admin, compress: false, subprotocols: [], pushes_per_second: 0}]",
 	}})
 	if err != nil {

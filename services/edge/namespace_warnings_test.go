@@ -16,8 +16,7 @@ func TestRulesThatDoNotFitTheLogin(t *testing.T) {
 		ns      namespace.Namespace
 		want    string
 	}{
-		{admit.ConnectToken, namespace.Namespace{Topics: "*"}, "restrict nothing"},
-		{admit.ConnectToken, namespace.Namespace{Topics: "*", Push: namespace.PushHandler, Handler: "app:1"}, "Set join: handler"},
+		{admit.ConnectToken, namespace.Namespace{Topics: "*", Join: namespace.JoinOpen}, ""},
 		{admit.ConnectToken, namespace.Namespace{Topics: "*", Join: namespace.JoinToken}, ""},
 		{admit.ConnectToken, namespace.Namespace{Topics: "user:{id}"}, ""},
 		{admit.ConnectHandler, namespace.Namespace{Topics: "user:{sub}", Sender: "from"}, ""},

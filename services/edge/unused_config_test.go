@@ -9,19 +9,22 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
+// openDemo is an environment that leaves an edge open, unless flags override it.
+func openDemo(name string) string {
+	return map[string]string{"SKEIN_DEMO": "true", "SKEIN_CONNECT": "open"}[name]
+}
+
 func TestNoOptionIsIgnoredSilently(t *testing.T) {
 	for args, want := range map[string]string{
 		"--supabase":              "",
 		"--connect-handler=app:1": "connect-handler: has no effect. Set connect to handler",
 
-		"--connect-handler=app:1|--connect=handler":         "",
-		"--connect-handler=app:1|--check-origin=Handler":    "",
-		"--token-audience=chat":                             "token-audience: has no effect",
-		"--token-jwks=https://auth.test":                    "token-audience is empty",
-		"--token-jwks=https://auth.test|--token-audience=*": "token-jwks: no rule requires a token",
-		"--supabase-keys=sb_1":                              "supabase-keys: has no effect",
-		"--supabase|--supabase-keys=sb_1":                   `mount "/socket": clients need none of supabase-keys`,
-		"--supabase|--supabase-keys=sb_1|--token-keys=a.key|--mounts=[{path: /socket, connect: token}]|--namespaces=[{topics: 'realtime:*'}]": "",
+		"--connect-handler=app:1|--connect=handler":      "",
+		"--connect-handler=app:1|--check-origin=Handler": "",
+		"--token-audience=chat":                          "token-audience: has no effect",
+		"--supabase-keys=sb_1":                           "supabase-keys: has no effect",
+		"--supabase|--supabase-keys=sb_1":                `mount "/socket": clients need none of supabase-keys`,
+		"--supabase|--supabase-keys=sb_1|--token-keys=a.key|--mounts=[{path: /socket, connect: token}]|--namespaces=[{topics: 'realtime:*', join: open, push: relay}]": "",
 		"--proxy-protocol-from=10.0.0.0/8":                                   "proxy-protocol-from: has no effect",
 		"--engine=portable|--loops=2":                                        "loops: has no effect",
 		"--max-frame-size=4MiB":                                              "Raise both",
@@ -31,15 +34,12 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		"--token-keys=a.key|--mounts=[{path: /a, connect: token}]":           "through /socket",
 		"--token-keys=a.key|--connect=token|--supabase|--supabase-keys=sb_1": "need no token",
 
-		"--token-keys=a.key": "token-keys: no rule requires a token",
-		"--token-keys=a.key|--namespaces=[{topics: a}, {topics: b, join: token}]": "",
-		"--token-keys=a.key|--namespaces=[{topics: 'user:{sub}'}]":                "",
-		"--token-keys=a.key|--connect=open":                                       "",
-		"--token-keys=a.key|--connect-handler=app:1|--connect=handler":            "",
-		"--token-jwks=https://auth.test|--token-audience=*|--supabase":            "",
+		"--token-keys=a.key|--connect=open":                            "",
+		"--token-keys=a.key|--connect-handler=app:1|--connect=handler": "",
+		"--token-jwks=https://auth.test|--token-audience=*|--supabase": "",
 	} {
 		cfg := Default()
-		err := conf.Load(&cfg, conf.Source{Name: "test", Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: strings.Split(args, "|")})
+		err := conf.Load(&cfg, conf.Source{Name: "test", Stderr: io.Discard, Getenv: openDemo, Args: strings.Split(args, "|")})
 		if got := fmt.Sprint(err, conf.Warnings(&cfg)); !strings.Contains(got, want) || want == "" && got != "<nil> []" {
 			t.Errorf("%s: %s", args, got)
 		}
@@ -55,7 +55,7 @@ func TestAnUnusedOptionIsMinorUnlessItSeemsToProtect(t *testing.T) {
 		"token-volatile-claims=fva": true, "longpoll-window=7s": true, "longpoll-binary": true, "loops=2": true,
 	} {
 		cfg, args := Default(), []string{"--websocket-only", "--engine=portable", "--" + option}
-		err := conf.Load(&cfg, conf.Source{Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: args})
+		err := conf.Load(&cfg, conf.Source{Stderr: io.Discard, Getenv: openDemo, Args: args})
 		if got := cfg.Warnings(); err != nil || len(got) != 1 || got[0].Minor != minor {
 			t.Errorf("%s: got %#v and %v, want one warning that is minor: %t", option, got, err, minor)
 		}

@@ -35,7 +35,7 @@ func TestEveryRouterCallsTheHandler(t *testing.T) {
 		f.mu.Unlock()
 		go backend.Serve(listener)
 		defer backend.Stop()
-		vip := namespace.Namespace{Topics: "vip:*", Join: namespace.JoinHandler, Handler: "passthrough:///chat:1", Timeout: time.Second}
+		vip := namespace.Namespace{Topics: "vip:*", Join: namespace.JoinHandler, Push: namespace.PushRelay, Handler: "passthrough:///chat:1", Timeout: time.Second}
 		vip.SetDefaults()
 		f.config.Namespaces = append(f.config.Namespaces, vip)
 		f.add()

@@ -1,6 +1,7 @@
 package router_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,8 @@ func inFleetWithHistory(t *testing.T, test func(t *testing.T, f *fleet)) {
 	inFleet(t, 0, func(t *testing.T, f *fleet) {
 		f.config.Namespaces = []namespace.Namespace{{Topics: "room:*", History: namespace.History{Size: 100}}, {Topics: "*"}}
 		for i := range f.config.Namespaces {
+			f.config.Namespaces[i].Join = cmp.Or(f.config.Namespaces[i].Join, namespace.JoinOpen)
+			f.config.Namespaces[i].Push = cmp.Or(f.config.Namespaces[i].Push, namespace.PushRelay)
 			f.config.Namespaces[i].SetDefaults()
 		}
 		for range 3 {

@@ -136,7 +136,7 @@ func TestKeysRotateInTheirFile(t *testing.T) {
 func TestAFailedReloadChangesNothing(t *testing.T) {
 	inFleet(t, 1, func(t *testing.T, f *fleet) {
 		n, cfg := f.nodes[0], f.config
-		cfg.Namespaces = []namespace.Namespace{{Topics: "room:*", History: namespace.History{Size: 1, TTL: time.Hour}}}
+		cfg.Namespaces = []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinOpen, Push: namespace.PushRelay, History: namespace.History{Size: 1, TTL: time.Hour}}}
 		cfg.Namespaces[0].SetDefaults()
 		hasHistory := func() bool {
 			resp, err := n.api.Publish(t.Context(), message("room:1", "e"))

@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"testing"
@@ -52,6 +53,8 @@ func newMeshOf(tb testing.TB, limits session.Limits, deps session.Deps, namespac
 	deps.Meter = metric.NewMeterProvider(metric.WithReader(m.metrics)).Meter("test")
 	deps.Mesh, deps.Edge = m, "edge-1"
 	for i := range namespaces {
+		namespaces[i].Join = cmp.Or(namespaces[i].Join, namespace.JoinOpen)
+		namespaces[i].Push = cmp.Or(namespaces[i].Push, namespace.PushRelay)
 		namespaces[i].SetDefaults()
 		if err := namespaces[i].Validate(); err != nil {
 			tb.Fatal(err)

@@ -37,7 +37,7 @@ func TestPushOnlyClientIsListedAndReceivesNothing(t *testing.T) {
 func TestPushOnlyClientsNeedTheOption(t *testing.T) {
 	r := newRuled(t, namespace.Namespace{Join: namespace.JoinToken})
 	r.expect(r.connect(device), "t", "phx_join", `{}`, "not allowed by token")
-	open := namespace.Namespace{Topics: "*", PushOnlyClients: true}
+	open := namespace.Namespace{Topics: "*", Join: namespace.JoinOpen, Push: namespace.PushRelay, PushOnlyClients: true}
 	open.SetDefaults()
 	if err := open.Validate(); err == nil || !strings.Contains(err.Error(), "push_only_clients: every client may read") {
 		t.Errorf("in an open namespace: %v", err)

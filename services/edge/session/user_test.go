@@ -1,6 +1,7 @@
 package session_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -190,6 +191,8 @@ func (namedTokens) Verify(token string, done func(*grant.Grant, error)) {
 // reload replaces the rules of all sessions.
 func (m *mesh) reload(t *testing.T, o session.Options, ns namespace.Namespace) {
 	t.Helper()
+	ns.Join = cmp.Or(ns.Join, namespace.JoinOpen)
+	ns.Push = cmp.Or(ns.Push, namespace.PushRelay)
 	ns.SetDefaults()
 	var err error
 	if o.Namespaces, err = namespace.NewSet([]namespace.Namespace{ns}); err != nil {

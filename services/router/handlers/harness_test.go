@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -115,6 +116,8 @@ func inWorld(t *testing.T, calls int, all []namespace.Namespace, test func(t *te
 		instances := manual.NewBuilderWithScheme("pair")
 		instances.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: "one:1"}, {Addr: "two:1"}}})
 		for i := range all {
+			all[i].Join = cmp.Or(all[i].Join, namespace.JoinOpen)
+			all[i].Push = cmp.Or(all[i].Push, namespace.PushRelay)
 			all[i].SetDefaults()
 		}
 		var err error

@@ -1,6 +1,7 @@
 package protocol_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -66,6 +67,8 @@ func setups() map[string]setup {
 
 func newWorld(s setup, choose func(n int) int) *world {
 	s.namespace.Topics, s.choose = topic, choose
+	s.namespace.Join = cmp.Or(s.namespace.Join, namespace.JoinOpen)
+	s.namespace.Push = cmp.Or(s.namespace.Push, namespace.PushRelay)
 	s.namespace.SetDefaults()
 	names, err := namespace.NewSet([]namespace.Namespace{s.namespace})
 	if err != nil {

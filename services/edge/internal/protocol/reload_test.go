@@ -61,6 +61,8 @@ func connectScripted(t *testing.T, connect protocol.Connect, ns namespace.Namesp
 
 func (s *scripted) use(ns namespace.Namespace) {
 	ns.Topics = cmp.Or(ns.Topics, "t:*")
+	ns.Join = cmp.Or(ns.Join, namespace.JoinOpen)
+	ns.Push = cmp.Or(ns.Push, namespace.PushRelay)
 	ns.SetDefaults()
 	var err error
 	if s.env.Namespaces, err = namespace.NewSet([]namespace.Namespace{ns}); err != nil {
