@@ -30,7 +30,7 @@ func TestHandlersBehindTLS12(t *testing.T) {
 	backend, mux := grpc.NewServer(), http.NewServeMux()
 	handlerv1.RegisterChannelHandlerServer(backend, acceptAll{})
 	mux.Handle("/", backend)
-	mux.HandleFunc("/connect", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("/connect", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	server := httptest.NewUnstartedServer(mux)
 	server.EnableHTTP2, server.TLS = true, &tls.Config{MaxVersion: tls.VersionTLS12, ClientAuth: tls.RequireAnyClientCert}
 	server.StartTLS()

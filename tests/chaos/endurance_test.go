@@ -123,6 +123,8 @@ func startVisitedFleet(t *testing.T) (*fleet, *visitors) {
 			fmt.Fprintf(w, `{"user":"u%d"}`, n%200)
 		case "/push":
 			fmt.Fprint(w, `{"reply":{"status":"ok"},"broadcasts":[{"event":{"name":"note","payload":{}}}]}`)
+		default:
+			w.WriteHeader(http.StatusNoContent)
 		}
 	})}
 	go server.Serve(listener)

@@ -30,7 +30,9 @@ func TestFullServer(t *testing.T) {
 	} {
 		t.Run(flooded, func(t *testing.T) {
 			t.Parallel()
-			app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+			app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(http.StatusNoContent)
+			}))
 			defer app.Close()
 			a := process.Addresses(t, 4)
 			ports := map[string]string{"listen": a[1], "http": a[2], "grpc": a[3]}

@@ -80,8 +80,9 @@ func startConnected(t *testing.T, fleet, secure bool) *connected {
 	cert := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "all"})
 	redis := redistest.Start(t, "--tls-port", "6380", "--tls-cert-file", cert.Cert, "--tls-key-file", cert.Key,
 		"--tls-auth-clients", "no")
-	app := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	app := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
+		w.WriteHeader(http.StatusNoContent)
 	}))
 	t.Cleanup(app.Close)
 	ofEdge, ofRouter := []string{"--listen", a[0]}, []string{"--http", a[1], "--grpc", a[2]}

@@ -94,7 +94,9 @@ func webBackend(t *testing.T, lines chan<- string) http.HandlerFunc {
 		if r.URL.Path == "/connect" {
 			lines <- r.Header.Get("Cookie") + " " + r.Header.Get("Accept-Language") + r.Header.Get("Authorization")
 			json.NewEncoder(w).Encode(map[string]string{"user": req.Info.Cookies["sid"]})
+			return
 		}
+		w.WriteHeader(http.StatusNoContent)
 	}
 }
 

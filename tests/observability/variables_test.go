@@ -96,6 +96,8 @@ func adasHandler(t *testing.T) string {
 			fmt.Fprint(w, `{"user":"ada"}`)
 		case "/push":
 			fmt.Fprint(w, `{"reply":{"status":"error","response":{"reason":"ada is muted"}}}`)
+		default:
+			w.WriteHeader(http.StatusNoContent)
 		}
 	}))
 	t.Cleanup(server.Close)

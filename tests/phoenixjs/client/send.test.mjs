@@ -30,7 +30,7 @@ const options = { timeout: 10_000, reconnectAfterMs: (tries) => Math.min(50 * 2 
 // The handler broadcasts each push, and replies with its key.
 const handler = http.createServer(async (request, response) => {
   const { event, payload, binary, key } = await json(request).catch(() => ({}));
-  if (request.url !== "/push") return response.end();
+  if (request.url !== "/push") return response.writeHead(204).end();
   if (event === "crash") return response.writeHead(500).end();
   if (event === "spam") return response.end(JSON.stringify({ rejection: { reason: "spam" } }));
   response.end(JSON.stringify({ reply: { response: { key } }, broadcasts: [{ event: { name: event, payload, binary } }] }));
