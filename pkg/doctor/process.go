@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -78,11 +79,27 @@ func versions(f Fleet) []Finding {
 		return nil
 	}
 
-	return []Finding{newFinding(
-		checks.MixedVersions, "fleet", "processes run different versions: "+text,
-		"This is normal during an upgrade. New features may not work yet.",
-		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/upgrading.md).",
-	)}
+	effect := "This is normal during an upgrade. New features may not work yet."
+	remedy := "Complete the upgrade, or undo it: " +
+		"first the routers, then the presence instances, then the edges (docs/upgrading.md)."
+	if err := incompatibility(versions); err != nil {
+		effect = "Messages may be lost, and processes may be unable to restart."
+		remedy = "The " + err.Error() + " (docs/upgrading.md)."
+	}
+	return []Finding{newFinding(checks.MixedVersions, "fleet", "processes run different versions: "+text, effect, remedy)}
+}
+
+// incompatibility returns the error of the first two versions that must not run in one fleet.
+func incompatibility(versionByID map[string]string) error {
+	all := slices.Compact(slices.Sorted(maps.Values(versionByID)))
+	for i, a := range all {
+		for _, b := range all[i+1:] {
+			if err := version.Compatible(a, b); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // onlyBuildsDiffer reports whether all processes have the same release, and all of one service the same build.

@@ -83,7 +83,7 @@ func recorded(info *debug.BuildInfo) string {
 }
 
 // Display returns a version for people. The releases 0.1.0 and 0.2.0 report only their
-// commit, so it adds their number. Pass the reported version to [Compatible], not this text.
+// commit, so it adds their number.
 func Display(reported string) string {
 	for commit, name := range map[string]string{"5d8c853": "0.1.0", "b7450d6": "0.2.0"} {
 		if !numbered(reported) && strings.Contains(reported, commit) {

@@ -67,8 +67,9 @@ func TestReleasesThatReportACommit(t *testing.T) {
 		if got := Display(reported); got != want || Display(got) != got {
 			t.Errorf("%q: got %q, want %q", reported, got, want)
 		}
-		if err := Compatible(reported, Version); err != nil {
-			t.Error(err)
+		isRelease := want != reported
+		if err := Compatible(reported, Version); (err != nil) != isRelease {
+			t.Errorf("%q: got %v, want an error only for a release", reported, err)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/version"
 )
 
 // Members implements [cluster.Membership]. It omits members that failed or left gossip.
@@ -59,6 +60,7 @@ func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.changes.Add(ctx, int64(len(change.Members)), metric.WithAttributes(attribute.String("kind", kindOf(change.Type))))
 
 	s.warnOfInvalidTags(change)
+	s.warnOfIncompatibleVersions(change)
 	s.noteVanished(change)
 	s.watchID()
 	s.noteTwins()
@@ -86,6 +88,26 @@ func (s *Serf) warnOfInvalidTags(change gossip.MemberEvent) {
 	for _, node := range change.Members {
 		if _, err := decodeTags(node.Tags); err != nil {
 			s.config.Log.Warn("gossip: member ignored", "name", node.Name, "error", err)
+		}
+	}
+}
+
+// warnOfIncompatibleVersions logs members that the check in [Serf.firstJoin] has not kept out, because their own
+// release accepts this one. To ignore them would be worse, because the members would then differ in their views.
+func (s *Serf) warnOfIncompatibleVersions(change gossip.MemberEvent) {
+	if change.Type != gossip.EventMemberJoin {
+		return
+	}
+
+	for _, node := range change.Members {
+		m, err := decodeTags(node.Tags)
+		if err != nil {
+			continue
+		}
+
+		err = version.Compatible(s.config.Self.Version, m.Version)
+		if err != nil {
+			s.config.Log.Error("gossip: a member has an incompatible version", "member", m.ID, "error", err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/clustertest"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
+	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 )
 
 // directory configures a strategy that returns the addresses of the nodes that were
@@ -83,7 +84,7 @@ func TestJoinedWaitsForTheStrategy(t *testing.T) {
 	})
 }
 
-// Only the process that joins stops, and the fleet does not notice it.
+// Only the process that joins stops, and the fleet only logs it.
 func TestIncompatibleVersionCannotJoin(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		f := newFleet(t, clustertest.Options{})
@@ -92,7 +93,8 @@ func TestIncompatibleVersionCannotJoin(t *testing.T) {
 			m.Version = version
 			return m
 		}
-		a := f.start(versioned("a", "1.2.0"))
+		var log logtest.Buffer
+		a := f.start(versioned("a", "1.2.0"), func(c *serf.Config) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) })
 		f.seeds(a)
 		b := f.start(versioned("b", "2.0.0"))
 		f.sees(b, 3*time.Second, "a", "b")
@@ -111,6 +113,9 @@ func TestIncompatibleVersionCannotJoin(t *testing.T) {
 			t.Error("the process reports that it joined")
 		}
 		f.sees(a, 3*time.Second, "a", "b")
+		if log.Count("incompatible version") != 1 || log.Count("member=c") != 1 {
+			t.Errorf("the log should name only c:\n%s", log.String())
+		}
 		stopAll([]*node{a, b})
 	})
 }
