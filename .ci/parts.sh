@@ -160,8 +160,9 @@ part_messages() {
 
 part_upgrade() {
   local stored='^TestStoredHistoriesOpenWhole$|^TestKeysOfTheReleaseWork$|^TestConfigurationsOfTheReleaseLoad$'
+  local rolls='^TestUpgradeLosesNoMessage$|^TestFleetThatOmitsRulesUpgradesByTheSteps$'
   quietly .ci/baselines
-  suite -parallel 2 -run "^TestUpgradeLosesNoMessage\$|^TestNamesStay\$|$stored" ./tests/compat
+  suite -parallel 2 -run "$rolls|^TestNamesStay\$|$stored" ./tests/compat
 }
 
 part_browser() { suite -run '^TestPhoenixJS$/^(demo|demo-fleet|judge)\.test' ./tests/e2e; }

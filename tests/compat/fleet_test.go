@@ -27,14 +27,16 @@ type fleet struct {
 	processes           []*process.Process // in the order of an upgrade
 	grpc, http, clients []string           // addresses of the routers and the edges
 	dashboard           string
+	file                string // with the configuration of all processes
 }
 
 // startFleet starts the programs of a folder with one configuration file.
-func startFleet(t *testing.T, programs, config string) *fleet {
+func startFleet(t *testing.T, programs, config string, edgeFlags ...string) *fleet {
 	t.Helper()
 	file := configFile(t, config)
 	address := func() string { return process.Addresses(t, 1)[0] }
 	f := &fleet{grpc: process.Addresses(t, 2), http: process.Addresses(t, 2), clients: process.Addresses(t, 2), dashboard: address()}
+	f.file = file
 	launch := func(service string, args ...string) {
 		id, admin := fmt.Sprintf("%s-%d", service, len(f.processes)), address()
 		p := process.New(t, id, programs+"/skein-"+service, admin, append(args, "--id", id, "--admin", admin, "--config", file)...)
@@ -47,8 +49,8 @@ func startFleet(t *testing.T, programs, config string) *fleet {
 	}
 	launch("presence", "--grpc", address(), "--gossip", address(), "--join", strings.Join(gossip, ","), "--dashboard", f.dashboard)
 	for _, listen := range f.clients {
-		launch("edge", "--listen", listen, "--agent", address(), "--routers", strings.Join(f.grpc, ","), "--demo",
-			"--drain-delay", "100ms", "--drain-spread", "500ms")
+		launch("edge", slices.Concat(edgeFlags, []string{"--listen", listen, "--agent", address(),
+			"--routers", strings.Join(f.grpc, ","), "--drain-delay", "100ms", "--drain-spread", "500ms"})...)
 	}
 	for _, p := range f.processes {
 		p.AwaitReady(t)

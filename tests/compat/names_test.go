@@ -173,7 +173,7 @@ func npmExports(t *testing.T, programs string) []string {
 // without its two pages; tests/deploy opens them.
 func routes(t *testing.T, programs, released string) []string {
 	t.Helper()
-	f := startFleet(t, programs, openAPI+openTopics)
+	f := startFleet(t, programs, openAPI+openTopics, "--demo")
 	defer f.stop(t)
 	var names []string
 	try := func(server, address, method string, paths ...string) {
