@@ -6,8 +6,8 @@
 #
 #   chgrp skein /etc/skein/fleet.yaml && chmod 0640 /etc/skein/fleet.yaml
 log_level: info
-strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
 
+# An edge does not start without namespaces. Everybody could read this example, and only backends publish.
 # check_origin: ["https://app.example"]
 # namespaces:
-#   - {topics: "room:*", history: {size: 1000}}
+#   - {topics: "news:*", join: open, push: deny, history: {size: 100}}

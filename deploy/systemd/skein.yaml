@@ -5,9 +5,9 @@
 #
 #   chgrp skein /etc/skein/skein.yaml && chmod 0640 /etc/skein/skein.yaml
 log_level: info
-strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
 
-# Clients can join only the topics of these namespaces.
+# Clients can join only the topics of these namespaces. Everybody could read this example, and only
+# backends publish.
 # check_origin: ["https://app.example"]
 # namespaces:
-#   - {topics: "news:*", push: deny, history: {size: 100}}
+#   - {topics: "news:*", join: open, push: deny, history: {size: 100}}
