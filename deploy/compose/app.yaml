@@ -5,6 +5,7 @@
 # Skein. Begin your own paths with ${SKEIN_FOLDER}, the folder that init has created.
 
 x-rules: &rules
+  # Your backend decides who may join a room, and what its members may send. Clients can join no other topic.
   # The handler of a web application is a URL, such as http://backend:8000/skein.
   SKEIN_NAMESPACES: |
     - topics: "room:*"

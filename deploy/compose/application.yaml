@@ -4,7 +4,8 @@
 # This is backend.yaml without the example: it needs neither its image nor its public keys.
 
 x-rules: &rules
-  SKEIN_STRICT: "true" # handlers must consent explicitly
+  SKEIN_STRICT: "true" # only for a rollback to 0.14.0, whose handlers would otherwise not have to consent
+  SKEIN_NAMESPACES: "" # if app.yaml has none, edges must fail instead of opening the topics of the demo
 
 services:
   backend:
@@ -32,7 +33,7 @@ services:
   presence:
     env_file: [./env/no-api-keys.env]
 
-  # With SKEIN_CONNECT: token, every client needs a token.
+  # SKEIN_CONNECT has no default here, because only the owner of the fleet knows whether it has guests.
   edge:
     environment:
       <<: *rules

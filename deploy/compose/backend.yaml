@@ -1,9 +1,10 @@
 # Adds your own backend to the fleet of compose.yaml:
 #
+#   export SKEIN_CONNECT=open
 #   docker compose -f deploy/compose/compose.yaml -f deploy/compose/backend.yaml up --build
 #
-# This command runs the example backend with public example keys. For your own application, run
-# deploy/compose/init: it creates keys, and a file for your image and your namespaces.
+# These commands run the example backend with public example keys, and admit guests. For your own
+# application, run deploy/compose/init: it creates keys, and a file for your image and your namespaces.
 #
 # The backend decides about topics room:* (the gRPC service ChannelHandler), and calls the routers
 # with an API key.
@@ -11,12 +12,12 @@
 # such as http://backend:8000/skein, and it calls https://router:5002.
 
 x-namespaces: &namespaces
-  SKEIN_STRICT: "true" # handlers must consent explicitly
+  SKEIN_STRICT: "true" # only for a rollback to 0.14.0, whose handlers would otherwise not have to consent
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
-    - {topics: "demo:*", history: {size: 1000}}
-    - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-    - {topics: "*"}
+    - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
+    - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
+    - {topics: "verify:*", join: open, push: relay}
 
 services:
   backend:
@@ -50,8 +51,8 @@ services:
   presence:
     env_file: [./env/no-api-keys.env]
 
-  # Edges verify the tokens of your clients. With SKEIN_CONNECT: token, every
-  # client needs one.
+  # Edges verify the tokens of your clients, and do not start until you set SKEIN_CONNECT: with token,
+  # every client needs one, and open admits guests.
   edge:
     environment:
       <<: *namespaces

@@ -55,14 +55,17 @@ x-options: &options
 # The settings of all services. Only containers of this file are in the network "mesh",
 # which has no access to other networks. So the calls to the handler "chat" may be
 # unencrypted. For TLS, the handler needs a certificate, and routers need
-# SKEIN_HANDLER_TLS_CA. The demo page chats in demo:*, and the edges trace each of its messages.
+# SKEIN_HANDLER_TLS_CA.
+#
+# Every visitor can read and write in demo:*, where the demo page chats and the edges trace each message,
+# and in verify:*, for "skein verify". In presence:*, the page lists its visitors by the names that they choose.
 x-fleet: &fleet
   <<: [*tls, *options]
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
-    - {topics: "demo:*", history: {size: 1000}}
-    - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-    - {topics: "*"}
+    - {topics: "demo:*", join: open, push: relay, history: {size: 1000}}
+    - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
+    - {topics: "verify:*", join: open, push: relay}
 
 x-member: &member
   <<: *fleet

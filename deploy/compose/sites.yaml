@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose/sites.yaml up --build
 #
 # Clients connect to http://127.0.0.1:4100 (site eu) and http://127.0.0.1:4200 (site us). They
-# share all topics and presence lists. See docs/sites.md.
+# share the rooms and presence lists of the demo page, where every visitor can read and write. See docs/sites.md.
 
 x-program: &program
   restart: unless-stopped
@@ -20,9 +20,8 @@ x-site: &site
   SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
   SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
   SKEIN_NAMESPACES: |
-    - {topics: "room:*", history: {size: 1000}}
-    - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
-    - {topics: "*"}
+    - {topics: "room:*", join: open, push: relay, history: {size: 1000}}
+    - {topics: "presence:*", join: open, push: deny, presence: {key: params.user_id, meta: ["meta.*", online_at]}}
 
 x-router: &router
   <<: *program

@@ -1,6 +1,6 @@
 # The rules of the fleet for development. To change them, copy this folder, and set SKEIN_SETTINGS
 # to the absolute path of the copy. The fleet applies a change within about a second.
-strict: true
+api_keys: [] # every program on your machine may call the API; never copy this line to production
 namespaces:
   - topics: "room:*"
     join: handler
@@ -8,5 +8,4 @@ namespaces:
     handler: ${HANDLER} # the value of SKEIN_HANDLER, or host.docker.internal:50051
     presence: {key: handler}
     history: {size: 1000}
-  - topics: "*"
 ...
