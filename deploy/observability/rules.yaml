@@ -39,10 +39,9 @@ groups:
           summary: "only {{ $value }} processes of {{ $labels.job }} run: the next failure interrupts clients"
           runbook_url: docs/runbook.md#skeintoofewprocesses
 
-      # **Means.** The edge is still starting, reaches no router, or [lacks their rules](rules.md#an-edge-without-rules). Its
-      # channels fail, and load balancers send it no new clients.
+      # **Means.** The edge is still starting, or reaches no router. Its channels fail, and load balancers send it no new clients.
       #
-      # **Check.** `skein members` must show ready routers. The edge's log has the address that it cannot reach, or the rule.
+      # **Check.** `skein members` must show ready routers. The edge's log has the address that it cannot reach.
       #
       # **Fix.** Start the routers, or correct `routers` of the edge. If they run, see
       # [SkeinRouterUnreachable](#skeinrouterunreachable).
