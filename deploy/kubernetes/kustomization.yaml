@@ -8,7 +8,8 @@
 #   configMapGenerator: [{name: skein-cluster, literals: [SKEIN_CLUSTER=production]}]
 #
 # Pods reload the ConfigMaps skein-edge-settings, skein-router-settings and skein-presence-settings.
-# The component application shows how to replace them. Set options that need a restart as variables.
+# The base has no rules, so its edges do not start until your overlay puts namespaces into the first two.
+# docs/kubernetes.md and the component application show how. Set options that need a restart as variables.
 #
 # Your overlay sets images, replicas, resources and settings, and selects components:
 #
@@ -18,7 +19,7 @@
 #   cloud-balancer   gives the load balancer of a cloud more time to notice that an edge stops
 #   discovery        finds services through the Kubernetes API instead of DNS
 #   haproxy          runs HAProxy in front of the edges
-#   http-api         enables the HTTP API of the routers
+#   http-api         enables the HTTP API of the routers, which needs api_keys
 #   insecure         disables TLS, for a network that only the fleet can reach
 #   monitoring       metrics and alerts for the Prometheus Operator
 #

@@ -35,10 +35,13 @@ func chartValues() map[string]string {
 	}
 }
 
-// helm runs Helm, and returns its output.
+// withRules gives the chart the namespaces without which it does not render. Later values replace them.
+const withRules = "--values=tests/deploy/testdata/rules.yaml"
+
+// helm runs a command of Helm with [withRules], and returns its output.
 func helm(t *testing.T, args ...string) string {
 	t.Helper()
-	return kubeTool(t, append([]string{"helm"}, args...)...)
+	return kubeTool(t, append([]string{"helm", args[0], withRules}, args[1:]...)...)
 }
 
 // TestChartIsEqualToBase checks that the Helm chart and the Kustomize base create the same
@@ -81,7 +84,7 @@ func TestChartSettings(t *testing.T) {
 	t.Parallel()
 	f := fleet{has: map[string]bool{}, certificates: map[string]certificate{}, issuers: map[string]issuer{}}
 	f.decode(t, strings.TrimPrefix(helm(t, "template", "skein", "deploy/helm/skein", "--set=reload.enabled=false", "--set-json",
-		`settings={"log-level": "warn", "namespaces": [{"topics": "room:*", "history": {"size": 1000}}, {"topics": "*"}]}`, "--set-json",
+		`settings={"log-level": "warn", "namespaces": [{"topics": "user:{sub}", "push": "deny", "history": {"size": 1000}}]}`, "--set-json",
 		`edge.settings={"max-connections": 2000000, "demo": true}`), "---\n"))
 	for name, cfg := range programs() {
 		if err := conf.Load(cfg, conf.Source{Name: name, Getenv: func(key string) string { return f.environment(name)[key] }}); err != nil {
@@ -91,7 +94,7 @@ func TestChartSettings(t *testing.T) {
 	env := f.environment("skein-edge")
 	for variable, want := range map[string]string{
 		"SKEIN_LOG_LEVEL": "warn", "SKEIN_MAX_CONNECTIONS": "2000000", "SKEIN_DEMO": "true",
-		"SKEIN_NAMESPACES": `[{"history":{"size":1000},"topics":"room:*"},{"topics":"*"}]`,
+		"SKEIN_NAMESPACES": `[{"history":{"size":1000},"push":"deny","topics":"user:{sub}"}]`,
 	} {
 		if env[variable] != want {
 			t.Errorf("%s is %q, want %q", variable, env[variable], want)
@@ -185,12 +188,12 @@ func changed(a, b map[string]any) (names []string) {
 	return names
 }
 
-// overlay creates an overlay with components and further lines. It returns its folder.
+// overlay creates an overlay with the namespaces of [withRules], components and further lines. It returns its folder.
 func overlay(t *testing.T, components []string, more string) string {
 	t.Helper()
 	dir := t.TempDir()
 	base := relative(t, dir, "deploy/kubernetes")
-	text := "resources: [" + base + "]\ncomponents:\n"
+	text := "resources: [" + base + "]\ncomponents:\n  - " + relative(t, dir, "tests/deploy/testdata/rules") + "\n"
 	for _, c := range components {
 		text += "  - " + base + "/" + c + "\n"
 	}

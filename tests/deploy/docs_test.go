@@ -30,7 +30,7 @@ while [ $# -gt 0 ]; do
     generic) secret=$CLUSTER/$2; mkdir -p "$secret"; shift ;;
     --from-literal=*) pair=${1#*=}; printf %s "${pair#*=}" >"$secret/${pair%%=*}" ;;
     --from-file=*) pair=${1#*=}; cp "${pair#*=}" "$secret/${pair%%=*}" ;;
-    -k) cp "$2/kustomization.yaml" "$CLUSTER/" ;;
+    -k) cp "$2/kustomization.yaml" "$2/skein.yaml" "$CLUSTER/" ;;
     view-last-applied) cat "$CLUSTER/applied" ;;
     set-last-applied) cat >"$CLUSTER/applied.new" ;;
     --overrides=*) printf %s "${1#*=}" >"$CLUSTER/pod.json" ;;
@@ -119,8 +119,10 @@ func TestKubernetesDocsFleets(t *testing.T) {
 	cluster := followed(t)
 	dir := t.TempDir()
 	text := strings.ReplaceAll(read(t, filepath.Join(cluster, "kustomization.yaml")), "../skein/deploy", relative(t, dir, "deploy"))
-	if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	for name, text := range map[string]string{"kustomization.yaml": text, "skein.yaml": read(t, cluster+"/skein.yaml")} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	arguments := strings.TrimSpace(read(t, filepath.Join(cluster, "helm")))
 	if arguments != "upgrade --install skein skein/deploy/helm/skein --namespace skein --values values.yaml" {
@@ -128,7 +130,7 @@ func TestKubernetesDocsFleets(t *testing.T) {
 	}
 	manifests := kustomize(t, dir)
 	base := objects(t, strings.ReplaceAll(manifests, "  namespace: skein\n", "")) // Helm adds the namespace later
-	chart := objects(t, helm(t, "template", "skein", "deploy/helm/skein", "--no-hooks", "--values", filepath.Join(cluster, "values.yaml")))
+	chart := objects(t, kubeTool(t, "helm", "template", "skein", "deploy/helm/skein", "--no-hooks", "--values", filepath.Join(cluster, "values.yaml")))
 	if names := changed(base, chart); len(names) > 0 {
 		t.Errorf("Helm and Kustomize create different objects: %q", names)
 	}

@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/pkg/apikey"
 )
 
 // makeStub replaces make. It builds a release for one system in the folder $DIST.
@@ -127,13 +129,15 @@ func installed(t *testing.T, dist string) {
 	if err := os.WriteFile(rules, []byte("sse: true\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	keyFile := system.path("etc/skein/admin.key")
+	key := read(t, keyFile)
 	system.dpkg("--install", debs[0]) // upgrades it
 	system.dpkg("--remove", "skein")
-	if text := read(t, settings); !strings.Contains(text, "5005") || gone(state) || read(t, rules) != "sse: true\n" {
+	if text := read(t, settings); !strings.Contains(text, "5005") || gone(state) || read(t, rules) != "sse: true\n" || read(t, keyFile) != key {
 		t.Errorf("settings or state were lost: %q", text)
 	}
 	system.dpkg("--purge", "skein")
-	if !gone(settings) || !gone(rules) || !gone(state) || !gone(system.path("usr/bin/skein")) {
+	if !gone(settings) || !gone(rules) || !gone(keyFile) || !gone(state) || !gone(system.path("usr/bin/skein")) {
 		t.Error("files are left after a purge")
 	}
 }
@@ -191,10 +195,15 @@ func complete(t *testing.T, into string) {
 		}
 		_ = f.Close()
 	}
-	for _, file := range []string{"usr/lib/systemd/system/skein.service", "etc/skein/skein.env", "etc/skein/skein.yaml"} {
+	for _, file := range []string{"usr/lib/systemd/system/skein.service", "etc/skein/skein.env", "etc/skein/fleet.yaml"} {
 		if read(t, filepath.Join(into, file)) != read(t, filepath.Join(root, "deploy/systemd", filepath.Base(file))) {
 			t.Errorf("%s is not the file of deploy/systemd", file)
 		}
+	}
+	key := strings.TrimSpace(read(t, filepath.Join(into, "etc/skein/admin.key")))
+	added, fromTemplate := strings.CutPrefix(read(t, filepath.Join(into, "etc/skein/skein.yaml")), read(t, root+"/deploy/systemd/skein.yaml"))
+	if !fromTemplate || !strings.Contains(added, apikey.SHA256(key)) {
+		t.Errorf("want the file of deploy/systemd with the hash of the new key, got:\n%s", added)
 	}
 	for _, service := range services {
 		unit := read(t, filepath.Join(into, "usr/lib/systemd/system/skein-"+service+".service"))

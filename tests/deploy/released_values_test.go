@@ -42,7 +42,7 @@ func releasedCharts(t *testing.T, commit string) (released, reused string) {
 func usersValues(t *testing.T) map[string][]string {
 	t.Helper()
 	const rules = `
-settings: {cluster: production, log_level: null, connect: token, namespaces: [{topics: "a:*"}]}
+settings: {cluster: production, log_level: null, connect: token, namespaces: [{topics: "a:*", join: token, push: deny}]}
 edge:
   settings: {check_origin: ["//a.example"], token-audience: chat, group: blue, demo: false, max_connections: 0}
   env: [{name: SKEIN_TOKEN_ISSUER, value: me}, {name: REGION, value: eu}]
@@ -71,7 +71,7 @@ router:
 		"without reload": {file, "--set=reload.enabled=false,tls=insecure"},
 		"own file":       {file, "--set=edge.settings.config=/own/skein.yaml"},
 		"flags": {file, "--set=edge.settings.max_connections=2000000,edge.resources.limits=null",
-			"--set-string=settings.cluster=007", "--set-file=settings.namespaces=" + yamlFile(t, `- topics: "b:*"`)},
+			"--set-string=settings.cluster=007", "--set-file=settings.namespaces=" + yamlFile(t, `- {topics: "b:{sub}", push: deny}`)},
 	}
 }
 

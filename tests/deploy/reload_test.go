@@ -24,7 +24,7 @@ import (
 func TestOnlyOptionsThatNeedARestartReplacePods(t *testing.T) {
 	t.Parallel()
 	const before = `
-settings: {namespaces: [{topics: "room:*"}]}
+settings: {namespaces: [{topics: "room:*", join: open, push: deny}]}
 outbox: {enabled: true}
 edge: {settings: {mounts: [{path: /a, max_joins: 1}]}}
 `
@@ -32,7 +32,7 @@ edge: {settings: {mounts: [{path: /a, max_joins: 1}]}}
 	chart := []string{"template", "skein", "deploy/helm/skein", "--no-hooks", "--values", yamlFile(t, before)}
 	installed := objects(t, helm(t, chart...))
 	for values, want := range map[string]string{
-		`settings: {namespaces: [{topics: "team:*"}]}`:              edges + "," + routers,
+		`settings: {namespaces: [{topics: "{sub}", push: deny}]}`:   edges + "," + routers,
 		`edge: {settings: {check_origin: [//a.example]}}`:           edges,
 		`router: {settings: {api-keys: [{name: a, file: /a}]}}`:     routers,
 		`presence: {settings: {max-moves-per-second: 7}}`:           "ConfigMap skein-presence-settings",
@@ -70,7 +70,7 @@ settings: {token-issuer: a, check-origin: [//a.example]}
 edge:
   settings:
     namespaces: |
-      - {topics: "price:$$*"}
+      - {topics: "price:$$*", join: open, push: deny}
     token-issuer: ""
     token-audience: $(POD_IP)
     check-origin: //b.example,//c.example
@@ -95,12 +95,12 @@ router: {settings: {config: /own/skein.yaml}}
 func TestHooksRejectInvalidSettings(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
-		`settings: {namespaces: [{topics: "room:*"}], poll: 1s}`:                             "",
-		`settings: {namespaces: [{topics: "room:*", join: members}]}`:                        "members",
+		`settings: {namespaces: [{topics: "room:*", join: open, push: deny}], poll: 1s}`:     "",
+		`settings: {namespaces: [{topics: "room:*", join: members, push: deny}]}`:            "members",
 		`edge: {settings: {namspaces: []}}`:                                                  "did you mean",
 		`edge: {settings: {check-origin: []}, env: [{name: SKEIN_CONNECT, value: token}]}`:   "token-keys",
 		`edge: {settings: {loops: -1}}`:                                                      "loops",
-		`edge: {settings: {token-keys: /missing/token.key}}`:                                 "/missing/token.key",
+		`edge: {settings: {connect: token, token-keys: /missing/token.key}}`:                 "/missing/token.key",
 		`router: {settings: {handler-secret-file: /missing/secret}}`:                         "/missing/secret",
 		`presence: {settings: {api-keys: [{name: a, file: /missing/key, scopes: [admin]}]}}`: "/missing/key",
 	} {
@@ -130,9 +130,10 @@ func TestHooksRejectInvalidSettings(t *testing.T) {
 // TestUnitsReload runs the commands of each unit as systemd does: it stops at the first failure.
 func TestUnitsReload(t *testing.T) {
 	t.Parallel()
+	const closed = "namespaces: []\n"
 	for _, service := range services {
 		a := process.Addresses(t, 4)
-		program, file := process.Built(t, "skein-"+service), yamlFile(t, read(t, filepath.Join(root, "deploy/systemd/fleet.yaml")))
+		program, file := process.Built(t, "skein-"+service), yamlFile(t, read(t, filepath.Join(root, "deploy/systemd/fleet.yaml"))+closed)
 		env := []string{"SKEIN_CONFIG=" + file, "SKEIN_ADMIN=" + a[0], "SKEIN_LISTEN=" + a[1], "SKEIN_GRPC=" + a[1], "SKEIN_GOSSIP=" + a[2], "SKEIN_AGENT=" + a[2], "SKEIN_ROUTERS=" + a[3]}
 		p := process.New(t, service, program, a[0]).With(env...)
 		p.Launch(t)
@@ -144,9 +145,9 @@ func TestUnitsReload(t *testing.T) {
 		for _, line := range regexp.MustCompile(`(?m)^ExecReload=(.*)$`).FindAllStringSubmatch(read(t, filepath.Join(root, "deploy/systemd/skein-"+service+".service")), -1) {
 			script += strings.Replace(line[1], "/usr/bin/skein-"+service, program, 1) + "\n"
 		}
-		const valid = "log_level: debug\nstrict: true\n...\n"
+		const valid = closed + "log_level: debug\n...\n"
 		// Only the running process knows that the last file lacks the end marker of the one before it.
-		for _, text := range []string{"log_level: loud\n", "", valid, "log_level: info\nstrict: true\n"} {
+		for _, text := range []string{closed + "log_level: loud\n", "", valid, closed + "log_level: info\n"} {
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

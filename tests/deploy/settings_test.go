@@ -68,7 +68,8 @@ var samples = map[string][]any{
 	"text":     {"a: \"b\", 'c' # {{ ü }} <&>\\n\n  " + strings.Repeat("  long", 30), "off", "007", 12345678, "debug"},
 	"list":     {[]any{"https://a.example", "cn=a,ou=b", "[::1]:80", 12345678, "*"}, []any{"chat"}, []any{}, "a,b"},
 	"table": {
-		json.RawMessage(`[{"topics": "user:{sub}", "handler": "http://app/?a=1&b=2", "history": {"size": 1000000}}, {"topics": "*"}]`),
+		json.RawMessage(`[{"topics": "user:{sub}", "push": "handler", "handler": "http://app/?a=1&b=2", "history": {"size": 1000000}},
+			{"topics": "*", "join": "open", "push": "deny"}]`),
 		json.RawMessage(`[{"name": "no", "file": "/key", "scopes": ["publish", "inspect"]}]`),
 		json.RawMessage(`[{"path": "/live", "check_origin": ["//a.example", "//b.example"], "compress": false}]`),
 	},
@@ -83,6 +84,9 @@ func sampleSettings(t *testing.T, program string, n int) map[string]any {
 			return
 		}
 		accepted := slices.DeleteFunc(slices.Clone(samples[f.Value.Type()]), func(v any) bool { return f.Value.Set(asText(t, v)) != nil })
+		if f.Name == "token-audience" { // the chart rejects an empty one beside token-jwks
+			accepted = slices.DeleteFunc(accepted, func(v any) bool { return asText(t, v) == "[]" })
+		}
 		if len(accepted) == 0 {
 			t.Errorf("%s: add a sample for the %s %s", program, f.Value.Type(), f.Name)
 			return
@@ -135,9 +139,9 @@ func TestLaterValuesReplaceEarlierOnes(t *testing.T) {
 	t.Parallel()
 	f := render(t, `
 reload: {enabled: false}
-settings: {compress: true, trace-ratio: 1, filter-params: [a], group: blue, log-format: json}
+settings: {compress: true, trace-ratio: 1, subprotocols: [a], group: blue, log-format: json}
 edge:
-  settings: {compress: false, trace_ratio: 0, filter-params: [], group: "", drain-delay: 1m, drain-wait: 1500ms, advertise: "$(POD_IP):80"}
+  settings: {compress: false, trace_ratio: 0, subprotocols: [], group: "", drain-delay: 1m, drain-wait: 1500ms, advertise: "$(POD_IP):80"}
   env: [{name: SKEIN_LOG_FORMAT, value: text}, {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]
 router:
   settings: {http: ":8443"}
@@ -152,7 +156,7 @@ haproxy: {enabled: true, trustedProxies: [10.0.0.0/8, "::1"], pod: {securityCont
 		got  []any
 		want string
 	}{
-		{[]any{env["SKEIN_COMPRESS"], env["SKEIN_TRACE_RATIO"], env["SKEIN_FILTER_PARAMS"], env["SKEIN_GROUP"]}, "[false 0 [] ]"},
+		{[]any{env["SKEIN_COMPRESS"], env["SKEIN_TRACE_RATIO"], env["SKEIN_SUBPROTOCOLS"], env["SKEIN_GROUP"]}, "[false 0 [] ]"},
 		{[]any{env["SKEIN_LOG_FORMAT"], env["SKEIN_ADVERTISE"], f.environment("skein-router")["SKEIN_TRACE_RATIO"]}, "[text 10.0.0.9:80 1]"},
 		{[]any{env["SKEIN_DRAIN_DELAY"], edge.MinReadySeconds, *edge.Template.Spec.TerminationGracePeriodSeconds}, "[1m 94 139]"},
 		{[]any{router.ServiceAccountName, *router.TerminationGracePeriodSeconds, len(router.Volumes), len(router.Containers[0].VolumeMounts)}, "[own 7 4 4]"},
@@ -192,7 +196,7 @@ func TestHAProxySendsThePROXYProtocolIfEdgesExpectIt(t *testing.T) {
 	t.Parallel()
 	for _, on := range []bool{false, true} {
 		setting := fmt.Sprint("haproxy.enabled=true,edge.settings.proxy_protocol=", on)
-		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", "--set", setting).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", withRules, "--set", setting).CombinedOutput()
 		if err != nil || strings.Contains(string(out), "name: PROXY_PROTOCOL") != on {
 			t.Errorf("%s: %v", setting, err)
 		}
@@ -213,7 +217,7 @@ func TestChartNamesUnusableSettings(t *testing.T) {
 		"edgeGroups.green.replicas=1,edge.env[0].name=SKEIN_GROUP": "remove SKEIN_GROUP",
 		"settings.token.audience=chat":                             "audience",
 	} {
-		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", "--set", setting).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", withRules, "--set", setting).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: %v: %.500s", setting, err, out)
 		}

@@ -22,7 +22,7 @@ const (
 	// The short drain also shortens minReadySeconds.
 	blueGreenFleet = `
 haproxy: {enabled: true, replicas: 1, maxClients: 5000}
-settings: {namespaces: [{topics: "*", history: {size: 1000}}]}
+settings: {namespaces: [{topics: "*", join: open, push: relay, history: {size: 1000}}]}
 edge: {drainSpread: 3}
 router: {replicas: 2}
 `

@@ -29,11 +29,18 @@ import (
 // clients is the number of clients of skein verify.
 var clients = flag.Int("clients", 600, "number of clients")
 
+// openTopics lets the clients of the tests use any topic.
+const openTopics = `{namespaces: [{topics: "*", join: open, push: relay}]}`
+
 // overlay selects the components under test. The machine may not allow the descriptors that
 // HAProxy needs for its default MAXCONN.
 const overlay = `namespace: skein
 resources: [DEPLOY]
 components: [DEPLOY/discovery, DEPLOY/haproxy]
+generatorOptions: {disableNameSuffixHash: true}
+configMapGenerator:
+  - {name: skein-edge-settings, behavior: merge, literals: ['skein.yaml=` + openTopics + `']}
+  - {name: skein-router-settings, behavior: merge, literals: ['skein.yaml=` + openTopics + `']}
 patches:
   - patch: |-
       apiVersion: apps/v1

@@ -13,13 +13,18 @@ import (
 	"github.com/skein-mesh/skein/tests/traffic"
 )
 
-// values completes deploy/helm/application.yaml.
+// values completes deploy/helm/application.yaml. Its rooms relay pushes, because the test's handler broadcasts nothing.
 const values = `
 image: {tag: local}
 autoscaling: {enabled: true, minReplicas: 2}
 haproxy: {enabled: true, replicas: 1, maxClients: 5000}
-edge: {settings: {drain-spread: 3s, check-origin: ["https://a.example", "https://b.example"]}}
-router: {replicas: 2, settings: {http: ":5002"}}
+edge:
+  settings:
+    drain-spread: 3s
+    check-origin: ["https://a.example", "https://b.example"]
+    namespaces: &rooms
+      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", history: {size: 1000}}
+router: {replicas: 2, settings: {http: ":5002", namespaces: *rooms}}
 `
 
 func chart() string { return process.Root() + "/deploy/helm/skein" }
@@ -70,6 +75,7 @@ func TestHelmKeepsTheNumberOfEdges(t *testing.T) {
 			switch step {
 			case "auto", "fixed":
 				c.tool(t, "helm", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(), "--no-hooks", // no node runs them
+					"--set-json", "settings.namespaces=[]",
 					fmt.Sprint("--server-side=", history.serverSide), "--set", fmt.Sprint("autoscaling.minReplicas=1,autoscaling.enabled=", step == "auto"))
 			case "rollback":
 				c.tool(t, "helm", namespace, "rollback", "skein")

@@ -40,7 +40,8 @@ func TestRoutersAreUpdatedAlone(t *testing.T) {
 	if err := os.Symlink(process.Root(), filepath.Join(f.dir, "skein")); err != nil {
 		t.Fatal(err)
 	}
-	const installed = "image: {prefix: registry.example/}\nhaproxy: {enabled: true, maxClients: 5000}\n"
+	const installed = "image: {prefix: registry.example/}\nhaproxy: {enabled: true, maxClients: 5000}\n" +
+		"settings: " + openTopics + "\n"
 	values := f.write(t, "values.yaml", []byte(installed))
 	f.tool(t, "helm", "skein", "install", "skein", chart(), "--values", values)
 	f.awaitAvailable(t)

@@ -66,7 +66,7 @@ func TestPipeline(t *testing.T) {
 		output, runs string
 	}{
 		{`{"settings": {"check_origin": "https://staging.example"}}`, false, "its check_origin", "skein-edge"},
-		{`{"settings": {"namespaces": [{"topics": "feed:*"}]}}`, false, "its namespaces", "skein-edge"},
+		{`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`, false, "its namespaces", "skein-edge"},
 		{`{"image": {"tag": "next-1"}}`, true, "blue has no connections left", "skein-edge-green"},
 		{`{"image": {"tag": "next-2"}}`, true, "green has no connections left", "skein-edge"},
 	} {
@@ -101,7 +101,7 @@ func TestAppliedChartKeepsOneAutoscaler(t *testing.T) {
 	c := startCluster(t)
 	c.run(t, tools(), "kubectl", "create", "namespace", "skein")
 	apply := func(groups string) {
-		values := c.write(t, "values.yaml", []byte(autoscaled+"edgeGroups: "+groups))
+		values := c.write(t, "values.yaml", []byte(autoscaled+"settings: "+openTopics+"\nedgeGroups: "+groups))
 		rendered := c.tool(t, "helm", "skein", "template", "skein", chart(), "--no-hooks", "--values", values)
 		c.kubectl(t, "apply", "-f", c.write(t, "fleet.yaml", []byte(rendered)))
 	}

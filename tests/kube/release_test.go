@@ -81,6 +81,7 @@ func (r *release) helmCommand(args ...string) *exec.Cmd {
 	}
 
 	const form = `
+settings: {namespaces: []}
 edge: {replicas: %d}
 autoscaling: {enabled: %t, minReplicas: %d, maxReplicas: %d}
 router: {replicas: 1, image: {tag: %q}}

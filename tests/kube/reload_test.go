@@ -15,13 +15,13 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// withTeams has the namespace of deploy/helm/application.yaml, and another one with this rule for joins.
+// withTeams has the namespace of [values], and another one with this rule for joins.
 const withTeams = `
 edge:
   settings: &rules
     namespaces:
-      - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
-      - {topics: "team:*", join: %s, handler: "http://app.default:8000/skein"}
+      - {topics: "room:*", join: handler, push: relay, handler: "http://app.default:8000/skein", history: {size: 1000}}
+      - {topics: "team:*", join: %s, push: deny, handler: "http://app.default:8000/skein"}
 router: {settings: *rules}
 `
 

@@ -20,6 +20,9 @@ discovery: dns
 # edges also receive a name that only the routers have.
 settings:
   log-level: info
+  # The chart does not render until edges have namespaces (docs/rules.md). Everybody could read this
+  # example, and only backends publish.
+  # namespaces: [{topics: "news:*", join: open, push: deny}]
 
 # Pods reload the options that docs/configuration.md marks, from a ConfigMap. All other options
 # are variables, whose change replaces the pods.
@@ -58,7 +61,7 @@ edgeGroups: {}
 router:
   image: {tag: ""}      # default: image.tag
   replicas: 3
-  settings: {}          # {http: ":5002"} enables the HTTP API
+  settings: {}          # {http: ":5002"} enables the HTTP API, which needs api_keys
   env: []
   secrets: []
   volumes: []

@@ -27,6 +27,7 @@
 {{- $groups := dict }}
 {{- include "skein.groups" (list $ $groups) }}
 {{- include "skein.checkGroups" (list $ $groups) }}
+{{- include "skein.checkOmissions" (list $ $groups) }}
 {{- range $deployment, $group := $groups }}
 {{- $service := list $group "edge" }}
 {{- $replicas := include "skein.edge.replicas" (list $groups $deployment) }}

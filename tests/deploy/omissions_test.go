@@ -1,0 +1,129 @@
+//go:build e2e
+
+package deploy
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// refusal returns the error of the chart for these values alone, or "" if it renders.
+func refusal(t *testing.T, values string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), ".ci/tool", "helm", "template", "deploy/helm/skein", "-f", yamlFile(t, values))
+	var stderr strings.Builder
+	cmd.Dir = root
+	cmd.Stderr = &stderr
+
+	if cmd.Run() == nil {
+		return ""
+	}
+	return stderr.String()
+}
+
+// rejection returns the output of a program's check if it rejects a file, or else "".
+func rejection(t *testing.T, program, settings string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), process.Built(t, program), "check", "--config", yamlFile(t, settings))
+
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		return ""
+	}
+	return string(out)
+}
+
+func TestChartRefusesTheOmissionsThatTheProgramsRefuse(t *testing.T) {
+	t.Parallel()
+	const jwks = `namespaces: [], token_jwks: "https://id.example/keys"`
+	const handler = `namespaces: [], connect_handler: "https://app.example/skein"`
+	keys := "namespaces: [], token_keys: " + process.Root() + "/deploy/compose/secrets/token.key"
+
+	for _, c := range []struct{ settings, want string }{
+		{`log_level: info`, `{topics: "*", join: open, push: relay}`},
+		{`namespaces: []`, ""},
+		{`namespaces: [{topics: "a:*", join: open}]`, "`push: deny`"},
+		{`namespaces: [{topics: "a:*", push: deny}]`, "`join: open`"},
+		{`namespaces: [{topics: "a:{sub}", push: deny}]`, ""},
+		{`namespaces: [{topics: ["a:{sub}", b], push: deny}]`, `namespace "b": join is missing`},
+		{keys, "`connect: token`"},
+		{keys + ", connect: open", ""},
+		{"namespaces: [], token_keys: []", ""},
+		{keys + ", mounts: [{path: /socket, connect: token}]", ""},
+		{keys + ", mounts: [{path: /a, connect: token}]", "`connect: open`"},
+		{keys + ", mounts: [{path: /socket, connect: token}, {path: /a}]", "`connect: open`"},
+		{handler, "`connect: handler`"},
+		{handler + ", connect: handler", ""},
+		{jwks + ", connect: token", "`token_audience: AUDIENCE`"},
+		{jwks + ", connect: token, token_audience: []", "`token_audience: AUDIENCE`"},
+		{jwks + `, connect: token, token_audience: "*"`, ""},
+		{`supabase: true, namespaces: [{topics: "a:*", join: open, push: deny}]`, `{topics: "realtime:*"`},
+		{`supabase: true, namespaces: [{topics: "*", join: open, push: deny}]`, ""},
+		{`supabase: true, namespaces: [{topics: "realtime:a", join: open, push: deny}]`, ""},
+		{`namespaces: [], http: "127.0.0.1:5002"`, "`api_keys: []`"},
+		{`namespaces: [], http: "127.0.0.1:5002", api_keys: []`, ""},
+		{`namespaces: [], strict: true`, ""},
+		{`namespaces: [], strict: false`, "strict"},
+	} {
+		file := "{" + c.settings + "}"
+		for source, got := range map[string]string{
+			"the chart":    refusal(t, "{tls: insecure, settings: "+file+"}"),
+			"the programs": rejection(t, "skein-edge", file) + rejection(t, "skein-router", file),
+		} {
+			if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+				t.Errorf("%s: %s printed %q, want %q", file, source, got, c.want)
+			}
+		}
+	}
+}
+
+func TestChartFindsRulesWhereverUsersPutThem(t *testing.T) {
+	t.Parallel()
+	const rules = `[{topics: "a:*", join: open, push: deny}]`
+	const reference = `{configMapKeyRef: {name: own, key: rules}}`
+
+	for _, c := range []struct{ values, want string }{
+		{`edge: {settings: {namespaces: ` + rules + `}}`, ""},
+		{`edge: {settings: {namespaces: '` + rules + `'}}`, ""},
+		{`edge: {settings: {namespaces: ` + reference + `}}`, ""},
+		{`edge: {settings: {namespaces: $(RULES)}}`, ""},
+		{`edge: {settings: {config: /own/skein.yaml, token_keys: /own/key}}`, ""},
+		{`edge: {env: [{name: SKEIN_CONFIG, valueFrom: ` + reference + `}]}`, ""},
+		{`edge: {env: [{name: SKEIN_NAMESPACES, value: '` + rules + `'}]}`, ""},
+		{`edge: {env: [{name: SKEIN_NAMESPACES, valueFrom: ` + reference + `}]}`, ""},
+		{`edgeGroups: {blue: {settings: &own {namespaces: ` + rules + `}}, green: {settings: *own}}`, ""},
+		{`edgeGroups: {blue: {enabled: false}, green: {settings: {namespaces: ` + rules + `}}}`, ""},
+		{`settings: {namespaces: [], http: ":5002"}`, ""}, // TLS keeps callers without a key out
+
+		{`edgeGroups: {blue: {settings: {namespaces: ` + rules + `}}, green: {}}`, "- edge-green: namespaces"},
+		{`router: {settings: {namespaces: ` + rules + `}}`, "- edge: namespaces"},
+		{`edge: {settings: {demo: true}}`, "- edge: namespaces"},
+		{`{settings: {namespaces: ` + rules + `}, edge: {settings: {namespaces: ""}}}`, "- edge: namespaces"},
+		{`edge: {env: [{name: SKEIN_NAMESPACES, value: "- topics: a"}]}`, "(?s)join is missing.*push is missing"},
+		{
+			`{tls: insecure, settings: {token_jwks: "https://id.example", http: ":5002"}}`,
+			"(?s)edge: namespaces.*edge: connect.*edge: token_audience.*router: api_keys",
+		},
+	} {
+		got := refusal(t, c.values)
+		if (got == "") != (c.want == "") || !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%s: got %q, want %q", c.values, got, c.want)
+		}
+	}
+}
+
+// An empty list would start, and reject the joins of an application whose overlay has no rules.
+func TestEdgesOfTheBaseDoNotStart(t *testing.T) {
+	t.Parallel()
+	var f fleet
+	f.decode(t, kustomize(t, "deploy/kubernetes"))
+
+	err := f.load(t, "skein-edge", programs()["skein-edge"], f.environment("skein-edge"))
+	if err == nil || !strings.Contains(err.Error(), "namespaces: the list is missing") {
+		t.Errorf("got %v, want an error about the namespaces", err)
+	}
+}

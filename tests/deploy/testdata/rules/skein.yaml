@@ -1,0 +1,4 @@
+watch_config: true
+log_level: info
+namespaces: [{topics: "news:*", join: open, push: deny}]
+...
