@@ -75,12 +75,25 @@ delivers() {
   exec 3>&-
 }
 
+# publishes PORT [KEY]: prints the status of a publish to news:1 over HTTP.
+publishes() {
+  curl --silent --output /dev/null --write-out '%{http_code}' ${2:+--oauth2-bearer "$2"} "http://127.0.0.1:$1/v1/publish" \
+    --data '{"topic": "news:1", "event": "message", "payload": {"text": "delivered"}}'
+}
+
+# fails_with COMMAND -- TEXT...: succeeds if a command fails, and prints all the texts.
+fails_with() {
+  local text
+  not eval "$1" &>output || not cat output
+  for text in "${@:3}"; do grep -qF -e "$text" output || not cat output; done
+}
+
 # reloads FILE UNIT...: an invalid file fails, and a valid one applies to an open socket.
 reloads() {
   local unit
   connect
   join added:1 'unmatched topic'
-  echo '  - {topics: "added:*", push: nonsense}' >>"$1"
+  echo '  - {topics: "added:*", join: open, push: nonsense}' >>"$1"
   echo 'log_level: nonsense' >>"$1"
   for unit in "${@:2}"; do not systemctl reload "$unit"; done
   sed -i 's/push: nonsense/push: deny/; /nonsense/d' "$1"

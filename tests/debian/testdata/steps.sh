@@ -7,19 +7,53 @@ trap 'echo "FAILED: $BASH_COMMAND (${FUNCNAME[*]-}, lines $LINENO ${BASH_LINENO[
 
 fleet=(skein-router skein-presence skein-edge)
 rules='namespaces:
-  - {topics: "news:*"}'
+  - {topics: "news:*", join: open, push: deny}'
 
 # The sockets of these steps send no heartbeats, and an emulated CPU needs minutes to restart or reload a fleet.
-mkdir -p /run/systemd/system/skein-edge.service.d
-printf '%s\n' '[Service]' Environment=SKEIN_IDLE_TIMEOUT=1h >/run/systemd/system/skein-edge.service.d/idle.conf
+for unit in skein skein-edge; do
+  mkdir -p /run/systemd/system/$unit.service.d
+  printf '%s\n' '[Service]' Environment=SKEIN_IDLE_TIMEOUT=1h >/run/systemd/system/$unit.service.d/idle.conf
+done
 
-server_starts() {
-  # The program that creates a token key is not installed yet. The service must be able to read the installed secret.
-  (umask 077 && echo "whsec_$(head -c 32 /dev/urandom | base64)" | tee token.key >handler.secret)
-  block one-server.md handler_secret_file | grep ^handler_secret_file >skein.yaml
-  printf '%s\n' 'sse: true' "$rules" >>skein.yaml
+first_installation_opens_nothing() {
+  apt install ./skein-*-amd64.deb
+  [ "$(stat -c '%a %U:%G' /etc/skein/admin.key)" = '640 root:skein' ]
+  not grep -qF "$(cat /etc/skein/admin.key)" /etc/skein/skein.yaml
+  systemctl start skein
+  [ "$(publishes 5002)" = 401 ]
+  [ "$(publishes 5002 "$(cat /etc/skein/admin.key)")" = 200 ]
+  connect
+  join news:1 'unmatched topic'
+  systemctl stop skein
+
+  not systemctl start skein-edge
+  eventually logged skein-edge 'namespaces: .* missing'
+  systemctl reset-failed skein-edge
+}
+
+tutorial_leads_to_a_server() {
+  local printed key
+  follow your-web-app.md 'skein keys token'
+  printed=$(follow one-server.md 'skein keys api')
+  key=$(grep -o 'skein_[^ ]*' <<<"$printed")
+  block your-web-app.md token_keys | grep -Ev '^(token_keys|handler_secret_file):' >skein.yaml
+  block one-server.md handler_secret_file | sed -E "s/[0-9a-f]{64}/$(grep -Eo '[0-9a-f]{64}' <<<"$printed")/" >>skein.yaml
   follow one-server.md 'apt install'
   not systemctl --quiet is-active "${fleet[@]}"
+
+  [ "$(publishes 5002)" = 401 ]
+  [ "$(publishes 5002 "$key")" = 200 ]
+  not connect # without a valid token
+  not skein conns
+  eval "$(grep -o 'export SKEIN_API_KEY=[^`]*' docs/one-server.md)"
+  skein conns
+}
+
+# The sockets of the next steps have no valid tokens.
+server_admits_guests() {
+  sed -i -E '/^(connect|token_keys|namespaces):/d; /^  (- topics|  [a-z]+):/d' /etc/skein/skein.yaml
+  printf '%s\n' 'sse: true' "$rules" >>/etc/skein/skein.yaml
+  systemctl restart skein
   connect
   delivers news:1
 }
@@ -76,6 +110,7 @@ server_ends_tls() {
   curl --silent --show-error --fail --cacert ca.crt https://localhost/readyz
   systemctl disable --now skein
   rm /etc/skein/{token.key,handler.secret}
+  unset SKEIN_API_KEY
 }
 
 fleet_starts() {
@@ -123,17 +158,14 @@ purge_keeps_only_certificates() {
 }
 
 # Here, the keys are installed before the first start. The server runs beside the fleet, on other ports.
+# Its file omits rules, and the fleet has the one of that package, without namespaces.
 last_release_runs() {
   userdel skein # a machine that has never had the new package
   apt install ./released.deb
-  echo "$rules" | tee /etc/skein/{skein,fleet}.yaml >/dev/null
+  echo 'namespaces: [{topics: "news:*"}]' >/etc/skein/skein.yaml
   printf 'SKEIN_%s=127.0.0.1:%s\n' LISTEN 7000 ADMIN 7001 HTTP 7002 GRPC 7003 PRESENCE_GRPC 7004 DASHBOARD 7005 >>/etc/skein/skein.env
   secure_fleet
-  # The server of 0.4.0 keeps failing, and an attempt each second would occupy the emulated CPU.
-  mkdir /run/systemd/system/skein.service.d
-  printf '%s\n' '[Service]' RestartSec=60 >/run/systemd/system/skein.service.d/pause.conf
-  systemctl enable --now --no-block skein "${fleet[@]}"
-  systemctl start "${fleet[@]}"
+  systemctl enable --now skein "${fleet[@]}"
 }
 
 # A socket stays open while the router of the last release restarts, and while it gets the new program.
@@ -148,17 +180,59 @@ router_is_updated_alone() {
   not cmp -s {new,}/usr/bin/skein-edge
   [ "$(pid skein-edge)/$(pid skein-presence)" = "$others" ]
   eventually curl --silent --fail --output /dev/null http://127.0.0.1:4001/readyz
-  delivers news:1 eventually # before 0.12.0, the command line allows only 2 s for its TLS handshake
+  delivers news:1 eventually
 }
 
-upgrade_needs_no_step() {
-  apt install ./skein-*-amd64.deb
+pids() { for unit in skein "${fleet[@]}"; do pid "$unit"; done; }
+
+upgrade_with_omissions_restarts_nothing() {
+  old_pids=$(pids)
+  cp -a /etc/skein settings
+  connect 7000
+  join news:1
+  fails_with 'apt install ./skein-*-amd64.deb' -- 'cannot start skein.service' 'join: open' 'push: deny' 'api_keys: []' \
+    'cannot start skein-edge.service' 'namespaces: the list is missing' 'systemctl reload skein skein-edge' 'dpkg --configure skein'
+  cat output
+  not grep -E 'skein-(router|presence)' output
+  diff -r settings /etc/skein
+  [ -z "$(find /run/systemd/system /run/skein* -name '*check*' 2>/dev/null)" ]
+
+  not systemctl reload skein
+  [ "$(pids)" = "$old_pids" ]
+  [ "$(publishes 7002)" = 200 ]
+  receive delivered
+}
+
+# The corrections are in a file that only root can read, in a variable, and in a flag of a drop-in.
+check_sees_what_the_unit_sees() {
+  (umask 077 && echo the-key-of-the-backend >/etc/skein/app.key)
+  echo "$rules" >/etc/skein/skein.yaml
+  echo 'SKEIN_API_KEYS="[{name: app, file: /etc/skein/app.key, scopes: [publish]}]"' >>/etc/skein/skein.env
+  printf '%s\n' '[Service]' ExecStart= 'ExecStart=/usr/bin/skein-edge \' \
+    "  --namespaces '[{topics: \"news:*\", join: open, push: deny}]'" >/run/systemd/system/skein-edge.service.d/rules.conf
+  fails_with 'dpkg --configure skein' -- 'cannot start skein.service' 'app.key: permission denied'
+  not grep skein-edge output
+
+  chgrp skein /etc/skein/app.key
+  chmod 0640 /etc/skein/app.key
+  systemctl reload skein
+  [ "$(pids)" = "$old_pids" ]
+  connect 7000
+  join news:1
+}
+
+corrected_upgrade_restarts_all() {
+  dpkg --configure skein
   for unit in skein "${fleet[@]}"; do
     eventually systemctl --quiet is-active "$unit"
     [ "/proc/$(pid "$unit")/exe" -ef "/usr/bin/$unit" ]
   done
+  [ ! -e /etc/skein/admin.key ]
   connect 7000
   join news:1
+  [ "$(publishes 7002)" = 401 ]
+  [ "$(publishes 7002 the-key-of-the-backend)" = 200 ]
+  receive delivered
   connect
   delivers news:1
 }
@@ -171,11 +245,13 @@ removal_stops_all_and_keeps_the_keys() {
 }
 
 steps=(
-  server_starts server_reloads server_survives_a_crash proxies_of_debian_accept_the_recipes
+  first_installation_opens_nothing tutorial_leads_to_a_server
+  server_admits_guests server_reloads server_survives_a_crash proxies_of_debian_accept_the_recipes
   server_stays_down_with_invalid_settings server_ends_tls
   fleet_starts fleet_gets_keys_after_its_first_start fleet_reloads fleet_rotates_its_gossip_key fleet_survives_crashes
   purge_keeps_only_certificates
-  last_release_runs router_is_updated_alone upgrade_needs_no_step
+  last_release_runs router_is_updated_alone
+  upgrade_with_omissions_restarts_nothing check_sees_what_the_unit_sees corrected_upgrade_restarts_all
   fleet_rotates_its_gossip_key removal_stops_all_and_keeps_the_keys
 )
 for step in "${steps[@]}"; do

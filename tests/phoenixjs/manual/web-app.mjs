@@ -191,9 +191,10 @@ test("the production settings work behind TLS, with API keys", async () => {
   await stopAll();
   sh(`rm chat.db token.key handler.secret\n${secrets}`);
   const printed = sh(blocks("one-server", "sh")[0]);
-  const [appKey, operatorKey] = printed.match(/skein_\S+/g);
-  const hashes = printed.match(/[0-9a-f]{64}/g);
-  const settings = blocks("one-server", "yaml")[0].replace(/[0-9a-f]{64}/g, () => hashes.shift())
+  const [appKey] = printed.match(/skein_\S+/);
+  const operatorKey = "the-key-that-the-package-creates";
+  writeFileSync("admin.key", `${operatorKey}\n`);
+  const settings = blocks("one-server", "yaml")[0].replace(/[0-9a-f]{64}/, printed.match(/[0-9a-f]{64}/)[0])
     .replaceAll("/etc/skein", process.cwd()).replaceAll("app.example", "localhost");
   writeFileSync("skein.yaml", rules.replace(/^(token_keys|handler_secret_file):.*\n/gm, "") + settings);
   writeFileSync("app.py", backend);
