@@ -32,7 +32,7 @@ type board struct {
 
 func startBoard(t *testing.T) *board {
 	t.Helper()
-	rules := []string{"--namespaces", `[{topics: board, latest_events: [cursor]}]`}
+	rules := []string{"--namespaces", `[{topics: board, join: open, push: relay, latest_events: [cursor]}]`}
 	f := plan{routerFlags: rules, edgeFlags: rules}.start(t)
 	f.startEdges(t, 1)
 	backend, err := skein.New(f.routers, skein.Options{})

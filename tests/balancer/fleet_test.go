@@ -104,6 +104,9 @@ func (f *fleet) newEdgeOf(t *testing.T, program string) *edge {
 		"--id", id, "--listen", e.host + ":" + clientPort, "--admin", e.host + ":" + adminPort, "--agent", e.host + ":" + agentPort,
 		"--routers", strings.Join(f.routers, ","),
 	}
+	if !slices.Contains(f.edgeFlags, "--namespaces") {
+		args = append(args, process.OpenTopics)
+	}
 	e.Process = process.New(t, id, program, e.host+":"+adminPort, append(args, f.edgeFlags...)...)
 	f.edges = append(f.edges, e)
 	return e

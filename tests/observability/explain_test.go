@@ -84,8 +84,8 @@ func historyStore(t *testing.T, j jaeger) {
 	redis := redistest.Start(t)
 	f := startFleet(t, j.endpoint, configFile(t, fmt.Sprintf(`
 namespaces:
-  - {topics: "room:*", history: {size: 10}}
-  - {topics: "asked:*", history: {size: 10}, push: handler, handler: %q}
+  - {topics: "room:*", join: open, push: relay, history: {size: 10}}
+  - {topics: "asked:*", history: {size: 10}, join: open, push: handler, handler: %q}
 history_store: %s`, startGRPCHandler(t), redis.Address())))
 	store := []string{
 		"span.kind=client", "db.system.name=redis", "db.namespace=0",
@@ -298,8 +298,9 @@ func handlerAttributes(t *testing.T, j jaeger) {
 	edge, _ := startDev(t, j, "handlers", "--handler-headers", "X-Token: "+secret,
 		"--events-handler", url(webAddress), "--events-topics", "web:*", "--namespaces", fmt.Sprintf(`[
 			{topics: "web:*", join: handler, push: handler, handler: %q},
-			{topics: "webdown:*", join: handler, handler: %q},
-			{topics: "grpc:*", join: handler, handler: %q}, {topics: "grpcdown:*", join: handler, handler: %q}]`,
+			{topics: "webdown:*", join: handler, push: deny, handler: %q},
+			{topics: "grpc:*", join: handler, push: deny, handler: %q},
+			{topics: "grpcdown:*", join: handler, push: deny, handler: %q}]`,
 			url(webAddress), url(down), grpcAddress, "dns:///"+down))
 	at := func(address string, attributes ...string) []string {
 		host, port, _ := net.SplitHostPort(address)
@@ -357,7 +358,7 @@ func openDashboard(t *testing.T, address string) browser {
 // idleFleet has health checks, an open dashboard and an operator, but only one message at the end.
 func idleFleet(t *testing.T, j jaeger) {
 	config := configFile(t, fmt.Sprintf(`
-namespaces: [{topics: "*", history: {size: 10}, push: handler, handler: %q}]
+namespaces: [{topics: "*", history: {size: 10}, join: open, push: handler, handler: %q}]
 history_store: %s`, startGRPCHandler(t), redistest.Start(t).Address()))
 	f := startFleet(t, j.endpoint, config, "OTEL_TRACES_SAMPLER=always_on", "OTEL_SERVICE_NAME=idle",
 		"SKEIN_EVENTS_HANDLER="+adasHandler(t), "SKEIN_EVENTS_USERS=true")

@@ -38,7 +38,7 @@ type fleet struct {
 }
 
 // startFleet starts a fleet, which stops with the test. otlp is the address of the
-// collector. config is a configuration file for routers and edges, or "". The variables
+// collector. config is a configuration file for routers and edges. The variables
 // apply to all processes, and replace the default, SKEIN_TRACE_RATIO=0.
 func startFleet(t *testing.T, otlp, config string, variables ...string) *fleet {
 	t.Helper()
@@ -46,10 +46,7 @@ func startFleet(t *testing.T, otlp, config string, variables ...string) *fleet {
 	if variables == nil {
 		variables = []string{"SKEIN_TRACE_RATIO=0"}
 	}
-	var configured []string
-	if config != "" {
-		configured = []string{"--config", config}
-	}
+	configured := []string{"--config", config}
 	f := &fleet{}
 	start := func(program, id, admin, serves string, args ...string) *member {
 		args = slices.Concat([]string{"--id", id, "--admin", admin}, args, tracing)
@@ -63,7 +60,7 @@ func startFleet(t *testing.T, otlp, config string, variables ...string) *fleet {
 	for i, id := range []string{"router-1", "router-2"} {
 		a := process.Addresses(t, 3)
 		grpc = append(grpc, a[0])
-		args := append([]string{"--grpc", a[0], "--http", a[2], "--gossip", gossip[i], "--join", join}, configured...)
+		args := append([]string{"--grpc", a[0], "--http", a[2], process.OpenAPI, "--gossip", gossip[i], "--join", join}, configured...)
 		f.routers = append(f.routers, start("skein-router", id, a[1], a[0], args...))
 		f.routers[i].web = a[2]
 	}

@@ -99,7 +99,7 @@ func followedMessages(t *testing.T, c collector) {
 	redis := redistest.Start(t).Address()
 	rules := fmt.Sprintf(`
 namespaces:
-  - {topics: "room:*", history: {size: 10}, client_events: [hello]}
+  - {topics: "room:*", join: open, push: relay, history: {size: 10}, client_events: [hello]}
 bridge: %s
 connect: handler
 connect_handler: %s
@@ -238,7 +238,7 @@ func withoutPersonalData(t *testing.T, c collector) {
 	dev := process.New(t, service, process.Built(t, "skein"), a[0], "dev", "--listen", a[0], "--http", a[1], "--demo=false", "--trace-clients",
 		"--otlp-endpoint", c.endpoint, "--trace-ratio", "1", "--connect", "handler", "--connect-handler", handler,
 		"--api-keys", fmt.Sprintf("[{name: app, sha256: %q, scopes: [publish, subscribe]}]", hash),
-		"--namespaces", fmt.Sprintf(`[{topics: "user:*", push: handler, handler: %q, history: {size: 10}}]`, handler))
+		"--namespaces", fmt.Sprintf(`[{topics: "user:*", join: open, push: handler, handler: %q, history: {size: 10}}]`, handler))
 	dev.With("SKEIN_TRACE_PERSONAL_DATA=false", "OTEL_SERVICE_NAME="+service, "OTEL_BSP_SCHEDULE_DELAY=100").Start(t)
 	trace, parent := traceNumber(250)
 	post := func(path, body string) *http.Response {

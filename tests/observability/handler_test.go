@@ -68,7 +68,7 @@ func startBackend(t *testing.T, otlp string) (config string) {
 	err = os.WriteFile(config, fmt.Appendf(nil, `
 namespaces:
   - {topics: "asked:*", join: handler, push: handler, handler: "dns:///%s"}
-  - {topics: "*"}
+  - {topics: "*", join: open, push: relay}
 `, listener.Addr()), 0o600)
 	if err != nil {
 		t.Fatal(err)

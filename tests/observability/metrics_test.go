@@ -80,8 +80,8 @@ func TestUsedMetricsExist(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "skein.yaml")
 	err := os.WriteFile(config, []byte(`
 namespaces:
-  - {topics: "ask:*", join: handler, handler: "dns:///`+process.Addresses(t, 1)[0]+`"}
-  - {topics: "*"}
+  - {topics: "ask:*", join: handler, push: relay, handler: "dns:///`+process.Addresses(t, 1)[0]+`"}
+  - {topics: "*", join: open, push: relay}
 history_store: redis://127.0.0.1:1
 site: one
 bridge: redis://127.0.0.1:1

@@ -25,7 +25,7 @@ func standardVariables(t *testing.T, c collector) {
 		a := process.Addresses(t, 2)
 		service, trace := fmt.Sprint("chat-", i), fmt.Sprintf("%032x", 100+i)
 		dev := process.New(t, service, process.Built(t, "skein"), a[0], "dev", "--listen", a[0], "--http", a[1], "--trace-clients", "--demo=false",
-			"--namespaces", fmt.Sprintf(`[{topics: "*", push: handler, handler: %q}]`, publishingHandler(t, a[1])))
+			"--namespaces", fmt.Sprintf(`[{topics: "*", join: open, push: handler, handler: %q}]`, publishingHandler(t, a[1])))
 		dev.With(variables...).With("OTEL_SERVICE_NAME="+service, "OTEL_BSP_SCHEDULE_DELAY=100", "OTEL_METRIC_EXPORT_INTERVAL=500").Start(t)
 		page := open(t, &member{Process: dev, serves: a[0]}, "ticket:1", "&traceparent=00-"+trace+"-"+theSpan+"-01&tracestate=vendor%3Dkept")
 		page.send(t, "2", "question")
