@@ -36,6 +36,10 @@ func TestOwnApplication(t *testing.T) {
 	start, check, _ := strings.Cut(block(t, composePage, "docker compose up"), "\n")
 	m.run(t, start)
 	m.until(t, strings.TrimSpace(check)+" | grep 'Nothing is wrong'")
+	m.until(t, say+" 2>&1 | grep 'bad handshake'") // a guest
+	m.run(t, `"$ROOT/bin/skein" token make --key secrets/token.key --sub ada --ttl 1h >token`)
+	// The program appends a path to the address, which the last parameter absorbs.
+	m.session += `export CHAT_SOCKET="ws://127.0.0.1:4000/socket/websocket?vsn=1.0.0&token=$(cat token)&rest="` + "\n"
 	m.until(t, say)
 	m.browse(t, "well="+dashboardPage)
 	m.run(t, "docker compose exec -T backend /go-chat announce room:lobby hello")

@@ -25,7 +25,7 @@ func TestFleet(t *testing.T) {
 		s.healthy(t, service, n)
 	}
 	s.agreed(t, 3, 3)
-	c := gather(t, startNode(t), s.address, 60)
+	c := gather(t, startNode(t), s.address, hall, 60)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, *stack, group)
@@ -208,6 +208,7 @@ func addEdge(t *testing.T, s *stack, c group) {
 // about joins, and its API key publishes without a certificate.
 func replaceBackend(t *testing.T, s *stack, c group) {
 	s.files = append(s.files, folder+"/backend.yaml")
+	s.env = append(s.env, "SKEIN_CONNECT=open")
 	s.compose(t, "up", "-d", "--no-build", "--remove-orphans")
 	if old := s.containers(t, "chat"); len(old) > 0 {
 		t.Errorf("the example backend still runs: %s", old)

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// hall is the topic that all visitors join.
-const hall = "hall:1"
+// hall is the topic that all visitors join. The demo relays its pushes, and keeps no history of it.
+const hall = "verify:hall"
 
 // group is a group of visitors in the same topic.
 type group []*visitor
 
-// gather starts visitors that join the hall, and waits until all have joined.
-func gather(t *testing.T, n *node, address string, size int) group {
+// gather starts visitors that join a topic, and waits until all have joined.
+func gather(t *testing.T, n *node, address, topic string, size int) group {
 	t.Helper()
 	var c group
 	for range size {
-		c = append(c, n.visit(t, address, hall, map[string]string{}))
+		c = append(c, n.visit(t, address, topic, map[string]string{}))
 	}
 	c.present(t)
 	return c

@@ -23,7 +23,7 @@ func serveAlone(t *testing.T, e *engine) {
 		t.Fatal(err)
 	}
 	key, hash := apikey.Make()
-	text := strings.NewReplacer("# api_keys", "api_keys", "...", hash, "# http", "http", "# dashboard", "dashboard", "# insecure", "insecure").Replace(string(supplied))
+	text := strings.NewReplacer("http: \"\"\n", "", "# api_keys", "api_keys", "...", hash, "# http", "http", "# dashboard", "dashboard", "# insecure", "insecure").Replace(string(supplied))
 	if err := os.WriteFile(filepath.Join(settings, "skein.yaml"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func TestOtherFilesServeTheirPages(t *testing.T) {
 		files, variables string
 		steps            []string
 	}{
-		{"compose.yaml backend.yaml", "", []string{twoTabs, loudPage}},
+		{"compose.yaml backend.yaml", "SKEIN_CONNECT=open", []string{twoTabs, loudPage}},
 		{
 			"compose.yaml reload.yaml", "SKEIN_GOSSIP_KEYS=$(head -c 32 /dev/urandom | base64)",
 			[]string{twoTabs, "well=" + dashboardPage},

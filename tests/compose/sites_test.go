@@ -32,7 +32,7 @@ func connectSites(t *testing.T, s *stack, c group) {
 	for _, service := range []string{"eu-edge", "us-edge"} {
 		sites.healthy(t, service, 1)
 	}
-	visitors := append(gather(t, c[0].node, eu, 2), gather(t, c[0].node, us, 2)...)
+	visitors := append(gather(t, c[0].node, eu, "room:hall", 2), gather(t, c[0].node, us, "room:hall", 2)...)
 	visitors.talk(t, "at both sites")
 	for _, v := range visitors {
 		v.leave(t)

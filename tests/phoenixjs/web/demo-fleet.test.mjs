@@ -49,13 +49,13 @@ after(async () => {
 test("tabs chat across edges, and only their messages are traced", async (t) => {
   const client = new Client(versions["1.8.16"], fleet.edges[0].socket);
   t.after(() => client.close());
-  await (await client.join("other:1")).push("untraced", {});
+  await (await client.join("verify:1")).push("untraced", {});
   await assert.rejects(client.join("room:lobby"), (error) => /from the backend/.test(error + JSON.stringify(error)));
 
   await chat(browser, [balancer.url, balancer.url, balancer.url]);
   const wanted = ["demo:lobby", "edge publish", "router fan-out", "edge deliver"];
   await eventually("the collector has the spans", () => wanted.every((text) => spans.includes(text)));
-  assert.ok(!spans.includes("other:1") && !spans.includes("room:lobby"));
+  assert.ok(!spans.includes("verify:1") && !spans.includes("room:lobby"));
   assert.deepEqual(browser.complaints, []);
   await browser.closeTabs();
 });
