@@ -32,7 +32,7 @@ func TestOnlyTheUserStatesTheRulesOfAFolder(t *testing.T) {
 // TestUpgradeOfAFolder runs a folder that init of 0.14.0 has created, which does not say whether it admits guests.
 func TestUpgradeOfAFolder(t *testing.T) {
 	t.Parallel()
-	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines", "--last").Output()
+	released, err := exec.CommandContext(t.Context(), root+"/.ci/baselines").Output()
 	if err != nil {
 		t.Fatal("build the last release: ", err)
 	}

@@ -92,11 +92,13 @@ func TestUnitsReportTheirStateAndSurviveCrashes(t *testing.T) {
 	t.Parallel()
 	a := process.Addresses(t, 11)
 	config := "SKEIN_CONFIG=" + filepath.Join(process.Root(), "deploy/systemd/fleet.yaml")
-	edge := newUnit(t, "skein-edge", config, "SKEIN_LISTEN="+a[0], "SKEIN_ADMIN="+a[1], "SKEIN_AGENT="+a[2], "SKEIN_ROUTERS="+a[3], "SKEIN_DRAIN_DELAY=0s")
+	// The administrator adds the namespaces, and the package adds an API key.
+	const rules, keys = "SKEIN_NAMESPACES=[]", "SKEIN_API_KEYS=[]"
+	edge := newUnit(t, "skein-edge", config, rules, "SKEIN_LISTEN="+a[0], "SKEIN_ADMIN="+a[1], "SKEIN_AGENT="+a[2], "SKEIN_ROUTERS="+a[3], "SKEIN_DRAIN_DELAY=0s")
 	units := []*unit{
 		edge,
 		newUnit(t, "skein-presence", config, "SKEIN_GRPC="+a[6], "SKEIN_ADMIN="+a[7], "SKEIN_GOSSIP="+a[8], "SKEIN_DASHBOARD="+a[9]),
-		newUnit(t, "skein", "SKEIN_CONFIG="+filepath.Join(process.Root(), "deploy/systemd/skein.yaml"), "SKEIN_ADMIN="+a[10],
+		newUnit(t, "skein", "SKEIN_CONFIG="+filepath.Join(process.Root(), "deploy/systemd/skein.yaml"), keys, "SKEIN_ADMIN="+a[10],
 			"SKEIN_LISTEN=127.0.0.1:0", "SKEIN_GRPC=127.0.0.1:0", "SKEIN_HTTP=127.0.0.1:0", "SKEIN_PRESENCE_GRPC=127.0.0.1:0", "SKEIN_DASHBOARD=127.0.0.1:0"),
 		newUnit(t, "skein-router", config, "SKEIN_GRPC="+a[3], "SKEIN_ADMIN="+a[4], "SKEIN_GOSSIP="+a[5]),
 	}
