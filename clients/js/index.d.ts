@@ -59,9 +59,9 @@ export class SkeinClient {
   /** Stays joined to a topic until `leave`. Each call returns its own handle, and all handles of a topic share one channel. */
   join(topic: string, options?: JoinOptions): SkeinChannel;
   /** Keeps a list equal to the backend's until `leave`: a load replaces it, and a message replaces or deletes one item. */
-  list<Item = any>(topic: string, options: ListOptions<Item>): SkeinList<Item>;
+  list<Item = any>(topic: string, options: ListOptions<Item> & RenderedData<readonly (Item | Deletion)[]>): SkeinList<Item>;
   /** Keeps the result of a route fresh until `leave`. It loads again after each event `changed` in its topics, and once a minute. */
-  query<Data = any>(topics: Topics, options: QueryOptions<Data>): SkeinQuery<Data>;
+  query<Data = any>(topics: Topics, options: QueryOptions<Data> & RenderedData<Data>): SkeinQuery<Data>;
 }
 
 /** One topic or several. With an empty array, a query only loads and refreshes. */
@@ -73,9 +73,7 @@ export type RequestHeaders = Readonly<Record<string, string | null | undefined>>
 export interface QueryOptions<Data = any> extends Pick<JoinOptions, "params" | "onError"> {
   /** The URL of any JSON, or a function that returns it. It must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => Data | PromiseLike<Data>);
-  /** The result of `load` as your server has rendered it into the page. It is `stale` until the first load, and is dropped for another user. */
-  initialData?: Data | undefined;
-  /** Loads at once, without waiting for the connection and the joins. That result is `stale`, so it costs a second request. */
+  /** Loads at once, without waiting for the connection and the joins. That result is `stale`, so it costs a second request. With `expectedUser`, it waits until a token or an edge has confirmed the user. */
   loadEarly?: boolean | undefined;
   /** The milliseconds from one load to the next if nothing changes. The default is 60,000, and `Infinity` means never. */
   refresh?: number;
@@ -84,6 +82,22 @@ export interface QueryOptions<Data = any> extends Pick<JoinOptions, "params" | "
   /** Set it to `include` to send cookies to a URL of another origin. */
   credentials?: "include" | "omit" | "same-origin";
 }
+
+/** The value of `renderedFor` for public data, which any user may see. */
+export const everybody: unique symbol;
+
+/** A user as the server names it, as in `expectedUser`. A guest is `""`. */
+export type RenderedFor = string | number | typeof everybody;
+
+/** The options of a query or a list for data that your server has rendered into the page. */
+export type RenderedData<Data = unknown> =
+  | { initialData?: undefined; renderedFor?: RenderedFor | undefined }
+  | {
+    /** The result of `load` as your server has rendered it. It is `stale` until the first load. */
+    initialData: Data | undefined;
+    /** The user for whom the server has rendered `initialData`. Nobody else sees it. Take the value from the same response as the data. */
+    renderedFor: RenderedFor;
+  };
 
 /** What `reload` can replace. The data stays, and is stale until the load has succeeded. */
 export interface QueryChanges<Data = any> {
@@ -114,8 +128,6 @@ export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "o
   event: string;
   /** The URL of a JSON array of the items, or a function that returns them. They must not come from a cache or a lagging replica. */
   load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
-  /** The result of `load` as your server has rendered it into the page. It is `stale` until the first load, and is dropped for another user. */
-  initialData?: readonly (Item | Deletion)[] | undefined;
   /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
   sort?: string | ((a: Item, b: Item) => number);
   /** The milliseconds from one load to the next, which repairs changes that nobody has published. The default is 60,000. With `Infinity`, a list neither refreshes nor refills after deletions. */

@@ -135,7 +135,8 @@ async function within(milliseconds, name, result) {
 
 // src/base/options.js
 var ofLoads = ["onLoad", "onGap", "since", "onError"];
-var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", "initialData", "loadEarly"];
+var ofFirstData = ["initialData", "renderedFor", "loadEarly"];
+var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", ...ofFirstData];
 var ofList = ["event", "sort", ...ofQuery, "onRestore"];
 var optionNames = {
   SkeinClient: [
@@ -174,7 +175,8 @@ var synonyms = [
   [/order|compar/, "sort"],
   [/abort/, "signal"],
   [/initial|fallback/, "initialData"],
-  [/eager|immediate/, "loadEarly"]
+  [/eager|immediate/, "loadEarly"],
+  [/user|owner/, "renderedFor"]
 ];
 var currentParams = (params) => ({ ...typeof params === "function" ? params() : params });
 var warnings = /* @__PURE__ */ new Set();
@@ -1122,90 +1124,12 @@ var SharedTopic = class {
   }
 };
 
-// src/login/logins.js
-var labelOf = (login) => login.appName ?? login.subject;
-var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
-var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
-var storedGuest = { knownUser: "", isGuest: true };
-var Logins = class {
-  constructor() {
-    this.current = {};
-    this.expected = null;
-    this.connectName = null;
-    this.isActive = false;
-    this.isOver = false;
-    this.first = this.current;
-    this.getUser = null;
-  }
-  begin() {
-    if (this.isOver) {
-      this.current.isFollowed = true;
-      this.current = {};
-    }
-    this.isActive = true;
-    this.isOver = false;
-  }
-  end() {
-    if (this.isActive && this.expected === null) this.isOver = true;
-    this.isActive = false;
-  }
-  learn(facts) {
-    const isOtherUser = contradicts(facts, this.current);
-    if (isOtherUser) this.replace();
-    Object.assign(this.current, facts);
-    return isOtherUser;
-  }
-  replace() {
-    this.current.isReplaced = true;
-    this.current = { lastAppName: this.current.lastAppName };
-  }
-  compare(login) {
-    const { current } = this;
-    if (login === current) return "same";
-    if (login === storedGuest) {
-      if (!current.isGreeted) return "undecided";
-      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
-      return isNamelessGuest ? "same" : "other";
-    }
-    if (login.isReplaced) return "other";
-    if (differ(login.appName, current.appName)) return "other";
-    const edgeNamedBoth = login.knownUser !== void 0 && current.knownUser !== void 0;
-    const bothAreGuests = !login.knownUser && !current.knownUser;
-    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
-    if (isBlank(current)) return "undecided";
-    if (seemSame(login, current)) return "same";
-    if (login.knownUser && !current.isGreeted) return "undecided";
-    return "other";
-  }
-};
-var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
-function contradicts(facts, login) {
-  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
-  const edgeNamedBoth = login.knownUser && facts.knownUser;
-  return !edgeNamedBoth && differ(login.subject, facts.subject);
-}
-function seemSame(a, b) {
-  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
-  if (labelOf(a) !== labelOf(b)) return false;
-  return labelOf(a) !== void 0 || a.fingerprint === b.fingerprint;
-}
-
 // src/live/initial-data.js
-var owners = /* @__PURE__ */ new WeakMap();
 function checkStartOptions(caller, { initialData, loadEarly }) {
   if (typeof initialData === "function" || isPromise(initialData)) {
     throw new TypeError(`${caller}: initialData must be the data itself, not a function or a promise`);
   }
   if (typeof (loadEarly ?? false) !== "boolean") throw new TypeError(`${caller}: loadEarly must be true or false`);
-}
-function claimInitialData(identity, data) {
-  if (data === void 0) return null;
-  const key = Object(data);
-  const owner = owners.get(key) ?? identity.current;
-  owners.set(key, owner);
-  if (!identity.hasLostLogin) identity.pinToken();
-  if (!identity.mayShowEarlyData(owner)) return null;
-  return isNamed(owner) ? owner : identity.current;
 }
 
 // src/base/effect.js
@@ -1304,6 +1228,7 @@ var Admission = class {
   constructor() {
     this.refusal = null;
     this.hasLostLogin = false;
+    this.wasRefused = false;
     this.admitted = "";
     this.reported = null;
   }
@@ -1311,6 +1236,7 @@ var Admission = class {
     this.reset();
     this.admitted = credentials;
     this.hasLostLogin = false;
+    this.wasRefused = false;
   }
   revoke() {
     this.admitted = "";
@@ -1321,6 +1247,7 @@ var Admission = class {
   }
   refuse(reason, report) {
     this.refusal = reason;
+    this.wasRefused = true;
     if (reason === this.reported) return;
     this.reported = reason;
     report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
@@ -1328,6 +1255,60 @@ var Admission = class {
   reset() {
     this.refusal = null;
     this.reported = null;
+  }
+};
+
+// src/login/rendered-for.js
+var everybody = (
+  /* @__PURE__ */ Symbol.for("skein.everybody")
+);
+var owners = 'the user for whom your server has rendered initialData, "" for a guest, or everybody for public data';
+function ownerOf(caller, { initialData, renderedFor }) {
+  if (initialData === void 0) return null;
+  if (renderedFor === void 0) {
+    const problem = "initialData is ignored, because it could be another user's";
+    warnOnce(`renderedFor ${caller}`, `${caller}: ${problem}; set renderedFor to ${owners}`);
+    return null;
+  }
+  if (renderedFor === everybody) return everybody;
+  if (typeof renderedFor === "string" || Number.isSafeInteger(renderedFor)) return String(renderedFor);
+  throw new TypeError(`${caller}: renderedFor must be ${owners}`);
+}
+
+// src/live/early-gate.js
+var EarlyGate = class {
+  constructor(connection) {
+    this.connection = connection;
+    this.held = null;
+  }
+  loadBegins() {
+    const { identity, isOpen } = this.connection;
+    const { attempt } = identity;
+    const needsNoProof = identity.expectedUser === null || this.isConfirmed;
+    const isEstablished = isOpen && identity.hasFirstFrame;
+    const isVouchedFor = () => {
+      const byToken = !isEstablished && attempt.hasUsersToken;
+      const byEdge = attempt === identity.attempt && this.isConfirmed;
+      return needsNoProof || byToken || byEdge;
+    };
+    return (show) => {
+      this.held = { show, isVouchedFor };
+      this.update();
+    };
+  }
+  update() {
+    const { held } = this;
+    if (!held?.isVouchedFor()) return;
+    this.held = null;
+    const { identity } = this.connection;
+    if (identity.mayShowEarlyData(identity.current)) held.show();
+  }
+  discard() {
+    this.held = null;
+  }
+  get isConfirmed() {
+    const { heartbeats, identity, isOpen } = this.connection;
+    return isOpen && identity.hasFirstFrame && !heartbeats.awaitsProof;
   }
 };
 
@@ -2128,12 +2109,11 @@ function checkListOptions(topic, options) {
 function initialRows(topic, data) {
   const source = `initialData of "${topic}"`;
   if (!Array.isArray(data)) throw new TypeError(`${source}: it must be an array; pass [] for an empty list`);
-  const rows = new Rows();
-  rows.replace(Array.from(data, (item) => rowOf(item, source)));
-  return rows;
+  return Array.from(data, (item) => rowOf(item, source));
 }
 function initialItems(topic, { initialData, sort }) {
-  const rows = initialRows(topic, initialData);
+  const rows = new Rows();
+  rows.replace(initialRows(topic, initialData));
   try {
     rows.sort(orderOf(sort), { anew: true });
   } catch {
@@ -2143,15 +2123,17 @@ function initialItems(topic, { initialData, sort }) {
 }
 var LiveList = class {
   constructor(connection, topic, options, join) {
-    const owner = claimInitialData(connection.identity, options.initialData);
+    const owner = ownerOf("list", options);
     this.connection = connection;
     this.options = options;
-    this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
+    this.rows = new Rows();
+    this.rendered = owner === null ? null : { owner, rows: initialRows(topic, options.initialData) };
+    this.earlyGate = new EarlyGate(connection);
     this.items = [];
     this.sortedBy = options.sort;
     this.loads = 0;
-    this.hasLoaded = owner !== null;
-    this.loginOfData = owner;
+    this.hasLoaded = false;
+    this.loginOfData = null;
     this.reloads = new Reloads();
     this.owesLoad = false;
     this.interrupted = false;
@@ -2201,6 +2183,7 @@ var LiveList = class {
     const { connector, heartbeats } = connection;
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
+    this.followRendered();
     if (options.loadEarly) this.refetcher.request();
   }
   get data() {
@@ -2235,6 +2218,8 @@ var LiveList = class {
     this.refetcher.abort();
     const rows = await this.fetchRows(signal);
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
+    this.rendered = null;
+    this.earlyGate.discard();
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
     this.refetcher.reset();
@@ -2243,12 +2228,16 @@ var LiveList = class {
   }
   async loadEarly(signal) {
     this.loginOfData ??= this.connection.identity.current;
+    const passGate = this.earlyGate.loadBegins();
     const rows = await this.fetchRows(signal);
-    return () => {
+    const show = () => {
+      this.loginOfData ??= this.connection.identity.current;
+      this.rendered = null;
       this.rows.replace(rows);
       this.hasLoaded = true;
       this.notifyLater();
     };
+    return () => passGate(show);
   }
   async loadInBackground(signal) {
     const { puts } = this.rows;
@@ -2289,12 +2278,17 @@ var LiveList = class {
     if (load !== void 0) {
       checkLoadOptions("list.reload", { load }, "the items");
       this.options.load = load;
+      this.routeChanged();
     }
     this.screen.rejoinUnlessRefused();
     const ended = this.reloads.add();
     this.channel.reload();
     this.updateSoon();
     return ended.then(() => this.reporter.notify());
+  }
+  routeChanged() {
+    if (!this.hasLoaded) this.rendered = null;
+    this.earlyGate.discard();
   }
   settleReloads() {
     if (this.screen.reader.onLoad.call === null) this.reloads.loadEnded();
@@ -2411,6 +2405,23 @@ var LiveList = class {
     this.reporter.notifySoon();
   }
   followUser() {
+    this.dropItemsOfOtherUser();
+    this.followRendered();
+    this.earlyGate.update();
+  }
+  followRendered() {
+    const { connection: { identity }, rendered } = this;
+    if (!rendered) return;
+    const mayShow = identity.mayShowDataOf(rendered.owner);
+    if (mayShow) this.loginOfData ??= identity.current;
+    if (mayShow === this.hasLoaded) return;
+    this.rows = new Rows();
+    if (mayShow) this.rows.replace(rendered.rows.map((row) => ({ ...row })));
+    this.items = [];
+    this.hasLoaded = mayShow;
+    this.reporter.notifySoon();
+  }
+  dropItemsOfOtherUser() {
     const { connection: { identity }, loginOfData } = this;
     if (!loginOfData) return;
     const mustForget = this.hasJoined ? identity.mustForget(loginOfData) : !identity.mayShowEarlyData(loginOfData);
@@ -2421,6 +2432,7 @@ var LiveList = class {
     this.hasLoaded = false;
     this.refusal = null;
     this.loads++;
+    this.earlyGate.discard();
     this.refetcher.reset();
     this.reporter.notifySoon();
   }
@@ -2702,9 +2714,10 @@ function deniesAccess(rejection) {
   const { reason, retry_after_ms: pause } = Object(rejection);
   return !isTemporary(reason) && pause === void 0 && reason !== "token invalid" && reason !== "join crashed";
 }
-function initialResult(connection, data) {
-  const login = claimInitialData(connection.identity, data);
-  return login && { data, text: comparableText(data), login, confirmed: false, isEarly: true };
+function renderedData(options) {
+  const owner = ownerOf("query", options);
+  const data = options.initialData;
+  return owner === null ? null : { owner, data, text: comparableText(data) };
 }
 var LiveQuery = class {
   constructor(connection, topics, options, join) {
@@ -2712,7 +2725,9 @@ var LiveQuery = class {
     this.options = options;
     this.join = join;
     this.joins = /* @__PURE__ */ new Map();
-    this.result = initialResult(connection, options.initialData);
+    this.result = null;
+    this.rendered = renderedData(options);
+    this.earlyGate = new EarlyGate(connection);
     this.earlyLoad = options.loadEarly ? "due" : "none";
     this.refusal = null;
     this.login = connection.identity.current;
@@ -2746,13 +2761,18 @@ var LiveQuery = class {
     this.updateSoon();
   }
   get data() {
-    return this.result?.data;
+    return this.shown?.data;
   }
   get hasLoaded() {
-    return this.result !== null;
+    return this.shown !== null;
   }
   get loginOfData() {
-    return this.result?.login ?? null;
+    if (this.result) return this.result.login;
+    return this.hasLoaded ? this.connection.identity.current : null;
+  }
+  get shown() {
+    const { connection, rendered, result } = this;
+    return rendered && connection.identity.mayShowDataOf(rendered.owner) ? rendered : result;
   }
   get state() {
     if (this.hasLeft) return "left";
@@ -2778,6 +2798,7 @@ var LiveQuery = class {
     if (this.hasLeft) return;
     if (load !== void 0) {
       this.options.load = load;
+      if (!this.hasLoaded) this.rendered = null;
       this.restart();
     }
     if (names) this.setTopics(names);
@@ -2851,6 +2872,7 @@ var LiveQuery = class {
   restart() {
     this.invalidations++;
     this.refetcher.reset();
+    this.earlyGate.discard();
     this.earlyLoad = this.options.loadEarly ? "due" : "none";
     if (!this.hasLoaded) this.refusal = null;
   }
@@ -2874,32 +2896,41 @@ var LiveQuery = class {
     const isEarly = this.state === "early";
     this.earlyLoad = "none";
     this.owesLoad = !confirmed;
+    const needsGate = isEarly || this.options.loadEarly && !confirmed && !this.result?.confirmed;
+    const passGate = needsGate ? this.earlyGate.loadBegins() : null;
+    this.earlyGate.discard();
     const data = await runLoad(connection, this.options, signal, anyJSON);
     if (data === void 0 || typeof Object(data).json === "function") {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
     }
-    return () => {
+    const show = () => {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
-      if (isEarly) this.earlyLoad = "shown";
+      this.rendered = null;
       this.repaired = invalidations;
       if (this.refusal !== null) {
         for (const { screen } of this.joins.values()) screen.reopen();
       }
       this.refusal = null;
     };
+    return () => {
+      if (isEarly) this.earlyLoad = "done";
+      if (passGate) passGate(show);
+      else show();
+    };
   }
   dataToShow(data, text) {
-    const { result } = this;
-    if (!result || text === null) return data;
-    if (text === result.text && text === comparableText(result.data)) return result.data;
-    return data === result.data ? JSON.parse(text) : data;
+    const { shown } = this;
+    if (!shown || text === null) return data;
+    if (text === shown.text && text === comparableText(shown.data)) return shown.data;
+    return data === shown.data ? JSON.parse(text) : data;
   }
   update() {
     if (this.hasLeft) return;
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
+    this.earlyGate.update();
     this.dropUnsafeEarlyResult();
     this.wasInterrupted = !this.hasLoaded && (this.wasInterrupted || connector.state === "waiting");
     if (loadPermissions[this.state] === "never") refetcher.abort();
@@ -2915,7 +2946,7 @@ var LiveQuery = class {
       this.owesLoad = false;
     }
     this.wasConfirmed = this.isConfirmed;
-    if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
+    if (this.earlyLoad === "done" && this.state === "settled") refetcher.request();
     for (const { screen, channel } of this.joins.values()) {
       if (channel.state === "joined") heartbeats.request(screen.channel.replayMark);
     }
@@ -2923,17 +2954,17 @@ var LiveQuery = class {
     this.reporter.notify();
   }
   cause() {
-    const { channels, connection, refetcher, result } = this;
+    const { channels, connection, hasLoaded, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
     const refusal = connection.identity.refusal ?? this.refusal;
     const problem = refusal ?? rejectionOf(connection, channels) ?? refetcher.error;
     if (problem !== null) return problem;
     if (!this.isConfirmed) {
-      const isFirstAttempt = !result && !this.wasInterrupted && connection.connector.state !== "closed";
+      const isFirstAttempt = !hasLoaded && !this.wasInterrupted && connection.connector.state !== "closed";
       return isFirstAttempt ? null : notConnected;
     }
-    if (!result) return null;
-    const isOutdated2 = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    if (!hasLoaded) return null;
+    const isOutdated2 = this.repaired < this.invalidations || !result?.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
       return channel.state !== "joined" || !channel.loaded || screen.channel.isReplaying;
     });
@@ -3267,6 +3298,74 @@ var FallbackUserCheck = class {
   }
 };
 
+// src/login/logins.js
+var labelOf = (login) => login.appName ?? login.subject;
+var isBlank = (login) => (labelOf(login) ?? login.fingerprint ?? login.knownUser) === void 0;
+var isNamed = (login) => Boolean(login.knownUser) || labelOf(login) !== void 0;
+var storedGuest = { knownUser: "", isGuest: true };
+var Logins = class {
+  constructor() {
+    this.current = {};
+    this.expected = null;
+    this.connectName = null;
+    this.isActive = false;
+    this.isOver = false;
+    this.first = this.current;
+    this.getUser = null;
+  }
+  begin() {
+    if (this.isOver) {
+      this.current.isFollowed = true;
+      this.current = {};
+    }
+    this.isActive = true;
+    this.isOver = false;
+  }
+  end() {
+    if (this.isActive && this.expected === null) this.isOver = true;
+    this.isActive = false;
+  }
+  learn(facts) {
+    const isOtherUser = contradicts(facts, this.current);
+    if (isOtherUser) this.replace();
+    Object.assign(this.current, facts);
+    return isOtherUser;
+  }
+  replace() {
+    this.current.isReplaced = true;
+    this.current = { lastAppName: this.current.lastAppName };
+  }
+  compare(login) {
+    const { current } = this;
+    if (login === current) return "same";
+    if (login === storedGuest) {
+      if (!current.isGreeted) return "undecided";
+      const isNamelessGuest = current.isGuest && !current.knownUser && !labelOf(current);
+      return isNamelessGuest ? "same" : "other";
+    }
+    if (login.isReplaced) return "other";
+    if (differ(login.appName, current.appName)) return "other";
+    const edgeNamedBoth = login.knownUser !== void 0 && current.knownUser !== void 0;
+    const bothAreGuests = !login.knownUser && !current.knownUser;
+    if (edgeNamedBoth && !bothAreGuests) return login.knownUser === current.knownUser ? "same" : "other";
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    if (login.knownUser && !current.isGreeted) return "undecided";
+    return "other";
+  }
+};
+var differ = (a, b) => a !== void 0 && b !== void 0 && a !== b;
+function contradicts(facts, login) {
+  if (differ(login.knownUser, facts.knownUser) || differ(labelOf(login), facts.appName)) return true;
+  const edgeNamedBoth = login.knownUser && facts.knownUser;
+  return !edgeNamedBoth && differ(login.subject, facts.subject);
+}
+function seemSame(a, b) {
+  if (a.subject !== void 0 && b.subject !== void 0) return a.subject === b.subject;
+  if (labelOf(a) !== labelOf(b)) return false;
+  return labelOf(a) !== void 0 || a.fingerprint === b.fingerprint;
+}
+
 // src/login/identity-state.js
 var IdentityState = class {
   constructor(owner) {
@@ -3276,6 +3375,7 @@ var IdentityState = class {
     this.authenticator = null;
     this.fallbackCheck = null;
     this.credentials = "";
+    this.attempt = { hasUsersToken: false };
     this.hasFirstFrame = false;
     this.edgeNamesUsers = false;
     this.isClosed = false;
@@ -3324,6 +3424,12 @@ var IdentityState = class {
   }
   mustForget(login) {
     return !isBlank(login) && this.compare(login) === "other";
+  }
+  mayShowDataOf(owner) {
+    if (owner === everybody) return true;
+    const { current, isOver } = this.logins;
+    const mayHaveLeft = isOver || this.admission.wasRefused;
+    return !mayHaveLeft && current.knownUser === owner && this.mayShowEarlyData(current);
   }
   mayShowEarlyData(login) {
     const isAdmitted = this.owner.isOpen && this.hasFirstFrame;
@@ -3378,6 +3484,7 @@ var Identity = class extends IdentityState {
       isLoggedIn: () => this.logins.isActive,
       onToken: (token, mayBeOther) => {
         this.learnFrom(token);
+        this.vouchWith(token);
         if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
       onLoggedOut: () => this.loggedOutByBackend(options.report)
@@ -3404,6 +3511,7 @@ var Identity = class extends IdentityState {
   end() {
     this.logins.end();
     this.admission.reset();
+    this.attempt = { hasUsersToken: false };
     this.authenticator?.forget();
   }
   close() {
@@ -3493,6 +3601,7 @@ var Identity = class extends IdentityState {
   }
   attemptEnded() {
     this.admission.refusal = null;
+    this.attempt = { hasUsersToken: false };
   }
   noteOffline() {
     if (this.refusal !== null || this.current.wasOffline) return false;
@@ -3535,6 +3644,10 @@ var Identity = class extends IdentityState {
     const isOtherUser = logins.learn(hintsOf(credentials));
     if (isOtherUser) this.reconnect();
     owner.identified();
+  }
+  vouchWith(token) {
+    this.attempt.hasUsersToken = hintsOf(token).subject === this.logins.expected;
+    if (this.attempt.hasUsersToken) this.owner.notifyUserListeners();
   }
   reconnect() {
     this.owner.drop({ reason: "user changed" });
@@ -4798,6 +4911,7 @@ var Connection = class {
     this.connector.stop();
     this.identity.end();
     this.wire.hangUp(closing);
+    this.notifyUserListeners();
   }
   prepare() {
     this.replyDue = Infinity;
@@ -4941,6 +5055,9 @@ var Connection = class {
   }
   identified() {
     for (const channel of this.channels) channel.identified();
+    this.notifyUserListeners();
+  }
+  notifyUserListeners() {
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 };
@@ -5811,9 +5928,11 @@ var SkeinClient = class {
     this.list = client.list.bind(client);
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
-    Object.defineProperty(this, "claimData", {
-      value: (data) => claimInitialData(identity, data) !== null
-    });
+    const viewer = {
+      mayShowDataOf: (owner) => identity.mayShowDataOf(owner),
+      watch: (listener) => client.onUserNews(listener)
+    };
+    Object.defineProperty(this, "viewer", { value: Object.freeze(viewer) });
   }
   static initialItems(topic, options) {
     return initialItems(topic, options);
@@ -5907,13 +6026,16 @@ var Client = class {
     topic.takeOver(screen);
   }
   watchUser(login, forget) {
-    const { connector, identity, userListeners } = this.connection;
+    const { identity } = this.connection;
     const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
     if (!isSameUser()) return null;
-    const check = () => {
+    return this.onUserNews(() => {
       if (!isSameUser()) forget();
-    };
-    const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
+    });
+  }
+  onUserNews(listener) {
+    const { connector, userListeners } = this.connection;
+    const subscriptions = [subscribe(userListeners, listener), subscribe(connector.listeners, listener)];
     return () => subscriptions.forEach((end) => end());
   }
   list(name, options, hook) {
@@ -5929,6 +6051,7 @@ var Client = class {
         checkLoadOptions(`list "${name}"`, options, "the items");
         list.optionsChanged();
       },
+      change: () => list.routeChanged(),
       watchUser: (forget) => this.watchUser(list.loginOfData, forget)
     });
     return handleOfList(list);
@@ -6460,6 +6583,7 @@ export {
   SkeinClient,
   authenticate,
   backoff,
+  everybody,
   follow,
   identify,
   persist,

@@ -1,4 +1,4 @@
-import type { ListOptions, PresenceEntries, PresenceEntry, QueryOptions, Reloading, RestoredMessage, SendOptions, SkeinClient, SkeinList, SkeinQuery, Store, Topics } from "./index.js";
+import type { Deletion, ListOptions, PresenceEntries, PresenceEntry, QueryOptions, Reloading, RenderedData, RestoredMessage, SendOptions, SkeinClient, SkeinList, SkeinQuery, Store, Topics } from "./index.js";
 
 export type { PresenceEntries, PresenceEntry };
 
@@ -85,12 +85,12 @@ export interface Reloadable {
 /**
  * Keeps a live list while the component is mounted. Another client, topic or event begins a new list,
  * and another URL in `load` loads again. Without a client or a topic, the list is empty and `loading`,
- * unless it has `initialData`.
+ * unless it has `initialData` that it may show.
  */
 export function useList<Item = Record<string, unknown>, Outgoing = Record<string, object>>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
-  options: ListOptions<Item>,
+  options: ListOptions<Item> & RenderedData<readonly (Item | Deletion)[]>,
 ): ListHandle<Item, Outgoing>;
 
 export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "status" | "error"> & Reloadable;
@@ -98,12 +98,12 @@ export type QueryHandle<Data = unknown> = Pick<SkeinQuery<Data>, "data" | "statu
 /**
  * Keeps the result of a route fresh while the component is mounted. The array of topics can be new in each render.
  * Another URL in `load` loads again. Without a client, or with null for the topics, the query is `loading`,
- * unless it has `initialData`.
+ * unless it has `initialData` that it may show.
  */
 export function useQuery<Data = SkeinQuery["data"]>(
   client: SkeinClient | ChannelSocket | null | undefined,
   topics: Topics | null | undefined,
-  options: QueryOptions<Data>,
+  options: QueryOptions<Data> & RenderedData<Data>,
 ): QueryHandle<Data>;
 
 /** Joins a topic like `useChannel`, and returns its presence list. It keeps the last list during a reconnect. */

@@ -2,8 +2,64 @@
 // @ts-nocheck
 
 // src/react/index.js
-import * as React from "react";
-import { useEffect, useInsertionEffect as useInsertionEffect2, useMemo, useSyncExternalStore as useSyncExternalStore2 } from "react";
+import { useEffect, useInsertionEffect as useInsertionEffect3, useMemo, useSyncExternalStore as useSyncExternalStore2 } from "react";
+
+// src/base/options.js
+var ofLoads = ["onLoad", "onGap", "since", "onError"];
+var ofFirstData = ["initialData", "renderedFor", "loadEarly"];
+var ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", ...ofFirstData];
+var ofList = ["event", "sort", ...ofQuery, "onRestore"];
+var optionNames = {
+  SkeinClient: [
+    "expectedUser",
+    "getToken",
+    "store",
+    "params",
+    "onError",
+    "param",
+    "prefix",
+    "transport",
+    "heartbeatIntervalMs"
+  ],
+  join: [...ofLoads, "params", "onRestore", "storeCursor"],
+  list: ofList,
+  query: ofQuery,
+  "list.reload": ["load"],
+  "query.reload": ["load", "topics"],
+  leave: ["discard"],
+  send: ["key", "signal"],
+  resume: ofLoads,
+  persist: ["cursor", "prefix", "onRestore", "onError"],
+  authenticate: ["param", "onError"],
+  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
+  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
+  useList: ofList,
+  useQuery: ofQuery,
+  usePresence: ["params"]
+};
+var warnings = /* @__PURE__ */ new Set();
+function warnOnce(subject, text) {
+  if (warnings.has(subject)) return;
+  warnings.add(subject);
+  console.warn(text);
+}
+
+// src/login/rendered-for.js
+var everybody = (
+  /* @__PURE__ */ Symbol.for("skein.everybody")
+);
+var owners = 'the user for whom your server has rendered initialData, "" for a guest, or everybody for public data';
+function ownerOf(caller, { initialData, renderedFor }) {
+  if (initialData === void 0) return null;
+  if (renderedFor === void 0) {
+    const problem = "initialData is ignored, because it could be another user's";
+    warnOnce(`renderedFor ${caller}`, `${caller}: ${problem}; set renderedFor to ${owners}`);
+    return null;
+  }
+  if (renderedFor === everybody) return everybody;
+  if (typeof renderedFor === "string" || Number.isSafeInteger(renderedFor)) return String(renderedFor);
+  throw new TypeError(`${caller}: renderedFor must be ${owners}`);
+}
 
 // src/react/arguments.js
 import { SkeinClient } from "./index.js";
@@ -20,27 +76,27 @@ var currentParams = ({ params }) => (typeof params === "function" ? params() : p
 var urlOf = (load) => typeof load === "string" ? load : Object(load).href;
 
 // src/react/initial-data.js
-import { useInsertionEffect, useRef, useSyncExternalStore } from "react";
-var subscribeToNothing = () => () => {
-};
-function useInitialData(source, topics, options) {
+import { useInsertionEffect, useRef } from "react";
+var nothing = { initialData: void 0, renderedFor: void 0 };
+function useInitialData(caller, source, topics, options) {
+  const owner = ownerOf(caller, options ?? {});
+  const given = owner === null ? nothing : { initialData: options.initialData, renderedFor: owner };
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
-  const render = { source: topics ? source : null, key, given: options?.initialData };
+  const render = { source: topics ? source : null, key, given };
   const committed = useRef(null);
   const data = committed.current ? dataAfter(committed.current, render) : render.given;
   useInsertionEffect(() => {
     committed.current = { ...render, data };
   });
-  const isAllowed = useSyncExternalStore(subscribeToNothing, () => offer(source, data), () => true);
-  return isAllowed ? data : void 0;
+  return data;
 }
 function dataAfter(previous, next) {
   const isSameQuery = previous.source === next.source && previous.key === next.key;
   if (isSameQuery) return previous.data;
-  if (!seemEqual(previous.given, next.given)) return next.given;
-  if (previous.source) return void 0;
+  if (!seemEqual(previous.given.initialData, next.given.initialData)) return next.given;
+  if (previous.source) return nothing;
   const hadOtherKey = previous.key !== null && previous.key !== next.key;
-  return hadOtherKey ? void 0 : previous.data;
+  return hadOtherKey ? nothing : previous.data;
 }
 function seemEqual(a, b) {
   try {
@@ -48,11 +104,6 @@ function seemEqual(a, b) {
   } catch {
     return true;
   }
-}
-function offer(source, data) {
-  if (!source || data === void 0) return true;
-  const client = Object(existingClientOf(source));
-  return client.claimData?.(data) ?? true;
 }
 
 // src/react/state.js
@@ -215,9 +266,10 @@ var ChangeThrottle = class {
 // src/react/view.js
 var deniesData = (error) => [403, 404, 410].includes(error?.status);
 var View = class {
-  constructor(blank, first) {
+  constructor(blank, first, ownerOfFirst) {
     this.blank = blank;
     this.first = first;
+    this.ownerOfFirst = ownerOfFirst;
     this.state = first;
     this.render = () => {
     };
@@ -267,7 +319,7 @@ var ListMember = class extends Member {
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
-    this.view = new View(loading, firstListState(topic, options));
+    this.view = new View(loading, firstListState(topic, options), ownerOf("useList", options));
     this.controls = null;
     this.list = null;
     this.throttle = new ChangeThrottle("useList", () => this.applyURL());
@@ -335,6 +387,7 @@ var ListMember = class extends Member {
   applyURL() {
     this.listOptions.load = /** @type {ListOptions} */
     this.options.load ?? this.listOptions.load;
+    this.controls?.change({ load: this.listOptions.load });
     this.channel?.reload();
     this.controls?.showOptions();
   }
@@ -351,7 +404,7 @@ var QueryMember = class {
     this.throttle = new ChangeThrottle("useQuery", () => this.applyChange());
     this.controls = null;
     this.hasReported = false;
-    this.view = new View(noData, firstQueryState(options.initialData));
+    this.view = new View(noData, firstQueryState(options.initialData), ownerOf("useQuery", options));
     this.reload = () => reloadSoon(() => this.query);
     this.subscribe = (render) => {
       if (!source) return () => {
@@ -393,7 +446,7 @@ var QueryMember = class {
       this.close();
       this.open();
     } else {
-      this.controls?.change?.(change === "URL" ? { load: options.load } : { topics });
+      this.controls?.change(change === "URL" ? { load: options.load } : { topics });
       this.topicsKey = keyOf(topics);
       this.followOptions();
       this.view.state = { ...this.view.state };
@@ -411,6 +464,7 @@ var QueryMember = class {
     this.topicsKey = keyOf(topics);
     this.followOptions();
     this.options.initialData = this.hasReported ? void 0 : options.initialData;
+    this.options.renderedFor = options.renderedFor;
     const onOpen = (controls) => this.controls = controls;
     const hook = { caller: "useQuery", options, component: {}, stock: false, onOpen };
     this.query = client.query(topics, this.options, hook);
@@ -430,11 +484,40 @@ var QueryMember = class {
   }
 };
 
+// src/react/viewer.js
+import * as React from "react";
+import { useCallback, useInsertionEffect as useInsertionEffect2, useReducer, useSyncExternalStore } from "react";
+
+// src/base/microtask.js
+function soon(action) {
+  void Promise.resolve().then(action);
+}
+
+// src/react/viewer.js
+var canHideComponents = "Activity" in React || "unstable_Activity" in React;
+function useMayShow(source, owner) {
+  const isPrivate = owner !== null && owner !== everybody;
+  const viewer = isPrivate && source ? Object(existingClientOf(source)).viewer : void 0;
+  const ask = () => !isPrivate || Boolean(viewer?.mayShowDataOf(owner));
+  const subscribe = useCallback((render2) => viewer?.watch(render2) ?? (() => {
+  }), [viewer]);
+  const mayShow = useSyncExternalStore(subscribe, ask, () => true);
+  const [, render] = useReducer((count) => count + 1, 0);
+  useInsertionEffect2(() => {
+    if (!viewer || !canHideComponents) return void 0;
+    const check = () => {
+      if (ask() !== mayShow) render();
+    };
+    soon(check);
+    return viewer.watch(check);
+  }, [viewer, owner, mayShow]);
+  return mayShow;
+}
+
 // src/react/index.js
 var nobody = (
   []
 );
-var canHideComponents = "Activity" in React || "unstable_Activity" in React;
 function useChannel(source, topic, options = {}) {
   const member = useMember("useChannel", source, topic, options);
   const initial = topic ? joining : idle;
@@ -442,14 +525,12 @@ function useChannel(source, topic, options = {}) {
   return useMemo(() => ({ ...state, send: member.send, push: member.push }), [state, member]);
 }
 function useList(source, topic, given) {
-  const initialData = (
-    useInitialData(source, topic, given)
-  );
-  const options = { ...given, initialData };
-  const dataWithoutList = source && topic ? void 0 : initialData;
+  const rendered = useInitialData("useList", source, topic, given);
+  const options = { ...given, ...rendered };
+  const dataWithoutList = source && topic ? void 0 : rendered;
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
-  const state = useView(member);
+  const state = useView(source, member);
   const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load);
   const { send, push, reload } = member;
   return useMemo(() => {
@@ -457,15 +538,17 @@ function useList(source, topic, given) {
   }, [state, isOfOtherURL, member]);
 }
 function useQuery(source, topics, given) {
-  const initialData = useInitialData(source, topics, given);
-  const options = { ...given, initialData };
-  const dataWithoutQuery = source && topics ? void 0 : initialData;
+  const rendered = useInitialData("useQuery", source, topics, given);
+  const options = { ...given, ...rendered };
+  const dataWithoutQuery = source && topics ? void 0 : rendered;
   const member = useMemo(() => {
     return new QueryMember(topics ? source : null, topics ?? [], options);
   }, [source, !topics, dataWithoutQuery]);
   useEffect(() => member.rendered(topics ?? [], options));
-  const state = useView(member);
+  const state = useView(source, member);
   const change = member.changeTo(topics ?? [], options);
+  const mayShowNext = useMayShow(source, change === "other data" ? ownerOf("useQuery", rendered) : null);
+  const initialData = mayShowNext ? rendered.initialData : void 0;
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
     const shown = change === "other data" ? firstQueryState(initialData) : { ...state, ...isOutdated && catchingUp };
@@ -483,9 +566,11 @@ function useMember(caller, source, topic, options, given = options) {
   });
   return member;
 }
-function useView({ view, subscribe }) {
-  useInsertionEffect2(() => canHideComponents ? view.mount() : void 0, [view]);
-  return useSyncExternalStore2(subscribe, () => view.state, () => view.first);
+function useView(source, { view, subscribe }) {
+  useInsertionEffect3(() => canHideComponents ? view.mount() : void 0, [view]);
+  const state = useSyncExternalStore2(subscribe, () => view.state, () => view.first);
+  const mayShow = useMayShow(source, state === view.first ? view.ownerOfFirst : null);
+  return mayShow ? state : view.blank;
 }
 export {
   useChannel,

@@ -3,7 +3,7 @@ import { currentParams, warnOfSimilarEvent, warnOfUnknown } from "./base/options
 import { checkJSON } from "./channel/message.js";
 import { Screen, handleOf, subscribe } from "./channel/screen.js";
 import { SharedTopic } from "./channel/topic.js";
-import { checkStartOptions, claimInitialData } from "./live/initial-data.js";
+import { checkStartOptions } from "./live/initial-data.js";
 import { LiveList, checkListOptions, handleOfList, initialItems } from "./live/list.js";
 import { checkLoadOptions } from "./live/load.js";
 import { LiveQuery, checkedTopics, handleOfQuery } from "./live/query.js";
@@ -19,6 +19,7 @@ import { WebSocketWire } from "./transport/websocket.js";
 /** @import * as api from "../index.js" */
 /** @import { Socket } from "../phoenix.js" */
 /** @import { Hook } from "./channel/screen.js" */
+/** @typedef {api.RenderedData<unknown>} Rendered */
 
 /**
  * SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes
@@ -48,14 +49,14 @@ export class SkeinClient {
     this.query = client.query.bind(client);
     this.close = client.close.bind(client);
 
-    Object.defineProperty(this, "claimData", {
-      /**
-       * The hooks call this while they render. It gives initial data to the current login, unless the data has an
-       * owner, and returns whether the page may show it. It is no part of the API.
-       * @type {(data: unknown) => boolean}
-       */
-      value: (data) => claimInitialData(identity, data) !== null,
-    });
+    // The hooks ask for the user before they have a query or a list. This is no part of the API. The object is
+    // frozen, so that a Proxy of Vue returns it as it is, which a constant property demands.
+    /** @type {import("./login/rendered-for.js").Viewer} */
+    const viewer = {
+      mayShowDataOf: (owner) => identity.mayShowDataOf(owner),
+      watch: (listener) => client.onUserNews(listener),
+    };
+    Object.defineProperty(this, "viewer", { value: Object.freeze(viewer) });
   }
 
   /**
@@ -184,18 +185,26 @@ class Client {
    * @type {(login: import("./login/logins.js").Login | null, forget: () => void) => (() => void) | null}
    */
   watchUser(login, forget) {
-    const { connector, identity, userListeners } = this.connection;
+    const { identity } = this.connection;
     const isSameUser = () => login !== null && !this.closed && identity.isStillLoggedIn(login);
     if (!isSameUser()) return null;
 
-    const check = () => {
+    return this.onUserNews(() => {
       if (!isSameUser()) forget();
-    };
-    const subscriptions = [subscribe(userListeners, check), subscribe(connector.listeners, check)];
+    });
+  }
+
+  /**
+   * onUserNews calls a listener whenever the user may have changed, and returns a function that ends that.
+   * @type {(listener: () => void) => () => void}
+   */
+  onUserNews(listener) {
+    const { connector, userListeners } = this.connection;
+    const subscriptions = [subscribe(userListeners, listener), subscribe(connector.listeners, listener)];
     return () => subscriptions.forEach((end) => end());
   }
 
-  /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
+  /** @type {(name: string, options: api.ListOptions & Rendered, hook?: Hook) => api.SkeinList} */
   list(name, options, hook) {
     warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
     checkListOptions(name, options ?? {});
@@ -209,12 +218,13 @@ class Client {
         checkLoadOptions(`list "${name}"`, options, "the items");
         list.optionsChanged();
       },
+      change: () => list.routeChanged(),
       watchUser: (forget) => this.watchUser(list.loginOfData, forget),
     });
     return handleOfList(list);
   }
 
-  /** @type {(topics: api.Topics, options: api.QueryOptions, hook?: Hook) => api.SkeinQuery} */
+  /** @type {(topics: api.Topics, options: api.QueryOptions & Rendered, hook?: Hook) => api.SkeinQuery} */
   query(topics, options, hook) {
     const names = checkedTopics(topics);
     warnOfUnknown(hook?.caller ?? "query", hook?.options ?? options);

@@ -9,6 +9,7 @@ import { Cursor } from "./channel/cursor.js";
 import { SendError, checkedMessage, outgoing } from "./channel/message.js";
 import { Reader } from "./channel/reader.js";
 import { SkeinClient } from "./client.js";
+import { everybody } from "./login/rendered-for.js";
 import { follow } from "./sse/follow.js";
 import { checkStore } from "./store/item.js";
 import { ChannelStore } from "./store/store.js";
@@ -17,7 +18,7 @@ import { adoptChannel, adoptSocket } from "./transport/phoenix-socket.js";
 /** @import * as api from "../index.js" */
 /** @import { Channel, Socket } from "../phoenix.js" */
 
-export { SendError, SkeinClient, backoff, follow };
+export { SendError, SkeinClient, backoff, everybody, follow };
 
 /**
  * resume lets a channel receive the messages that it missed while it was not joined.

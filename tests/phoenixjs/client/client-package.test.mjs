@@ -102,6 +102,15 @@ test("TypeScript finds the types from both kinds of modules", () => {
     export const standIns: [typeof query.reload, typeof list.reload, typeof hook.reload] = [() => {}, async () => {}, () => {}];
     export const actions: (() => Promise<void>)[] = [hook.reload, async () => await list.reload(), () => query.reload().then(() => {})];
     for (const live of [query, list] as const) live.reload({ load: "/b" });
+    import { everybody, type QueryOptions } from "@skein-mesh/client";
+    declare const options: QueryOptions<number>;
+    export const n: number | undefined = useQuery(client, "a", options).data;
+    export const m: number | undefined = useQuery(client, "a", { load: "/a", initialData: 1, renderedFor: "ada" }).data;
+    client.list("a", { event: "item", load: "/a", initialData: [{ id: 1 }], renderedFor: everybody }).items[0].id.toFixed();
+    // @ts-expect-error rendered data needs its owner
+    client.query("a", { load: "/a", initialData: 1 });
+    // @ts-expect-error rendered data needs its owner
+    useList(client, "a", { event: "item", load: "/a", initialData: [] });
     // @ts-expect-error there is no data while the query is loading
     useQuery<{ name: string }>(client, null, { load: "/a" }).data.name;`;
   for (const module of ["node16", "preserve"]) {

@@ -12,7 +12,7 @@ const config = `
 sse: true
 connect: token
 token_keys: [${keyFile}]
-namespaces: [{topics: "feed:*", history: {size: 10}}]
+namespaces: [{topics: "feed:*", join: open, push: deny, history: {size: 10}}]
 `;
 const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config });
 before(() => fleet.start());

@@ -48,12 +48,13 @@ function store({ caller, payload: { text } }) {
 
 const fleet = new Fleet({
   routers: 1, edges: 1, http: true, config: `
+api_keys: []
 check_origin: false
 connect: token
 token_keys: [${keyFile}]
 mounts: [{path: /socket}, {path: /open, connect: open}]
-${blocks("docs/react.md", "yaml")[0].replace("http://127.0.0.1:8000", origin).replace("params.user_id", "claims.sub")}
-  - {topics: "room:1", history: {size: 100}}
+${blocks("docs/react.md", "yaml")[0].replace("http://127.0.0.1:8000", origin)}
+  - {topics: "room:1", join: open, push: relay, history: {size: 100}}
 `,
 });
 

@@ -16,7 +16,8 @@ const config = `
 sse: true
 connect: token
 token_keys: [${keyFile}]
-namespaces: [{topics: feed, history: {size: 10}}]
+api_keys: []
+namespaces: [{topics: feed, join: open, push: relay, history: {size: 10}}]
 `;
 
 async function listen(server) {

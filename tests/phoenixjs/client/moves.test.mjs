@@ -14,7 +14,7 @@ import { Proxy } from "../lib/proxy.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 globalThis.XMLHttpRequest = XMLHttpRequest;
-const config = "{sse: true, namespaces: [{topics: feed, history: {size: 10}}]}";
+const config = "{sse: true, namespaces: [{topics: feed, join: open, push: relay, history: {size: 10}}]}";
 const drain = ({ admin }) => fetch(`http://${admin}/drain`, { method: "POST" });
 
 async function startFleet(t, options) {
@@ -28,7 +28,8 @@ const startEdge = (...edge) => async (t) => (await startFleet(t, { edges: 1, edg
 async function startOnlyServer(t) {
   const [host, admin] = await addresses(2);
   const others = ["grpc", "http", "presence-grpc", "dashboard"].map((name) => `--${name}=127.0.0.1:0`);
-  const flags = ["--listen", host, "--admin", admin, "--namespaces", "[{topics: feed}]", ...others];
+  const rules = ["--api-keys=[]", "--namespaces", "[{topics: feed, join: open, push: deny}]"];
+  const flags = ["--listen", host, "--admin", admin, ...rules, ...others];
   const server = new Process("serve", "skein", ["serve", ...flags], admin);
   t.after(() => server.stop());
   await server.start();

@@ -9,6 +9,7 @@ import { renderToString, useList, useQuery } from "../react.mjs";
 import { Page } from "./react-page.mjs";
 
 globalThis.Element ??= window.Element;
+globalThis.HTMLElement ??= window.HTMLElement;
 globalThis.SVGElement ??= window.SVGElement;
 const Vue = await import("vue"); // it looks for the document when it is loaded
 
@@ -175,14 +176,71 @@ test("the component of docs/react.md shows its project and its status", async (t
   page.errors.length = 0;
 });
 
+function vueRecipe(client) {
+  const { getCurrentInstance, onBeforeMount, onMounted, shallowReactive, toRefs, toValue, watch } = Vue;
+  const scope = { client, getCurrentInstance, onBeforeMount, onMounted, shallowReactive, toRefs, toValue, watch };
+  return evaluate(blocks("docs/vue.md", "js")[1], scope, "useQuery");
+}
+
+/** vueScreen returns a component that has rendered data, and notes the data of each of its renders in page.seen. */
+function vueScreen(page, renderedFor) {
+  const recipe = vueRecipe(page.client);
+  return Vue.defineComponent(() => {
+    const { data } = recipe.useQuery("project:1", "/a", { initialData: "secret", renderedFor });
+    return () => (page.seen.push(data.value), Vue.h("p", { title: data.value }, data.value ?? "Loading"));
+  });
+}
+
+for (const [renderedFor, expected] of [["bob", "secret"], ["ada", undefined], [undefined, undefined]]) {
+  test(`for Bob, each render of Vue has ${expected} of the data for ${renderedFor}`, async (t) => {
+    t.mock.method(console, "warn", () => {});
+    const page = Object.assign(new Page(t, { expectedUser: "bob" }), { user: "bob", latency: Infinity });
+    const app = Vue.createApp(vueScreen(page, renderedFor));
+    app.mount(document.createElement("div"));
+    await page.pass(100);
+    app.unmount();
+    assert.deepEqual([...new Set(page.seen)], [expected]);
+  });
+}
+
+test("Vue removes another user's data after the hydration, without a mismatch", async (t) => {
+  const page = Object.assign(new Page(t, { expectedUser: "bob" }), { user: "bob", latency: Infinity });
+  const screen = vueScreen(page, "ada");
+  const container = document.createElement("div");
+  container.innerHTML = await (await import("vue/server-renderer")).renderToString(Vue.createSSRApp(screen));
+  assert.equal(container.textContent, "secret");
+
+  const warn = t.mock.method(console, "warn").mock;
+  const app = Vue.createSSRApp(screen);
+  app.mount(container);
+  await Vue.nextTick();
+  assert.deepEqual([container.innerHTML, warn.callCount()], ["<p>Loading</p>", 0]);
+  app.unmount();
+});
+
+test("a screen that Vue keeps alive does not return with the previous user's data", async (t) => {
+  const page = Object.assign(new Page(t, { expectedUser: "ada" }), { latency: Infinity });
+  const [screen, isShown, container] = [vueScreen(page, "ada"), Vue.ref(true), document.createElement("div")];
+  const app = Vue.createApp(() => Vue.h(Vue.KeepAlive, null, () => (isShown.value ? Vue.h(screen) : null)));
+  app.mount(container);
+  assert.equal(container.textContent, "secret");
+
+  isShown.value = false;
+  await Vue.nextTick();
+  await page.client.close();
+  isShown.value = true;
+  await Vue.nextTick();
+  assert.equal(container.textContent, "Loading");
+  app.unmount();
+});
+
 test("the composable of docs/vue.md renders initialData on a server, and only for its first arguments", async (t) => {
-  const page = Object.assign(new Page(t), { latency: 500 });
-  const { onMounted, shallowReactive, toRefs, toValue, watch } = Vue;
-  const scope = { client: page.client, onMounted, shallowReactive, toRefs, toValue, watch };
-  const recipe = evaluate(blocks("docs/vue.md", "js")[1], scope, "useQuery");
+  const page = Object.assign(new Page(t, { expectedUser: "ada" }), { latency: 500 });
+  const recipe = vueRecipe(page.client);
   const id = Vue.ref(1);
+  const options = { initialData: 0, renderedFor: "ada" };
   const component = Vue.defineComponent(() => {
-    const { data, status } = recipe.useQuery(() => `project:${id.value}`, () => `/${id.value}`, { initialData: 0 });
+    const { data, status } = recipe.useQuery(() => `project:${id.value}`, () => `/${id.value}`, options);
     return () => Vue.h("p", `${status.value} ${data.value}`);
   });
   const container = document.createElement("div");
@@ -202,9 +260,7 @@ test("the composable of docs/vue.md renders initialData on a server, and only fo
 
 test("the composable of docs/vue.md follows its arguments, and ends with its component", async (t) => {
   const page = new Page(t);
-  const { onMounted, shallowReactive, toRefs, toValue, watch } = Vue;
-  const scope = { client: Vue.reactive(page.client), onMounted, shallowReactive, toRefs, toValue, watch };
-  const recipe = evaluate(blocks("docs/vue.md", "js")[1], scope, "useQuery");
+  const recipe = vueRecipe(Vue.reactive(page.client));
   const id = Vue.ref(1);
   const container = document.createElement("div");
   const app = Vue.createApp(Vue.defineComponent(() => {

@@ -8,7 +8,7 @@ import { Fleet } from "../lib/fleet.mjs";
 import { eventually } from "../lib/wait.mjs";
 
 test("a rolling restart causes no load, and the next change causes one", async (t) => {
-  const config = '{namespaces: [{topics: "project:*", push: deny, history: {size: 100}}]}';
+  const config = '{namespaces: [{topics: "project:*", join: open, push: deny, history: {size: 100}}]}';
   const fleet = new Fleet({ routers: 2, presence: 0, edges: 1, config });
   t.after(() => fleet.stop());
   await fleet.start();

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Activity, StrictMode, act, createElement as h } from "react";
+import { Activity, StrictMode, act, createElement as h, useLayoutEffect } from "react";
+import { everybody } from "../../../clients/js/src/index.js";
 import { Site } from "../../../clients/js/src/testing/scripted-query.mjs";
-import { hydrateRoot, renderToString, useList, useQuery } from "../react.mjs";
+import { flushSync, hydrateRoot, renderToString, useList, useQuery } from "../react.mjs";
 import { Page } from "./react-page.mjs";
 
 const rows = (id) => [{ id }];
@@ -14,11 +15,11 @@ const hooks = {
 };
 
 /** pageOf returns a page whose route takes a second. Its component passes a new array in each render. */
-function pageOf(t, useLive, options) {
+function pageOf(t, useLive, options = { expectedUser: "ada" }) {
   const page = Object.assign(new Page(t, options), { latency: 1000, bodyOf: (url, n) => rows(`${url}=${n}`) });
   page.Screen = ({ client = page.client, topic = "project:1", load = "/a", rendered, ...others }) => {
     const initialData = rendered && rows(rendered);
-    const { status, data, items = data } = useLive(client, topic, { load, initialData, ...others });
+    const { status, data, items = data } = useLive(client, topic, { load, initialData, renderedFor: "ada", ...others });
     page.seen.push(`${status} ${items?.[0]?.id}`);
     return page.seen.at(-1);
   };
@@ -65,10 +66,11 @@ for (const [name, useLive] of Object.entries(hooks)) {
     for (const missing of ["client", "topic"]) {
       test(`the data stays when the ${missing} arrives, and is gone for good when it leaves`, async (t) => {
         const page = pageOf(t, useLive);
-        assert.deepEqual(await page.shown({ rendered: "x", [missing]: null }), ["stale x"]);
-        assert.deepEqual(await page.shown({ rendered: "x" }), ["stale x"]);
-        assert.deepEqual(await page.shown({ rendered: "x", [missing]: null }), ["loading undefined"]);
-        assert.deepEqual(await page.shown({ rendered: "x" }), ["loading undefined"]);
+        const props = { rendered: "x", renderedFor: everybody };
+        assert.deepEqual(await page.shown({ ...props, [missing]: null }), ["stale x"]);
+        assert.deepEqual(await page.shown(props), ["stale x"]);
+        assert.deepEqual(await page.shown({ ...props, [missing]: null }), ["loading undefined"]);
+        assert.deepEqual(await page.shown(props), ["loading undefined"]);
       });
     }
 
@@ -101,16 +103,16 @@ for (const [name, useLive] of Object.entries(hooks)) {
     });
 
     test("a change of the user drops the data, and a new component does not bring it back", async (t) => {
-      const page = Object.assign(pageOf(t, useLive), { latency: Infinity });
+      const page = Object.assign(pageOf(t, useLive, {}), { latency: Infinity });
       const initialData = rows("x");
-      await page.render({ initialData });
+      assert.equal(await page.render({ initialData }), "stale x");
       await page.logIn("bob");
       assert.equal(await page.render({ initialData }), "loading undefined");
       assert.deepEqual(await page.shown({ initialData, instance: 2 }), ["loading undefined"]);
     });
 
     test("a component that was hidden shows its latest data, or nothing to another user", async (t) => {
-      const page = pageOf(t, useLive);
+      const page = pageOf(t, useLive, {});
       await page.render({ rendered: "x" });
       await page.after(1000);
       await page.render({ rendered: "x", mode: "hidden" });
@@ -118,6 +120,93 @@ for (const [name, useLive] of Object.entries(hooks)) {
       await page.render({ rendered: "x", mode: "hidden" });
       await page.logIn("bob");
       assert.deepEqual(await page.shown({ rendered: "x" }), ["loading undefined"]);
+    });
+
+    test("a user's data waits for a client of that user, because anybody can be in front of the page", async (t) => {
+      const page = pageOf(t, useLive);
+      assert.deepEqual(await page.shown({ rendered: "x", client: null }), ["loading undefined"]);
+      assert.deepEqual(await page.shown({ rendered: "x" }), ["stale x"]);
+    });
+
+    test("the first client of a page does not get another user's data, and hydration removes it", async (t) => {
+      const page = Object.assign(pageOf(t, useLive, { expectedUser: "bob" }), { user: "bob" });
+      assert.deepEqual(await page.shown({ rendered: "x" }), ["loading undefined"]);
+      await hydrate(page, h(page.Screen, { client: null, rendered: "x" }), h(page.Screen, { rendered: "x" }));
+      assert.equal(page.container.textContent, "loading undefined");
+    });
+
+    test("data without renderedFor is rendered nowhere, and causes a warning", async (t) => {
+      const warn = t.mock.method(console, "warn", () => {}).mock;
+      const page = pageOf(t, useLive);
+      const element = h(page.Screen, { rendered: "x", renderedFor: undefined });
+      assert.equal(await hydrate(page, element, element), "loading undefined");
+      await page.after(1000);
+      assert.deepEqual([...new Set(page.seen)], ["loading undefined", "current /a=1"]);
+      assert.match(warn.calls.map(({ arguments: [text] }) => text).join(), RegExp(`^${name}: initialData is ignored`));
+    });
+
+    test("a value keeps the user with whom it came", async (t) => {
+      const page = Object.assign(pageOf(t, useLive, { expectedUser: "bob" }), { user: "bob" });
+      await page.render({ rendered: "x", client: null });
+      assert.deepEqual(await page.shown({ rendered: "x", renderedFor: "bob" }), ["loading undefined"]);
+    });
+
+    test("a hidden component does not show its first value under the user of a later one", async (t) => {
+      const page = Object.assign(pageOf(t, useLive, { expectedUser: "bob" }), { user: "bob" });
+      await page.render({ rendered: "x", mode: "hidden" });
+      const next = { rendered: "y", renderedFor: "bob", load: "/b" };
+      await page.render({ ...next, mode: "hidden" });
+      assert.ok(!page.seen.includes("stale x"));
+      assert.ok(!(await page.shown(next)).includes("stale x"));
+    });
+
+    test("a component without a topic drops the data at a logout", async (t) => {
+      const page = pageOf(t, useLive);
+      assert.equal(await page.render({ rendered: "x", topic: null }), "stale x");
+      await act(() => page.client.close());
+      assert.equal(page.container.textContent, "loading undefined");
+    });
+
+    // Each row has the options of the client, and what happens before the screen is shown.
+    const logouts = {
+      "another user's connection": [{}, (page, show) => page.logIn("bob").then(() => act(async () => show()))],
+      "a refusal": [{ expectedUser: "ada", onError() {} }, (page, show) => {
+        return page.logIn("bob").then(() => act(async () => show()));
+      }],
+      "a disconnect in the same task": [{}, (page, show) => act(async () => (page.client.disconnect(), show()))],
+      "a close in the same task": [{ expectedUser: "ada" }, (page, show) => {
+        return act(async () => (void page.client.close(), show()));
+      }],
+    };
+    for (const [logout, [options, logOutAnd]] of Object.entries(logouts)) {
+      for (const firstMode of ["hidden", "visible"]) {
+        test(`a screen that was first ${firstMode} commits nothing of its user after ${logout}`, async (t) => {
+          const page = Object.assign(pageOf(t, useLive, options), { latency: Infinity });
+          const commits = [];
+
+          // The element stays the same, so showing the screen does not by itself render it again.
+          const screen = h(page.Screen, { rendered: "x" });
+          function App({ mode }) {
+            useLayoutEffect(() => void commits.push(page.container.textContent));
+            return h(Activity, { mode }, h("p", null, screen));
+          }
+          await page.render({ mode: firstMode }, App);
+          const last = page.seen.at(-1);
+          await page.render({ mode: "hidden" }, App);
+          assert.equal(last, "stale x");
+
+          commits.length = 0;
+          const visible = h(StrictMode, null, h(App, { mode: "visible" }));
+          await logOutAnd(page, () => flushSync(() => page.root.render(visible)));
+          assert.deepEqual(commits, ["loading undefined"]);
+        });
+      }
+    }
+
+    test("with expectedUser, loadEarly renders nothing of another user", async (t) => {
+      const page = pageOf(t, useLive, { expectedUser: "ada", getToken: () => new Promise(() => {}), onError() {} });
+      await page.render({ loadEarly: true });
+      assert.deepEqual([await page.after(2000), page.urls], ["loading undefined", ["/a"]]);
     });
 
     test("two components share a topic and a value", async (t) => {
@@ -130,7 +219,7 @@ for (const [name, useLive] of Object.entries(hooks)) {
     });
 
     test("loadEarly makes one request before the join, and one after it", async (t) => {
-      const page = Object.assign(pageOf(t, useLive), { isDown: true, latency: 100 });
+      const page = Object.assign(pageOf(t, useLive, {}), { isDown: true, latency: 100 });
       await page.render({ loadEarly: true });
       assert.deepEqual([await page.after(200), page.urls.length], ["stale /a=1", 1]);
       Object.assign(page, { isDown: false, value: 2 });
@@ -142,7 +231,8 @@ for (const [name, useLive] of Object.entries(hooks)) {
 for (const initialData of [null, 0, false, "", []]) {
   test(`useQuery renders ${JSON.stringify(initialData)} as data`, async (t) => {
     const page = Object.assign(new Page(t), { latency: Infinity });
-    await hydrate(page, h(page.Query, { initialData }), h(page.Query, { initialData }));
+    const element = h(page.Query, { initialData, renderedFor: everybody });
+    await hydrate(page, element, element);
     await page.after(100);
     assert.deepEqual([page.result.status, page.result.data], ["stale", initialData]);
     assert.deepEqual(page.seen.filter((text) => text.startsWith("loading")), []);
@@ -151,7 +241,7 @@ for (const initialData of [null, 0, false, "", []]) {
 
 test("useList sorts its items and hides deletions on a server too", () => {
   const initialData = [{ id: 1 }, { id: 2, deleted: true }, { id: 3 }];
-  const options = { event: "item", load: "/a", sort: "-id", initialData };
+  const options = { event: "item", load: "/a", sort: "-id", initialData, renderedFor: "ada" };
   const List = () => useList(null, "room:1", options).items.map(({ id }) => id).join();
   assert.equal(renderToString(h(List)), "3,1");
 });

@@ -35,8 +35,9 @@ for (const suffix of ["", "-18"]) {
   for (const hook of ["useQuery", "useList"]) {
     test(`${hook} of react${suffix} keeps initialData through the two mounts of Strict Mode`, async (t) => {
       const { StrictMode, act, createElement: h, createRoot, [hook]: useLive } = bundled(suffix);
-      const site = Object.assign(new Site(t), { latency: 1000, value: [{ id: 2 }] });
-      const options = { load: site.load, initialData: [{ id: 1 }], ...(hook === "useList" && { event: "item" }) };
+      const site = Object.assign(new Site(t, { expectedUser: "ada" }), { latency: 1000, value: [{ id: 2 }] });
+      const rendered = { initialData: [{ id: 1 }], renderedFor: "ada" };
+      const options = { load: site.load, ...rendered, ...(hook === "useList" && { event: "item" }) };
       const seen = new Set();
       function Screen() {
         const { status, data, items = data } = useLive(site.client, "project:1", options);

@@ -10,10 +10,11 @@ import { eventually } from "../lib/wait.mjs";
 
 const fleet = new Fleet({
   routers: 1, edges: 1, http: true, config: `
+api_keys: []
 namespaces:
-  - {topics: "room:*", history: {size: 3}, presence: {key: params.user_id, meta: [status], update: [status]}}
-  - {topics: "plain:*"}
-  - {topics: "hall:*", presence: {key: params.user_id, max_listed: 1}}
+  - {topics: "room:*", join: open, push: relay, history: {size: 3}, presence: {key: params.user_id, meta: [status], update: [status]}}
+  - {topics: "plain:*", join: open, push: relay}
+  - {topics: "hall:*", join: open, push: relay, presence: {key: params.user_id, max_listed: 1}}
 `,
 });
 before(() => fleet.start());

@@ -12,11 +12,11 @@ const fleet = new Fleet({
   routers: 2,
   config: `
 namespaces:
-  - {topics: "room:*", history: {size: 1000}}
-  - {topics: "short:*", history: {size: 3}}
-  - {topics: "others:*", history: {size: 10}, push: relay_others}
-  - {topics: "latest:*", history: {size: 10}, replay: 1}
-  - {topics: "none:*"}
+  - {topics: "room:*", join: open, push: relay, history: {size: 1000}}
+  - {topics: "short:*", join: open, push: relay, history: {size: 3}}
+  - {topics: "others:*", join: open, history: {size: 10}, push: relay_others}
+  - {topics: "latest:*", join: open, push: relay, history: {size: 10}, replay: 1}
+  - {topics: "none:*", join: open, push: relay}
 `,
 });
 const clients = [];

@@ -40,7 +40,7 @@ after(() => handler.close().closeAllConnections());
 
 const config = (store = "memory") => JSON.stringify({
   history_store: store, move_spread: "1s", weight_wait: "100ms", drain_cooldown: "100ms", reconnect_wait: "1s",
-  namespaces: [{ topics: "relayed:*" }, { topics: "handled:*", push: "handler", handler: `http://${host}:${handler.address().port}` }]
+  namespaces: [{ topics: "relayed:*", join: "open", push: "relay" }, { topics: "handled:*", join: "open", push: "handler", handler: `http://${host}:${handler.address().port}` }]
     .map((namespace) => ({ ...namespace, history: { size: 10_000, bytes: "8MiB", ttl: "10m" } })),
 });
 

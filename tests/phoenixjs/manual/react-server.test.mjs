@@ -11,8 +11,8 @@ import { blocks } from "../lib/blocks.mjs";
 import { Browser } from "../lib/browser.mjs";
 import { Fleet, host } from "../lib/fleet.mjs";
 import { scratch } from "../lib/scratch.mjs";
+import { keyFile, sign } from "../lib/signed.mjs";
 
-const [client] = blocks("docs/react.md", "js");
 const [component, onServer, inBrowser] = blocks("docs/react.md", "jsx").slice(2);
 const sources = path.join(import.meta.dirname, "../../../clients/js");
 
@@ -28,22 +28,25 @@ function bundle(contents, options) {
 }
 
 test("the page has its data before any request, keeps it as text, and becomes live", async (t) => {
-  const fleet = new Fleet({ routers: 1, presence: 0, edges: 1, config: "{check_origin: false}" });
+  const namespaces = [{ topics: "project:*", join: "open", push: "deny" }];
+  const config = JSON.stringify({ check_origin: false, connect: "token", token_keys: keyFile, namespaces });
+  const fleet = new Fleet({ routers: 1, presence: 0, edges: 1, config });
   t.after(() => fleet.stop());
   await fleet.start();
 
-  const shared = client.replace("wss://example.com/socket", fleet.edges[0].socket) + component;
   const outfile = path.join(scratch("server"), "server.cjs");
-  bundle(shared + onServer, { platform: "node", outfile });
+  bundle(component + onServer, { platform: "node", outfile });
   const { pageOf } = createRequire(import.meta.url)(outfile);
-  const [script] = bundle(shared + inBrowser, { format: "esm", write: false }).outputFiles;
+  const app = component + inBrowser.replace("wss://example.com/socket", fleet.edges[0].socket);
+  const [script] = bundle(app, { format: "esm", write: false }).outputFiles;
 
   const hostile = "</script><script>alert(1)</script><!-- é";
   const project = { name: hostile };
   let release;
   const released = new Promise((resolve) => (release = resolve));
   const routes = {
-    "/": () => ["text/html", pageOf({ id: 1, project })],
+    "/": () => ["text/html", pageOf({ id: 1, project, user: "ada" })],
+    "/token": () => ["text/plain", sign({ sub: "ada" })],
     "/app.js": () => ["text/javascript", script.text],
     "/projects/1": () => released.then(() => ["application/json", JSON.stringify(project)]),
   };

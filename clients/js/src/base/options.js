@@ -2,7 +2,8 @@
 // expectedUser would silently turn a protection off.
 
 const ofLoads = ["onLoad", "onGap", "since", "onError"];
-const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", "initialData", "loadEarly"];
+const ofFirstData = ["initialData", "renderedFor", "loadEarly"];
+const ofQuery = ["load", "refresh", "headers", "credentials", "params", "onError", ...ofFirstData];
 const ofList = ["event", "sort", ...ofQuery, "onRestore"];
 
 /**
@@ -37,7 +38,7 @@ const optionNames = {
 const synonyms = [
   [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/interval|poll/, "refresh"],
   [/url|fetch|queryfn/, "load"], [/order|compar/, "sort"], [/abort/, "signal"],
-  [/initial|fallback/, "initialData"], [/eager|immediate/, "loadEarly"],
+  [/initial|fallback/, "initialData"], [/eager|immediate/, "loadEarly"], [/user|owner/, "renderedFor"],
 ];
 
 /**

@@ -28,7 +28,8 @@ import { Reader } from "./reader.js";
  * HookControls is what a query or a list offers to its hook besides the public handle.
  * @typedef {object} HookControls
  * @property {() => void} showOptions shows the effect of new options at once
- * @property {(changes: api.QueryChanges) => void} [change] gives a query another URL or other topics
+ * @property {(changes: api.QueryChanges) => void} change gives a query another URL or other topics. A list reads its
+ *   URL from the options, and only notes that it has changed.
  * @property {(forget: () => void) => (() => void) | null} watchUser calls forget when the present data may no longer
  *   be the user's, even after leave. It returns a function that ends the watch, or null if the data may be another
  *   user's already.

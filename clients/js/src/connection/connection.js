@@ -113,6 +113,9 @@ export class Connection {
     this.connector.stop();
     this.identity.end();
     this.wire.hangUp(closing);
+
+    // This may be a logout, and a hidden screen can reappear before the listeners of the state are called.
+    this.notifyUserListeners();
   }
 
   /**
@@ -393,6 +396,11 @@ export class Connection {
    */
   identified() {
     for (const channel of this.channels) channel.identified();
+    this.notifyUserListeners();
+  }
+
+  /** @returns {void} */
+  notifyUserListeners() {
     for (const listener of [...this.userListeners]) guarded(this.report, listener);
   }
 }

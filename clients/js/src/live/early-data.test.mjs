@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { everybody } from "../index.js";
 import { Site, browser, stateOf, watch } from "../testing/scripted-query.mjs";
 
 const tokenOf = (sub) => `e30.${Buffer.from(JSON.stringify({ sub })).toString("base64url")}.x`;
@@ -35,8 +36,8 @@ for (const [kind, open] of Object.entries(kinds)) {
     });
 
     test("initialData is there at once, costs no request, and is stale until the load after the join", async (t) => {
-      const site = slowSite(t);
-      const live = open(site, { initialData: rows(0) });
+      const site = slowSite(t, { expectedUser: "ada" });
+      const live = open(site, { initialData: rows(0), renderedFor: "ada" });
       assert.equal(shownBy(live), "stale: not connected 0");
       await site.pass(400);
       assert.equal(shownBy(live), "stale: catching up 0");
@@ -138,22 +139,28 @@ for (const [kind, open] of Object.entries(kinds)) {
     const refuseTokens = () => fetch.mock.mockImplementation(async () => new Response("", { status: 401 }));
 
     // Each row has whether the data stays, the options of the client, and what happens once the data is shown.
-    const events = {
-      "the edge refuses another user": [false, { expectedUser: "ada", getToken: opaqueToken }, isBob],
-      "the token is another user's while Skein is down": [false, { expectedUser: "" }, down],
-      "the token route reports a logout": [false, { expectedUser: "ada", getToken: "/token" }, refuseTokens],
-      "the client is closed": [false, { expectedUser: "ada" }, (site) => site.client.close()],
-      "another user connects before the first token": [false, {}, relogin("bob")],
-      "another user connects before the first connection": [false, {}, down, wait, relogin("bob")],
-      "the same user connects again": [true, {}, down, wait, relogin("ada")],
-      "the expected user connects again before the first token": [true, { expectedUser: "ada" }, relogin("ada")],
+    const eventsOf = {
+      initialData: {
+        "the edge refuses another user": [false, { expectedUser: "ada", getToken: opaqueToken }, isBob],
+        "the token is another user's while Skein is down": [false, { expectedUser: "" }, down],
+        "the token route reports a logout": [false, { expectedUser: "ada", getToken: "/token" }, refuseTokens],
+        "the client is closed": [false, { expectedUser: "ada" }, (site) => site.client.close()],
+        "the expected user connects again before the first token": [true, { expectedUser: "ada" }, relogin("ada")],
+      },
+      loadEarly: {
+        "the client is closed": [false, {}, (site) => site.client.close()],
+        "the token route reports a logout": [false, { getToken: "/token" }, refuseTokens],
+        "another user connects before the first token": [false, {}, relogin("bob")],
+        "another user connects before the first connection": [false, {}, down, wait, relogin("bob")],
+        "the same user connects again": [true, {}, down, wait, relogin("ada")],
+      },
     };
-    for (const [name, [stays, options, ...steps]] of Object.entries(events)) {
-      for (const option of ["initialData", "loadEarly"]) {
+    for (const [option, events] of Object.entries(eventsOf)) {
+      for (const [name, [stays, options, ...steps]] of Object.entries(events)) {
         test(`the data of ${option} ${stays ? "stays" : "is dropped"} if ${name}`, async (t) => {
           t.mock.method(globalThis, "fetch", async () => new Response("", { status: 500 }));
           const site = slowSite(t, options);
-          const live = open(site, { [option]: option === "loadEarly" || rows(1) });
+          const live = open(site, { [option]: option === "loadEarly" || rows(1), renderedFor: options.expectedUser });
           await site.pass(100);
           assert.equal(shownBy(live), "stale: not connected 1");
 
@@ -165,6 +172,80 @@ for (const [kind, open] of Object.entries(kinds)) {
       }
     }
 
+    /** sawData returns a function that reports whether a listener has seen the rows with a number. */
+    function sawData(live) {
+      const seen = watch(live);
+      return (n) => seen.some((line) => line.includes(`"n":${n}`));
+    }
+
+    test("with expectedUser, the early result waits for that user's token, and then outlasts an outage", async (t) => {
+      const site = Object.assign(slowSite(t, { expectedUser: "ada" }), { isDown: true });
+      const live = open(site, { loadEarly: true });
+      await site.pass(300);
+      assert.equal(shownBy(live), "loading undefined");
+      await site.pass(100);
+      assert.equal(shownBy(live), "stale: not connected 1");
+      await site.pass(30_000);
+      assert.deepEqual([shownBy(live), site.loads.length], ["stale: not connected 1", 1]);
+
+      site.user = "bob";
+      await site.pass(30_000);
+      assert.match(shownBy(live), /^loading.* undefined$/);
+    });
+
+    test("an early result that follows the user's token waits for nothing", async (t) => {
+      const site = Object.assign(slowSite(t, { expectedUser: "ada" }), { isDown: true, latency: 500 });
+      const live = open(site, { loadEarly: true });
+      await site.pass(500);
+      assert.equal(shownBy(live), "stale: not connected 1");
+    });
+
+    test("if the token names nobody, the early result waits for the edge, but not for the next load", async (t) => {
+      const site = slowSite(t, { expectedUser: "ada", getToken: opaqueToken });
+      const live = open(site, { loadEarly: true });
+      await site.pass(300);
+      assert.equal(shownBy(live), "loading undefined");
+      site.value = rows(2);
+      await site.pass(100);
+      assert.equal(shownBy(live), "stale: catching up 1");
+      await site.pass(100);
+      assert.deepEqual([shownBy(live), site.loads.length], ["current 2", 2]);
+    });
+
+    const logins = { "a JWT": {}, "another token": { getToken: opaqueToken }, "a cookie": { getToken: null } };
+    for (const [login, options] of Object.entries(logins)) {
+      for (const isDown of [false, true]) {
+        test(`with ${login}, Ada never sees Bob's early result${isDown ? " from an outage" : ""}`, async (t) => {
+          const site = Object.assign(slowSite(t, { expectedUser: "ada", ...options }), { user: "bob", isDown });
+          const saw = sawData(open(site, { loadEarly: true }));
+          await site.pass(100_000, 500);
+          Object.assign(site, { user: "ada", value: rows(2), isDown: false });
+          await site.pass(30_000, 500);
+          assert.deepEqual([saw(1), saw(2)], [false, true]);
+        });
+      }
+    }
+
+    test("the token of a lost connection does not vouch for a later early result", async (t) => {
+      const site = slowSite(t, { expectedUser: "ada" });
+      await site.pass(1000);
+      Object.assign(site, { user: "bob" }).drop();
+      const saw = sawData(open(site, { loadEarly: true }));
+      await site.pass(10_000);
+      assert.deepEqual([site.loads.length, saw(1)], [1, false]);
+    });
+
+    test("a connection that may be dead does not vouch for an early result", async (t) => {
+      const tab = browser(t);
+      const site = slowSite(t, { expectedUser: "ada" });
+      await site.pass(1000);
+      Object.assign(site, { user: "bob", conn: null });
+      tab.fire("offline");
+      const saw = sawData(open(site, { loadEarly: true }));
+      await site.pass(90_000, 500);
+      assert.deepEqual([site.loads.length > 0, saw(1)], [true, false]);
+    });
+
     test("an early load of the previous user is aborted", async (t) => {
       const site = Object.assign(slowSite(t), { latency: 300 });
       const seen = watch(open(site, { loadEarly: true }));
@@ -174,21 +255,6 @@ for (const [kind, open] of Object.entries(kinds)) {
       await site.pass(3000);
       assert.ok(site.loads[0].signal.aborted);
       assert.deepEqual([seen.filter((line) => line.includes('"n":1')), seen.at(-1)], [[], 'current [{"id":1,"n":2}]']);
-    });
-
-    test("the same initialData is not shown again to a later user of this client or another one", async (t) => {
-      const site = slowSite(t);
-      const initialData = rows(0);
-      open(site, { initialData });
-      await site.pass(1000);
-      assert.equal(shownBy(open(site, { initialData })), "stale: catching up 0");
-
-      relogin("bob")(site);
-      await site.pass(1000);
-      assert.equal(shownBy(open(site, { initialData })), "loading undefined");
-      assert.match(shownBy(open(site, { initialData: rows(0) })), /^stale.* 0$/);
-      assert.equal(shownBy(open(slowSite(t, { expectedUser: "bob" }), { initialData })), "loading undefined");
-      assert.equal(shownBy(open(slowSite(t, { expectedUser: "ada" }), { initialData })), "stale: not connected 0");
     });
 
     test("invalid values are rejected", (t) => {
@@ -202,7 +268,7 @@ for (const [kind, open] of Object.entries(kinds)) {
 
 for (const initialData of [null, 0, false, "", []]) {
   test(`${JSON.stringify(initialData)} is data of a query`, (t) => {
-    const { data, status } = slowSite(t).query("project:1", { initialData });
+    const { data, status } = slowSite(t).query("project:1", { initialData, renderedFor: everybody });
     assert.deepEqual([data, status], [initialData, "stale"]);
   });
 }
@@ -210,7 +276,7 @@ for (const initialData of [null, 0, false, "", []]) {
 test("a query keeps the object of initialData if the load returns the same JSON", async (t) => {
   const site = slowSite(t);
   const initialData = rows(1);
-  const query = site.query("project:1", { initialData });
+  const query = site.query("project:1", { initialData, renderedFor: everybody });
   await site.pass(500);
   assert.equal(query.status, "current");
   assert.equal(query.data, initialData);
@@ -227,7 +293,7 @@ test("the load after the join respects the Retry-After of the early one", async 
 test("a list sorts its initialData and hides deletions, and its first load replaces all of it", async (t) => {
   const site = Object.assign(slowSite(t), { value: [{ id: 1, version: 1 }] });
   const initialData = [{ id: 1, version: 5 }, { id: 2, deleted: true }, { id: 3 }];
-  const list = kinds.list(site, { initialData, sort: "-id" });
+  const list = kinds.list(site, { initialData, renderedFor: everybody, sort: "-id" });
   assert.deepEqual(list.items, [{ id: 3 }, { id: 1, version: 5 }]);
   await site.pass(500);
   assert.deepEqual(list.items, site.value);
@@ -235,8 +301,9 @@ test("a list sorts its initialData and hides deletions, and its first load repla
 
 test("a list rejects initialData that no load could return, and joins nothing", async (t) => {
   const site = slowSite(t);
-  assert.throws(() => kinds.list(site, { initialData: null }), /initialData of "project:1": it must be an array/);
-  assert.throws(() => kinds.list(site, { initialData: [{}] }), /initialData of "project:1": an item has no id/);
+  const open = (initialData) => kinds.list(site, { initialData, renderedFor: "ada" });
+  assert.throws(() => open(null), /initialData of "project:1": it must be an array/);
+  assert.throws(() => open([{}]), /initialData of "project:1": an item has no id/);
   await site.pass(1000);
   assert.deepEqual(site.joins, []);
 });

@@ -6,7 +6,9 @@ import { warnOfNoHistory, warnOfUnknownField } from "../base/options.js";
 import { failure, jsonIn, urlIn, withoutQuery } from "../base/request.js";
 import { handleOf, subscribe } from "../channel/screen.js";
 import { anotherUser } from "../login/admission.js";
-import { checkStartOptions, claimInitialData } from "./initial-data.js";
+import { ownerOf } from "../login/rendered-for.js";
+import { EarlyGate } from "./early-gate.js";
+import { checkStartOptions } from "./initial-data.js";
 import { ListRefetchRules } from "./list-refetch.js";
 import { changesOf, checkLoadOptions, comparableText, refreshOf, reporterOf, runLoad } from "./load.js";
 import { byId, orderOf } from "./order.js";
@@ -18,6 +20,7 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
 
 /** @import * as api from "../../index.js" */
 /** @import { Connection } from "../connection/connection.js" */
+/** @typedef {api.ListOptions & api.RenderedData<unknown>} Options */
 
 // The listeners wait this long for further messages. The wait doubles during a burst, up to the longest delay.
 const shortestDelay = 10;
@@ -32,7 +35,7 @@ const replicaLag = 3000;
 
 /**
  * checkListOptions throws for an invalid option.
- * @type {(topic: string, options: api.ListOptions) => void}
+ * @type {(topic: string, options: Options) => void}
  */
 export function checkListOptions(topic, options) {
   const { event, sort } = options;
@@ -48,23 +51,22 @@ export function checkListOptions(topic, options) {
 
 /**
  * initialRows returns the rows of the option initialData. It throws unless the data is what a load may return.
- * @type {(topic: string, data: unknown) => Rows}
+ * @type {(topic: string, data: unknown) => import("./rows.js").Row[]}
  */
 function initialRows(topic, data) {
   const source = `initialData of "${topic}"`;
   if (!Array.isArray(data)) throw new TypeError(`${source}: it must be an array; pass [] for an empty list`);
 
-  const rows = new Rows();
-  rows.replace(Array.from(data, (item) => rowOf(item, source)));
-  return rows;
+  return Array.from(data, (item) => rowOf(item, source));
 }
 
 /**
  * initialItems returns the items with which a list would begin.
- * @type {(topic: string, options: Pick<api.ListOptions, "initialData" | "sort">) => unknown[]}
+ * @type {(topic: string, options: Pick<Options, "initialData" | "sort">) => unknown[]}
  */
 export function initialItems(topic, { initialData, sort }) {
-  const rows = initialRows(topic, initialData);
+  const rows = new Rows();
+  rows.replace(initialRows(topic, initialData));
   try {
     rows.sort(orderOf(sort), { anew: true });
   } catch {
@@ -86,6 +88,7 @@ export function initialItems(topic, { initialData, sort }) {
  *
  * Invariants:
  * - The items belong to loginOfData, and followUser drops them as soon as another user has logged in.
+ * - Until a load has succeeded, the items are those of initialData whenever their owner is the user.
  * - After the first join, a load begins only while the list is live, which means joined on a connection that is known
  *   to work. That ensures that it carries the right user's cookie.
  * - The status is not stored. It follows from hasLoaded and cause.
@@ -94,15 +97,18 @@ export class LiveList {
   /**
    * @param {Connection} connection
    * @param {string} topic
-   * @param {api.ListOptions} options can change later, because a React hook updates them after each render
+   * @param {Options} options can change later, because a React hook updates them after each render
    * @param {(options: api.JoinOptions) => import("../channel/screen.js").Screen} join
    */
   constructor(connection, topic, options, join) {
-    const owner = claimInitialData(connection.identity, options.initialData);
+    const owner = ownerOf("list", options);
     this.connection = connection;
     this.options = options;
 
-    this.rows = owner ? initialRows(topic, options.initialData) : new Rows();
+    this.rows = new Rows();
+    /** The rows of initialData with their owner, until the first result of a load. */
+    this.rendered = owner === null ? null : { owner, rows: initialRows(topic, options.initialData) };
+    this.earlyGate = new EarlyGate(connection);
     /**
      * The sorted items that the application has last read. currentItems brings them up to date.
      * @type {readonly any[]}
@@ -116,13 +122,13 @@ export class LiveList {
      */
     this.loads = 0;
     /** Whether the list has items to show, from a load or from initialData. */
-    this.hasLoaded = owner !== null;
+    this.hasLoaded = false;
     /**
-     * The login to which the items belong. It is that of the latest join. Before the first join, it is the login that
-     * has got the items from initialData or loadEarly.
+     * The login to which the items belong. It is that of the latest join. Before the first join, it is the login under
+     * which the list has shown initialData, or has begun its early load.
      * @type {import("../login/logins.js").Login | null}
      */
-    this.loginOfData = owner;
+    this.loginOfData = null;
 
     this.reloads = new Reloads();
     /** Whether a load must begin as soon as the list is live. */
@@ -210,6 +216,7 @@ export class LiveList {
     this.subscriptions = [connector, heartbeats].map(({ listeners }) => subscribe(listeners, update));
     this.subscriptions.push(subscribe(connection.userListeners, () => this.followUser()));
 
+    this.followRendered();
     if (options.loadEarly) this.refetcher.request();
   }
 
@@ -285,6 +292,8 @@ export class LiveList {
     // would load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
 
+    this.rendered = null;
+    this.earlyGate.discard();
     this.rows.replace(rows);
     this.rules.loaded(this.rows.count, { background: false });
     this.refetcher.reset();
@@ -298,12 +307,17 @@ export class LiveList {
    */
   async loadEarly(signal) {
     this.loginOfData ??= this.connection.identity.current;
+    const passGate = this.earlyGate.loadBegins();
     const rows = await this.fetchRows(signal);
-    return () => {
+
+    const show = () => {
+      this.loginOfData ??= this.connection.identity.current;
+      this.rendered = null;
       this.rows.replace(rows);
       this.hasLoaded = true;
       this.notifyLater();
     };
+    return () => passGate(show);
   }
 
   /**
@@ -369,6 +383,7 @@ export class LiveList {
     if (load !== undefined) {
       checkLoadOptions("list.reload", { load }, "the items");
       this.options.load = load;
+      this.routeChanged();
     }
 
     this.screen.rejoinUnlessRefused();
@@ -378,6 +393,15 @@ export class LiveList {
 
     // The listeners do not wait for further messages, because the caller expects the page to show the result.
     return ended.then(() => this.reporter.notify());
+  }
+
+  /**
+   * routeChanged forgets the items that the list has yet to show, because they are those of the previous route.
+   * @returns {void}
+   */
+  routeChanged() {
+    if (!this.hasLoaded) this.rendered = null;
+    this.earlyGate.discard();
   }
 
   /**
@@ -561,11 +585,41 @@ export class LiveList {
   }
 
   /**
-   * followUser drops the items if another user has logged in. Items from before the first join fall under a stricter
-   * rule, because no edge has confirmed their user.
+   * followUser brings the items in line with the latest news about the user.
    * @returns {void}
    */
   followUser() {
+    this.dropItemsOfOtherUser();
+    this.followRendered();
+    this.earlyGate.update();
+  }
+
+  /**
+   * followRendered shows the rows of initialData while their owner is the user, and hides them otherwise.
+   * @returns {void}
+   */
+  followRendered() {
+    const { connection: { identity }, rendered } = this;
+    if (!rendered) return;
+
+    const mayShow = identity.mayShowDataOf(rendered.owner);
+    if (mayShow) this.loginOfData ??= identity.current;
+    if (mayShow === this.hasLoaded) return;
+
+    // The list gets a copy, because messages change its rows, and the next user must not see those changes.
+    this.rows = new Rows();
+    if (mayShow) this.rows.replace(rendered.rows.map((row) => ({ ...row })));
+    this.items = [];
+    this.hasLoaded = mayShow;
+    this.reporter.notifySoon();
+  }
+
+  /**
+   * dropItemsOfOtherUser drops the items if another user has logged in. Items from before the first join fall under a
+   * stricter rule, because no edge has confirmed their user.
+   * @returns {void}
+   */
+  dropItemsOfOtherUser() {
     const { connection: { identity }, loginOfData } = this;
     if (!loginOfData) return;
 
@@ -579,6 +633,7 @@ export class LiveList {
     this.refusal = null;
 
     this.loads++; // a running load is outdated
+    this.earlyGate.discard();
     this.refetcher.reset();
     this.reporter.notifySoon();
   }

@@ -5,7 +5,8 @@ import { failure, jsonIn } from "../base/request.js";
 import { checkJSON } from "../channel/message.js";
 import { isTemporary } from "../channel/outbox.js";
 import { handleOf, subscribe } from "../channel/screen.js";
-import { claimInitialData } from "./initial-data.js";
+import { ownerOf } from "../login/rendered-for.js";
+import { EarlyGate } from "./early-gate.js";
 import { changesOf, checkLoadOptions, comparableText, refreshOf, reporterOf, runLoad } from "./load.js";
 import { Refetcher } from "./refetcher.js";
 import { refusalAfter } from "./refusal.js";
@@ -15,6 +16,7 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
 /** @import { Screen } from "../channel/screen.js" */
 /** @import { Connection } from "../connection/connection.js" */
 /** @import { Login } from "../login/logins.js" */
+/** @typedef {api.QueryOptions & api.RenderedData<unknown>} Options */
 
 /**
  * @typedef {object} Result is the data of a query, with what is known about its origin
@@ -22,7 +24,7 @@ import { StatusReporter, catchingUp, notConnected, rejectionOf } from "./status.
  * @property {string | null} text is the data as JSON, for comparisons, or null if JSON cannot describe it
  * @property {Login} login is the login under which its load began
  * @property {boolean} confirmed says whether an edge had admitted the user when its load began
- * @property {boolean} isEarly says whether it comes from the option initialData or loadEarly
+ * @property {boolean} isEarly says whether it comes from the option loadEarly
  */
 
 const changeEvent = "changed";
@@ -70,12 +72,13 @@ function deniesAccess(rejection) {
 }
 
 /**
- * initialResult returns the result for the option initialData, or null if there is none that the page may show.
- * @type {(connection: Connection, data: unknown) => Result | null}
+ * renderedData returns the option initialData with its owner, or null if there is none that anybody may see.
+ * @param {Options} options
  */
-function initialResult(connection, data) {
-  const login = claimInitialData(connection.identity, data);
-  return login && { data, text: comparableText(data), login, confirmed: false, isEarly: true };
+function renderedData(options) {
+  const owner = ownerOf("query", options);
+  const data = options.initialData;
+  return owner === null ? null : { owner, data, text: comparableText(data) };
 }
 
 /**
@@ -85,6 +88,7 @@ function initialResult(connection, data) {
  *
  * Invariants:
  * - The result belongs to result.login, and followUser drops it as soon as another user has logged in.
+ * - The data of initialData is no result. It takes the place of the first one whenever its owner is the user.
  * - A query also loads without a connection, but only an edge can confirm whose cookie the page has. Such a result is
  *   never current, and is loaded again after the next connect.
  * - After an invalidation, the result is stale until a load that began later has succeeded.
@@ -93,7 +97,7 @@ export class LiveQuery {
   /**
    * @param {Connection} connection
    * @param {string[]} topics
-   * @param {api.QueryOptions} options can change later, because a React hook updates them after each render
+   * @param {Options} options can change later, because a React hook updates them after each render
    * @param {(topic: string, options: api.JoinOptions) => Screen} join joins a topic, and returns the query's share of
    *   its channel
    */
@@ -113,12 +117,20 @@ export class LiveQuery {
     /**
      * The latest result that was shown, or null.
      * @private
+     * @type {Result | null}
      */
-    this.result = initialResult(connection, options.initialData);
+    this.result = null;
     /**
-     * The load of the option loadEarly is "due" until it begins, and "shown" from its success until the next load.
+     * The option initialData with its owner, until the first result.
      * @private
-     * @type {"due" | "shown" | "none"}
+     */
+    this.rendered = renderedData(options);
+    /** @private */
+    this.earlyGate = new EarlyGate(connection);
+    /**
+     * The load of the option loadEarly is "due" until it begins, and "done" from its success until the next load.
+     * @private
+     * @type {"due" | "done" | "none"}
      */
     this.earlyLoad = options.loadEarly ? "due" : "none";
     /**
@@ -197,17 +209,28 @@ export class LiveQuery {
 
   /** @returns {unknown} */
   get data() {
-    return this.result?.data;
+    return this.shown?.data;
   }
 
   /** @returns {boolean} */
   get hasLoaded() {
-    return this.result !== null;
+    return this.shown !== null;
   }
 
   /** @returns {Login | null} */
   get loginOfData() {
-    return this.result?.login ?? null;
+    if (this.result) return this.result.login;
+    return this.hasLoaded ? this.connection.identity.current : null;
+  }
+
+  /**
+   * The data that the page may see, or null. The owner of rendered data is checked at each read.
+   * @private
+   * @returns {Pick<Result, "data" | "text"> | null}
+   */
+  get shown() {
+    const { connection, rendered, result } = this;
+    return rendered && connection.identity.mayShowDataOf(rendered.owner) ? rendered : result;
   }
 
   /**
@@ -255,6 +278,7 @@ export class LiveQuery {
 
     if (load !== undefined) {
       this.options.load = load;
+      if (!this.hasLoaded) this.rendered = null; // it must not appear later, as the data of the new route
       this.restart();
     }
     if (names) this.setTopics(names);
@@ -394,6 +418,7 @@ export class LiveQuery {
   restart() {
     this.invalidations++;
     this.refetcher.reset();
+    this.earlyGate.discard();
     this.earlyLoad = this.options.loadEarly ? "due" : "none";
     if (!this.hasLoaded) this.refusal = null;
   }
@@ -439,6 +464,11 @@ export class LiveQuery {
     this.earlyLoad = "none";
     this.owesLoad = !confirmed;
 
+    // Until the first confirmed result, any further load stands in for the early one, and so must pass the gate too.
+    const needsGate = isEarly || (this.options.loadEarly && !confirmed && !this.result?.confirmed);
+    const passGate = needsGate ? this.earlyGate.loadBegins() : null;
+    this.earlyGate.discard();
+
     const data = await runLoad(connection, this.options, signal, anyJSON);
 
     // The usual mistakes are a missing return, and returning the Response of fetch.
@@ -446,10 +476,10 @@ export class LiveQuery {
       throw failure(`${this.name}: the function must return JSON, such as the result of response.json(), or null`);
     }
 
-    return () => {
+    const show = () => {
       const text = comparableText(data);
       this.result = { data: this.dataToShow(data, text), text, login, confirmed, isEarly };
-      if (isEarly) this.earlyLoad = "shown";
+      this.rendered = null;
       this.repaired = invalidations;
 
       // The route has ended its refusal, so the edge may accept the closed topics again too.
@@ -457,6 +487,11 @@ export class LiveQuery {
         for (const { screen } of this.joins.values()) screen.reopen();
       }
       this.refusal = null;
+    };
+    return () => {
+      if (isEarly) this.earlyLoad = "done";
+      if (passGate) passGate(show);
+      else show();
     };
   }
 
@@ -468,13 +503,13 @@ export class LiveQuery {
    * @type {(data: unknown, text: string | null) => unknown}
    */
   dataToShow(data, text) {
-    const { result } = this;
-    if (!result || text === null) return data;
+    const { shown } = this;
+    if (!shown || text === null) return data;
 
-    if (text === result.text && text === comparableText(result.data)) return result.data;
+    if (text === shown.text && text === comparableText(shown.data)) return shown.data;
 
     // The function in load may have modified its earlier result, and returned it again. The page then needs a copy.
-    return data === result.data ? JSON.parse(text) : data;
+    return data === shown.data ? JSON.parse(text) : data;
   }
 
   /**
@@ -488,6 +523,7 @@ export class LiveQuery {
     const { connection, refetcher } = this;
     const { connector, heartbeats } = connection;
     connection.probeIfSlept();
+    this.earlyGate.update();
     this.dropUnsafeEarlyResult();
 
     this.wasInterrupted = !this.hasLoaded && (this.wasInterrupted || connector.state === "waiting");
@@ -510,7 +546,7 @@ export class LiveQuery {
     this.wasConfirmed = this.isConfirmed;
 
     // An early load must not delay the first load after the joins, so that one is requested without a pause.
-    if (this.earlyLoad === "shown" && this.state === "settled") refetcher.request();
+    if (this.earlyLoad === "done" && this.state === "settled") refetcher.request();
 
     // After a join, the edge replays the events that the page has missed, and no frame marks their end. So the query
     // requests a heartbeat, whose reply arrives behind them.
@@ -527,7 +563,7 @@ export class LiveQuery {
    * @returns {unknown}
    */
   cause() {
-    const { channels, connection, refetcher, result } = this;
+    const { channels, connection, hasLoaded, refetcher, result } = this;
     if (this.hasLeft) return "channel closed";
 
     const refusal = connection.identity.refusal ?? this.refusal;
@@ -535,12 +571,12 @@ export class LiveQuery {
     if (problem !== null) return problem;
 
     if (!this.isConfirmed) {
-      const isFirstAttempt = !result && !this.wasInterrupted && connection.connector.state !== "closed";
+      const isFirstAttempt = !hasLoaded && !this.wasInterrupted && connection.connector.state !== "closed";
       return isFirstAttempt ? null : notConnected;
     }
-    if (!result) return null;
+    if (!hasLoaded) return null;
 
-    const isOutdated = this.repaired < this.invalidations || !result.confirmed || this.owesLoad;
+    const isOutdated = this.repaired < this.invalidations || !result?.confirmed || this.owesLoad;
     const isJoining = [...this.joins.values()].some(({ screen, channel }) => {
       return channel.state !== "joined" || !channel.loaded || screen.channel.isReplaying;
     });

@@ -21,6 +21,8 @@ export class Admission {
      * set through an outage or a disconnect, because neither changes the page's cookies.
      */
     this.hasLostLogin = false;
+    /** Whether any attempt was refused since that connection. This stays set in the same way. */
+    this.wasRefused = false;
     /** The credentials of the latest admitted connection, or an empty string after a refusal. */
     this.admitted = "";
     /**
@@ -39,6 +41,7 @@ export class Admission {
     this.reset();
     this.admitted = credentials;
     this.hasLostLogin = false;
+    this.wasRefused = false;
   }
 
   /**
@@ -64,6 +67,7 @@ export class Admission {
    */
   refuse(reason, report) {
     this.refusal = reason;
+    this.wasRefused = true;
     if (reason === this.reported) return;
 
     this.reported = reason;

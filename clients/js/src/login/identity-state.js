@@ -1,10 +1,12 @@
 import { Admission } from "./admission.js";
 import { Logins, isBlank, isNamed, labelOf, storedGuest } from "./logins.js";
+import { everybody } from "./rendered-for.js";
 
 /** @import { Authenticator, Tokens } from "./authenticator.js" */
 /** @import { FallbackUserCheck } from "./fallback-check.js" */
 /** @import { Login, Verdict } from "./logins.js" */
 /** @import { Owner } from "./owner.js" */
+/** @import { DataOwner } from "./rendered-for.js" */
 /** @import { Author } from "./stored-author.js" */
 
 /**
@@ -48,7 +50,12 @@ export class IdentityState {
      * @protected
      */
     this.credentials = "";
-    /** Whether a frame has arrived since that attempt began. A refused connection gets none. */
+    /**
+     * This object stands for the running attempt to connect, or between two attempts for the next one. hasUsersToken
+     * says whether getToken has returned a token for it whose subject is the expected user.
+     */
+    this.attempt = { hasUsersToken: false };
+    /** Whether a frame has arrived since the latest attempt began. A refused connection gets none. */
     this.hasFirstFrame = false;
     /**
      * Whether the latest first frame has named the user. An older edge names nobody, and checks no user either.
@@ -182,8 +189,21 @@ export class IdentityState {
   }
 
   /**
-   * mayShowEarlyData reports whether a page may show data that it has got under a login before its first join, such as
-   * data that the server has rendered.
+   * mayShowDataOf reports whether a page may show data that the server has rendered for an owner. The user must be
+   * known by the server's own name, from expectedUser or from an edge, because a token can use another name.
+   * @type {(owner: DataOwner) => boolean}
+   */
+  mayShowDataOf(owner) {
+    if (owner === everybody) return true;
+
+    // A connect handler can report a logout with any reason.
+    const { current, isOver } = this.logins;
+    const mayHaveLeft = isOver || this.admission.wasRefused;
+    return !mayHaveLeft && current.knownUser === owner && this.mayShowEarlyData(current);
+  }
+
+  /**
+   * mayShowEarlyData reports whether a page may show data that it has got under a login before its first join.
    * @type {(login: Login) => boolean}
    */
   mayShowEarlyData(login) {

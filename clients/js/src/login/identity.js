@@ -69,6 +69,7 @@ export class Identity extends IdentityState {
       isLoggedIn: () => this.logins.isActive,
       onToken: (token, mayBeOther) => {
         this.learnFrom(token);
+        this.vouchWith(token);
         if (mayBeOther && this.owner.isOpen) this.reconnectIfTokenDiffers();
       },
       onLoggedOut: () => this.loggedOutByBackend(options.report),
@@ -125,6 +126,7 @@ export class Identity extends IdentityState {
   end() {
     this.logins.end();
     this.admission.reset();
+    this.attempt = { hasUsersToken: false };
     this.authenticator?.forget();
   }
 
@@ -328,6 +330,7 @@ export class Identity extends IdentityState {
    */
   attemptEnded() {
     this.admission.refusal = null;
+    this.attempt = { hasUsersToken: false };
   }
 
   /**
@@ -409,6 +412,16 @@ export class Identity extends IdentityState {
     const isOtherUser = logins.learn(hintsOf(credentials));
     if (isOtherUser) this.reconnect();
     owner.identified();
+  }
+
+  /**
+   * vouchWith notes whether a new token is that of the expected user, for which early results wait.
+   * @private
+   * @type {(token: string) => void}
+   */
+  vouchWith(token) {
+    this.attempt.hasUsersToken = hintsOf(token).subject === this.logins.expected;
+    if (this.attempt.hasUsersToken) this.owner.notifyUserListeners();
   }
 
   /**

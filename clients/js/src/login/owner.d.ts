@@ -24,6 +24,8 @@ export interface Owner {
   drop(closing: { reason: string }): void;
   /** Lets the channels and queries react to news about the user. */
   identified(): void;
+  /** Lets only the queries, the lists and the hooks react to such news. */
+  notifyUserListeners(): void;
   /** Gives the latest token to all channels. */
   pushToken(): Promise<unknown>;
 }

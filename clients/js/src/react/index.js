@@ -2,26 +2,22 @@
 // member: an object that joins the topic when React subscribes to it, and leaves when React unsubscribes. The argument
 // source of each hook is a SkeinClient, or a Socket of phoenix.js.
 
-import * as React from "react";
 import { useEffect, useInsertionEffect, useMemo, useSyncExternalStore } from "react";
+import { ownerOf } from "../login/rendered-for.js";
 import { urlOf } from "./arguments.js";
 import { useInitialData } from "./initial-data.js";
 import { ListMember } from "./list-member.js";
 import { Member } from "./member.js";
 import { QueryMember } from "./query-member.js";
 import { catchingUp, firstQueryState, idle, joining } from "./state.js";
+import { canHideComponents, useMayShow } from "./viewer.js";
 
-/** @import { ListOptions, QueryOptions, Topics } from "../../index.js" */
+/** @import { ListOptions, QueryOptions, RenderedData, Topics } from "../../index.js" */
 /** @import { ChannelOptions as Options, ChannelState as State, PresenceEntries as List } from "../../react.js" */
 /** @import { Source } from "./arguments.js" */
 /** @import { ListState, QueryState } from "./state.js" */
 
 const nobody = /** @type {List} */ ([]);
-
-// <Activity> can hide a component, whose data is then kept for its return. Versions of React without it never need
-// that. They also skip the cleanup of an insertion effect if its component unmounts behind the fallback of <Suspense>,
-// so the data would stay in memory.
-const canHideComponents = "Activity" in React || "unstable_Activity" in React;
 
 /**
  * useChannel joins a topic while the component is mounted, and resumes after reconnects.
@@ -41,19 +37,19 @@ export function useChannel(source, topic, options = {}) {
  * useList keeps a live list while the component is mounted.
  * @param {Source | null | undefined} source
  * @param {string | null | undefined} topic
- * @param {ListOptions} given
+ * @param {ListOptions & RenderedData<unknown>} given
  * @returns {ListState & Pick<ListMember, "send" | "push" | "reload">}
  */
 export function useList(source, topic, given) {
-  const initialData = /** @type {ListOptions["initialData"]} */ (useInitialData(source, topic, given));
-  const options = { ...given, initialData };
+  const rendered = useInitialData("useList", source, topic, given);
+  const options = { ...given, ...rendered };
 
-  // A list drops its initial data when the user changes. Without a source or a topic there is no list to do that, so
-  // the data becomes a dependency of the member, which is replaced when the data changes.
-  const dataWithoutList = source && topic ? undefined : initialData;
+  // Without a source or a topic, there is no list that follows the arguments. So the data becomes a dependency of the
+  // member, which is replaced when the data changes.
+  const dataWithoutList = source && topic ? undefined : rendered;
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options.event, dataWithoutList]);
   useEffect(() => member.rendered(options));
-  const state = useView(member);
+  const state = useView(source, member);
 
   // The list gets another URL only after the render, so this render must not call the old items current.
   const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load);
@@ -67,23 +63,25 @@ export function useList(source, topic, given) {
  * useQuery keeps the result of a route fresh while the component is mounted.
  * @param {Source | null | undefined} source
  * @param {Topics | null | undefined} topics
- * @param {QueryOptions} given
+ * @param {QueryOptions & RenderedData<unknown>} given
  * @returns {QueryState & Pick<QueryMember, "reload">}
  */
 export function useQuery(source, topics, given) {
-  const initialData = useInitialData(source, topics, given);
-  const options = { ...given, initialData };
+  const rendered = useInitialData("useQuery", source, topics, given);
+  const options = { ...given, ...rendered };
 
-  // As in useList, the member depends on the initial data only while there is no query that could drop it.
-  const dataWithoutQuery = source && topics ? undefined : initialData;
+  // As in useList, the member depends on the initial data only while there is no query.
+  const dataWithoutQuery = source && topics ? undefined : rendered;
   const member = useMemo(() => {
     return new QueryMember(topics ? source : null, topics ?? [], options);
   }, [source, !topics, dataWithoutQuery]);
   useEffect(() => member.rendered(topics ?? [], options));
-  const state = useView(member);
+  const state = useView(source, member);
 
   // The query gets new arguments only after the render, so this render shows their effect itself.
   const change = member.changeTo(topics ?? [], options);
+  const mayShowNext = useMayShow(source, change === "other data" ? ownerOf("useQuery", rendered) : null);
+  const initialData = mayShowNext ? rendered.initialData : undefined;
   return useMemo(() => {
     const isOutdated = change !== "none" && state.status === "current";
     const shown = change === "other data" ? firstQueryState(initialData) : { ...state, ...(isOutdated && catchingUp) };
@@ -124,11 +122,16 @@ function useMember(caller, source, topic, options, given = options) {
 /**
  * useView subscribes to the member of useList or useQuery, and returns the state of its view.
  * @template {ListState | QueryState} S
+ * @param {Source | null | undefined} source
  * @param {{ view: import("./view.js").View<S>, subscribe: (render: () => void) => () => void }} member
  * @returns {S}
  */
-function useView({ view, subscribe }) {
+function useView(source, { view, subscribe }) {
   // <Activity> ends all other kinds of effect when it hides a component, so only this one can tell an unmount.
   useInsertionEffect(() => (canHideComponents ? view.mount() : undefined), [view]);
-  return useSyncExternalStore(subscribe, () => view.state, () => view.first);
+  const state = useSyncExternalStore(subscribe, () => view.state, () => view.first);
+
+  // Each later state comes from a query or a list, which has checked the user.
+  const mayShow = useMayShow(source, state === view.first ? view.ownerOfFirst : null);
+  return mayShow ? state : view.blank;
 }

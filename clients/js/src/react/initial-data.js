@@ -1,9 +1,10 @@
-// Which value of the option initialData a component may show.
+// Which value of the option initialData belongs to a component's query or list.
 
-import { useInsertionEffect, useRef, useSyncExternalStore } from "react";
-import { existingClientOf, keyOf, urlOf } from "./arguments.js";
+import { useInsertionEffect, useRef } from "react";
+import { ownerOf } from "../login/rendered-for.js";
+import { keyOf, urlOf } from "./arguments.js";
 
-/** @import { QueryOptions, Topics } from "../../index.js" */
+/** @import { QueryOptions, RenderedData, Topics } from "../../index.js" */
 /** @import { Source } from "./arguments.js" */
 
 /**
@@ -11,51 +12,54 @@ import { existingClientOf, keyOf, urlOf } from "./arguments.js";
  * @typedef {object} Render
  * @property {Source | null | undefined} source
  * @property {string | null} key stands for the topics and the URL, and is null while there are no topics
- * @property {unknown} given is the option initialData, as the component has passed it
+ * @property {RenderedData<any>} given has the options initialData and renderedFor of this render
  */
 
-const subscribeToNothing = () => () => {};
+/** @type {RenderedData<any>} */
+const nothing = { initialData: undefined, renderedFor: undefined };
 
 /**
- * useInitialData returns the data with which the component's query or list begins, or undefined.
+ * useInitialData returns the options initialData and renderedFor with which the component's query or list begins. Both
+ * come from one render, so that a later renderedFor cannot give old data to another user.
+ * @param {string} caller
  * @param {Source | null | undefined} source
  * @param {Topics | null | undefined} topics
- * @param {Pick<QueryOptions<unknown>, "load" | "initialData">} options
- * @returns {unknown}
+ * @param {Pick<QueryOptions<unknown>, "load"> & RenderedData<unknown>} options
+ * @returns {RenderedData<any>}
  */
-export function useInitialData(source, topics, options) {
+export function useInitialData(caller, source, topics, options) {
+  const owner = ownerOf(caller, options ?? {});
+  /** @type {RenderedData<any>} */
+  const given = owner === null ? nothing : { initialData: options.initialData, renderedFor: owner };
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
-  const render = { source: topics ? source : null, key, given: options?.initialData };
+  const render = { source: topics ? source : null, key, given };
 
-  /** @type {import("react").RefObject<(Render & { data: unknown }) | null>} */
+  /** @type {import("react").RefObject<(Render & { data: RenderedData<any> }) | null>} */
   const committed = useRef(null);
   const data = committed.current ? dataAfter(committed.current, render) : render.given;
   // Unlike other effects, this one also runs while <Activity> hides the component.
   useInsertionEffect(() => {
     committed.current = { ...render, data };
   });
-
-  // Hydration must repeat what the server has rendered, so React asks the client only afterwards.
-  const isAllowed = useSyncExternalStore(subscribeToNothing, () => offer(source, data), () => true);
-  return isAllowed ? data : undefined;
+  return data;
 }
 
 /**
  * dataAfter returns the initial data of a later render. A component can keep passing the same value after its client,
  * its topics or its URL have changed, and that value must not pass for the data of the new query.
- * @type {(previous: Render & { data: unknown }, next: Render) => unknown}
+ * @type {(previous: Render & { data: RenderedData<any> }, next: Render) => RenderedData<any>}
  */
 function dataAfter(previous, next) {
   const isSameQuery = previous.source === next.source && previous.key === next.key;
   if (isSameQuery) return previous.data;
-  if (!seemEqual(previous.given, next.given)) return next.given;
+  if (!seemEqual(previous.given.initialData, next.given.initialData)) return next.given;
 
   // The value is the old one. It belongs to the previous query, if there was one.
-  if (previous.source) return undefined;
+  if (previous.source) return nothing;
 
   // The component has only waited for its client or its topics. The value counts, unless it came with other arguments.
   const hadOtherKey = previous.key !== null && previous.key !== next.key;
-  return hadOtherKey ? undefined : previous.data;
+  return hadOtherKey ? nothing : previous.data;
 }
 
 /**
@@ -70,17 +74,4 @@ function seemEqual(a, b) {
     // without initial data, instead of showing that of another query.
     return true;
   }
-}
-
-/**
- * offer hands the data to the client, which remembers under which login it first saw it. The result says whether the
- * current user may see the data. Without a client, nothing speaks against that.
- * @type {(source: Source | null | undefined, data: unknown) => boolean}
- */
-function offer(source, data) {
-  if (!source || data === undefined) return true;
-
-  /** @type {{ claimData?(data: unknown): boolean }} */
-  const client = Object(existingClientOf(source));
-  return client.claimData?.(data) ?? true;
 }

@@ -1,3 +1,4 @@
+import { ownerOf } from "../login/rendered-for.js";
 import { clientOf, urlOf } from "./arguments.js";
 import { Member, optionsOf } from "./member.js";
 import { reloadSoon } from "./reload.js";
@@ -5,7 +6,7 @@ import { firstListState, loading } from "./state.js";
 import { ChangeThrottle } from "./throttle.js";
 import { View } from "./view.js";
 
-/** @import { ListOptions, SkeinList } from "../../index.js" */
+/** @import { ListOptions, RenderedData, SkeinList } from "../../index.js" */
 /** @import { Hook, HookControls } from "../channel/screen.js" */
 /** @import { Source } from "./arguments.js" */
 
@@ -29,13 +30,13 @@ export class ListMember extends Member {
   /**
    * @param {Source | null | undefined} source
    * @param {string | null | undefined} topic
-   * @param {ListOptions} options
+   * @param {ListOptions & RenderedData<unknown>} options
    */
   constructor(source, topic, options) {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
     /** What the component shows. It begins with initialData, and falls back to loading when it must drop its items. */
-    this.view = new View(loading, firstListState(topic, options));
+    this.view = new View(loading, firstListState(topic, options), ownerOf("useList", options));
     /**
      * The functions that the latest list offers only to its hook, such as one that applies new options at once.
      * @type {HookControls | null}
@@ -159,6 +160,7 @@ export class ListMember extends Member {
    */
   applyURL() {
     this.listOptions.load = /** @type {ListOptions} */ (this.options).load ?? this.listOptions.load;
+    this.controls?.change({ load: this.listOptions.load });
     this.channel?.reload();
     this.controls?.showOptions();
   }

@@ -1,12 +1,14 @@
+import { ownerOf } from "../login/rendered-for.js";
 import { clientOf, currentParams, keyOf, urlOf } from "./arguments.js";
 import { reloadSoon } from "./reload.js";
 import { firstQueryState, noData } from "./state.js";
 import { ChangeThrottle } from "./throttle.js";
 import { View } from "./view.js";
 
-/** @import { QueryOptions, SkeinQuery, Topics } from "../../index.js" */
+/** @import { QueryOptions, RenderedData, SkeinQuery, Topics } from "../../index.js" */
 /** @import { Hook, HookControls } from "../channel/screen.js" */
 /** @import { Source } from "./arguments.js" */
+/** @typedef {QueryOptions & RenderedData<unknown>} Options */
 
 /**
  * QueryMember connects one call of useQuery to its client. Each subscription of React opens a new query, which loads
@@ -19,7 +21,7 @@ export class QueryMember {
   /**
    * @param {Source | null | undefined} source
    * @param {Topics} topics
-   * @param {QueryOptions} options
+   * @param {Options} options
    */
   constructor(source, topics, options) {
     /** @private */
@@ -59,7 +61,7 @@ export class QueryMember {
      */
     this.hasReported = false;
     /** What the component shows. It begins with initialData, and falls back to noData when it must drop its data. */
-    this.view = new View(noData, firstQueryState(options.initialData));
+    this.view = new View(noData, firstQueryState(options.initialData), ownerOf("useQuery", options));
 
     this.reload = () => reloadSoon(() => this.query);
     /** @type {(render: () => void) => () => void} */
@@ -94,7 +96,7 @@ export class QueryMember {
 
   /**
    * rendered takes the arguments after each render.
-   * @type {(topics: Topics, options: QueryOptions) => void}
+   * @type {(topics: Topics, options: Options) => void}
    */
   rendered(topics, options) {
     this.latest = { topics, options };
@@ -133,7 +135,7 @@ export class QueryMember {
       this.close();
       this.open();
     } else {
-      this.controls?.change?.(change === "URL" ? { load: options.load } : { topics });
+      this.controls?.change(change === "URL" ? { load: options.load } : { topics });
       this.topicsKey = keyOf(topics);
       this.followOptions();
       // The latest render has shown the change as pending, so React must render even if the query's state is the same.
@@ -160,6 +162,7 @@ export class QueryMember {
     this.topicsKey = keyOf(topics);
     this.followOptions();
     this.options.initialData = this.hasReported ? undefined : options.initialData;
+    this.options.renderedFor = options.renderedFor;
 
     /** @type {Hook["onOpen"]} */
     const onOpen = (controls) => (this.controls = controls);

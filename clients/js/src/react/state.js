@@ -2,7 +2,7 @@
 
 import { SkeinClient } from "../../index.js";
 
-/** @import { ListOptions, SkeinList, SkeinQuery } from "../../index.js" */
+/** @import { ListOptions, RenderedData, SkeinList, SkeinQuery } from "../../index.js" */
 /** @import { ChannelState as State } from "../../react.js" */
 
 /** @typedef {Pick<SkeinList, "items" | "status" | "error">} ListState */
@@ -29,7 +29,7 @@ export const firstQueryState = (data) => (data === undefined ? noData : { data, 
 
 /**
  * firstListState returns the state of a list that has yet to begin. It is the same on a server.
- * @type {(topic: string | null | undefined, options: ListOptions) => ListState}
+ * @type {(topic: string | null | undefined, options: ListOptions & RenderedData<unknown>) => ListState}
  */
 export function firstListState(topic, options) {
   if (options.initialData === undefined) return loading;

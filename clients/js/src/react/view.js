@@ -20,10 +20,12 @@ export class View {
   /**
    * @param {S} blank the state without data
    * @param {S} first the state on a server, and until the hook has subscribed
+   * @param {import("../login/rendered-for.js").DataOwner | null} ownerOfFirst the owner of its data, if it has any
    */
-  constructor(blank, first) {
+  constructor(blank, first, ownerOfFirst) {
     this.blank = blank;
     this.first = first;
+    this.ownerOfFirst = ownerOfFirst;
     /** The state that the hook returns. */
     this.state = first;
     /** This function asks React to render. */
