@@ -1,6 +1,8 @@
 package outbox
 
 import (
+	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -32,6 +34,22 @@ func TestOnlyOtherCodeCountsAsAltered(t *testing.T) {
 		got := isAltered(regexp.MustCompile(c.pattern).ReplaceAllString(source, c.replacement))
 		if got != c.altered {
 			t.Errorf("%s: got %t, want %t", name, got, c.altered)
+		}
+	}
+}
+
+// Each revision needs a fixture, which tests/outbox also runs in PostgreSQL.
+func TestStoredFunctionsAreKnown(t *testing.T) {
+	for i, want := range revisions {
+		file := fmt.Sprintf("../../../../tests/outbox/testdata/changed%d.sql", i+1)
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		source := strings.Split(string(text), "$source$")[1]
+		if got := fingerprint(source); got != want || isAltered(source) {
+			t.Errorf("%s: got the fingerprint %s, want %s", file, got, want)
 		}
 	}
 }

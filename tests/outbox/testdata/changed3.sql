@@ -1,0 +1,258 @@
+-- The function skein.changed of 0.12.0. Never edit this file.
+-- The trigger function skein.changed('project:{project_id}', ...) publishes the event "changed".
+DO $install$
+DECLARE
+  source text := $source$
+  -- Installed by skein outbox migrate, which replaces any edit.
+<<revision_3>>
+DECLARE
+  topics text[] := '{}';
+  problems text[] := '{}';
+  pattern text;
+  parts text[]; -- Fixed texts alternate with the names of columns.
+  printer regproc;
+  generation "char";
+  field text;
+  value text;
+  old_value text;
+  new_value text;
+  old_topic text;
+  new_topic text;
+  item text;
+  size integer;
+  digest bigint;
+  setting text;
+  seen text;
+  step integer := 0;
+BEGIN
+  IF TG_WHEN = 'INSTEAD OF' THEN
+    RAISE wrong_object_type USING MESSAGE = 'skein.changed cannot write the view ' || TG_TABLE_NAME
+      || '; attach it to the tables of the view instead';
+  ELSIF TG_OP = 'UPDATE' AND OLD *= NEW THEN -- This compares bytes, so it also works for types without equality.
+    RETURN NEW;
+  ELSIF TG_NARGS = 0 THEN
+    problems := ARRAY['it names no topic; pass one, as in changed(''project:{project_id}'')'];
+  END IF;
+
+  -- Skip a row that repeats the placeholders of an earlier one. Most transactions have only one row. A large row is
+  -- slow to print, and the snapshot of a higher isolation level can show outdated columns.
+  IF current_setting('skein.changed_before', true) IS DISTINCT FROM 'on' THEN
+    seen := set_config('skein.changed_before', 'on', true);
+  ELSIF TG_WHEN = 'AFTER' AND TG_LEVEL = 'ROW' AND TG_NARGS > 0
+    AND current_setting('transaction_isolation') = 'read committed'
+    AND coalesce(pg_column_size(OLD), 0) < 4096 AND coalesce(pg_column_size(NEW), 0) < 4096 THEN
+    DECLARE
+      columns name[] := ARRAY(SELECT attname FROM pg_attribute
+        WHERE attrelid = TG_RELID AND attnum > 0 AND NOT attisdropped ORDER BY attnum);
+      -- A field in quotes can contain commas, so it shrinks to one quote, which stands for an unknown value.
+      old_fields text[] := string_to_array(regexp_replace(concat(OLD), '("[^"]*")+', '"', 'g'), ',');
+      new_fields text[] := string_to_array(regexp_replace(concat(NEW), '("[^"]*")+', '"', 'g'), ',');
+      arguments text := array_to_string(TG_ARGV, '{}');
+      place integer;
+      fields text := '';
+    BEGIN
+      FOREACH item IN ARRAY string_to_array(arguments, '{') LOOP
+        place := array_position(columns, CAST(split_part(item, '}', 1) AS name));
+        fields := concat(fields, ',', old_fields[place], ',', new_fields[place]);
+      END LOOP;
+      IF strpos(fields, '"') = 0 THEN
+        digest := hashtextextended(concat(OUTBOX_NAME, TG_RELID, TG_NAME, arguments, fields),
+          CAST(CAST(pg_current_xact_id() AS text) AS bigint));
+        setting := 'skein.changed_rows_' || CAST(digest & 63 AS text);
+        seen := coalesce(current_setting(setting, true), '');
+        IF strpos(seen, to_hex(digest)) > 0 THEN
+          RETURN NULL;
+        END IF;
+        seen := set_config(setting, left(to_hex(digest) || ' ' || seen, 4096), true);
+      END IF;
+    END;
+  END IF;
+
+  <<patterns>>
+  FOREACH pattern IN ARRAY coalesce(TG_ARGV, '{}') LOOP
+    IF pattern !~ '^([^{}]|[{][^{}]+[}])+$' THEN
+      problems := problems || concat(quote_literal(pattern), ' is not a topic; write it like ''project:{project_id}''');
+      CONTINUE;
+    END IF;
+    parts := string_to_array(replace(pattern, '}', '{'), '{');
+    old_topic := parts[1];
+    new_topic := parts[1];
+    FOR i IN 2 .. cardinality(parts) BY 2 LOOP
+      IF TG_LEVEL = 'STATEMENT' THEN
+        problems := problems || concat(quote_literal(pattern), ' needs a row; create the trigger FOR EACH ROW');
+        CONTINUE patterns;
+      END IF;
+      -- The snapshot of a long transaction can show a column that is gone, so the last condition has no snapshot.
+      SELECT typoutput, attgenerated, quote_ident(attname) INTO printer, generation, field
+      FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+      WHERE attrelid = TG_RELID AND attname = CAST(parts[i] AS name) AND attnum > 0
+        AND (pg_identify_object_as_address(regclass 'pg_class', attrelid, attnum)).object_names[3] = attname;
+      IF NOT FOUND THEN
+        problems := problems || concat(quote_literal(pattern), ' needs the column ', quote_ident(parts[i]),
+          ', which the table lacks; correct the trigger');
+        CONTINUE patterns;
+      ELSIF generation = 'v' THEN
+        problems := problems || concat(quote_literal(pattern), ' needs the virtual column ', field,
+          ', which no trigger can read; use a STORED column');
+        CONTINUE patterns;
+      ELSIF generation = 's' AND TG_WHEN = 'BEFORE' AND TG_OP = 'INSERT' THEN
+        problems := problems || concat(quote_literal(pattern), ' needs the generated column ', field,
+          ', which has no value yet; use an AFTER trigger');
+        CONTINUE patterns;
+      END IF;
+
+      -- Unlike a cast, concat runs no function that the owner of the table could have written.
+      value := 'CASE WHEN FIELD IS NOT NULL THEN ' || CASE printer
+        WHEN regproc 'boolout' THEN 'CASE concat(FIELD) WHEN ''t'' THEN ''true'' ELSE ''false'' END'
+        WHEN regproc 'bpcharout' THEN 'rtrim(concat(FIELD))'
+        ELSE 'concat(FIELD)' END || ' END';
+      -- Each parameter is written in two parts, so that no migration tool takes it for one of its own.
+      EXECUTE 'SELECT ' || replace(CASE TG_OP WHEN 'INSERT' THEN 'NULL' ELSE value END, 'FIELD', '($' || '1).' || field)
+        || ', ' || replace(CASE TG_OP WHEN 'DELETE' THEN 'NULL' ELSE value END, 'FIELD', '($' || '2).' || field)
+        INTO old_value, new_value USING OLD, NEW;
+      old_topic := old_topic || old_value || parts[i + 1];
+      new_topic := new_topic || new_value || parts[i + 1];
+    END LOOP;
+
+    FOREACH item IN ARRAY array_remove(ARRAY[nullif(old_topic, new_topic), new_topic], NULL) LOOP
+      size := octet_length(item);
+      IF getdatabaseencoding() <> 'UTF8' THEN
+        BEGIN
+          size := octet_length(convert_to(item, 'UTF8'));
+        EXCEPTION WHEN data_exception THEN
+          size := 0;
+        END;
+      END IF;
+      IF size BETWEEN 1 AND 1024 AND item <> 'phoenix' THEN
+        topics := topics || item;
+      ELSE
+        problems := problems || concat(quote_literal(pattern),
+          ' gives an invalid topic; a topic has 1 to 1024 bytes of UTF-8, and is not phoenix');
+      END IF;
+    END LOOP;
+  END LOOP;
+  IF has_table_privilege(to_regclass(OUTBOX_NAME), 'INSERT') IS NOT TRUE THEN
+    topics := '{}';
+    problems := problems || concat('the table ', OUTBOX_NAME, ' is gone, or ', quote_ident(current_user),
+      ' may not insert into it; run skein outbox migrate');
+  END IF;
+
+  -- A transaction publishes each topic once, and warns of each problem once. It remembers their digests in 64 local
+  -- settings, which roll back together with the messages. A full setting forgets its oldest digest. Searching the
+  -- outbox instead would make serializable transactions conflict.
+  WHILE step < cardinality(topics) + cardinality(problems) LOOP
+    step := step + 1;
+    item := coalesce(topics[step], concat('the trigger ', quote_ident(TG_NAME), ' on ', quote_ident(TG_TABLE_SCHEMA),
+      '.', quote_ident(TG_TABLE_NAME), ' skips a message: ', problems[step - cardinality(topics)]));
+    digest := hashtextextended(OUTBOX_NAME || item, CAST(CAST(pg_current_xact_id() AS text) AS bigint));
+    setting := 'skein.changed_' || CAST(digest & 63 AS text);
+    seen := coalesce(current_setting(setting, true), '');
+    CONTINUE WHEN strpos(seen, to_hex(digest)) > 0;
+    seen := set_config(setting, left(to_hex(digest) || ' ' || seen, 4096), true);
+    IF step > cardinality(topics) THEN
+      RAISE WARNING USING MESSAGE = 'skein.changed: ' || item;
+    ELSIF NOT row_security_active(OUTBOX_NAME) THEN
+      INSERT INTO OUTBOX_TABLE (topic, event) VALUES (item, 'changed');
+    ELSE
+      BEGIN -- A policy can raise any error. Catching it costs a subtransaction, which the usual insert avoids.
+        INSERT INTO OUTBOX_TABLE (topic, event) VALUES (item, 'changed');
+      EXCEPTION WHEN others THEN
+        problems := problems || concat('row-level security rejects it (', SQLERRM, '); run ALTER TABLE ', OUTBOX_NAME,
+          ' NO FORCE ROW LEVEL SECURITY');
+      END;
+    END IF;
+  END LOOP;
+
+  -- A BEFORE trigger that returns NULL would cancel the write.
+  IF TG_OP = 'DELETE' THEN
+    RETURN OLD;
+  END IF;
+  RETURN NEW;
+END
+$source$;
+  outbox text;
+  rival text;
+  home name;
+  owner regrole;
+  signature text;
+  installed record;
+  role text;
+BEGIN
+  PERFORM pg_advisory_xact_lock(1936420709, 0); -- Each replica of an application may migrate at its start.
+  SELECT quote_ident(nspname) || '.skein_outbox', nspname, relowner INTO STRICT outbox, home, owner
+  FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE pg_class.oid = regclass 'skein_outbox';
+  source := replace(source, 'OUTBOX_TABLE', outbox);
+  source := replace(source, 'OUTBOX_NAME', quote_literal(outbox));
+
+  -- The function belongs in the schema of its table, but not in public: after a restore without privileges, every
+  -- role could attach it there. One that is there already stays, because existing migrations name it.
+  IF home = 'public' AND NOT EXISTS (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('public')
+    AND proname = 'changed' AND proowner = owner AND (strpos(prosrc, 'Installed by skein outbox') > 0 OR EXISTS (
+    SELECT FROM substring(prosrc FROM 'INSERT INTO ([^(]+[.]skein_outbox) [(]topic') target,
+      replace(replace(prosrc, quote_literal(target), 'OUTBOX_NAME'), target, 'OUTBOX_TABLE') neutral,
+      regexp_replace(regexp_replace(neutral, '[-]-.*', '', 'gn'), '[^!-~]+', '', 'g') code
+    WHERE strpos('e27bcb73fe4fa7b611132a3e7f9999f24c736dbdadc50e2c7c39f7a27150726b c272562213b3028d09ae906806cf26e7c187ba8e8d70df5875d7cc0616da9bf6 4e996787de020fb8efea4a0eca2ce3d94423794d3d51cfc34f0b545b0567cce0 943bf71afbabcb388b16984c2a8407c2c98d78f41a508886b2868a768531c9e6',
+      encode(sha256(convert_to(code, getdatabaseencoding())), 'hex')) > 0))) THEN
+    home := 'skein';
+  END IF;
+  signature := quote_ident(home) || '.changed()';
+  IF to_regnamespace(quote_ident(home)) IS NULL THEN
+    IF to_regrole('skein') IS NOT NULL THEN
+      RAISE WARNING USING MESSAGE = concat('the trigger function is not installed, because a new schema skein would ',
+        'receive the new tables of the role skein; set the search_path of that role to public, create the schema, ',
+        'and run this again');
+      RETURN;
+    END IF;
+    EXECUTE concat('CREATE SCHEMA skein AUTHORIZATION ', owner);
+  END IF;
+
+  SELECT p.oid, prosrc, proowner, (strpos(prosrc, 'Installed by skein outbox') > 0 OR EXISTS (
+    SELECT FROM substring(prosrc FROM 'INSERT INTO ([^(]+[.]skein_outbox) [(]topic') target,
+      replace(replace(prosrc, quote_literal(target), 'OUTBOX_NAME'), target, 'OUTBOX_TABLE') neutral,
+      regexp_replace(regexp_replace(neutral, '[-]-.*', '', 'gn'), '[^!-~]+', '', 'g') code
+    WHERE strpos('e27bcb73fe4fa7b611132a3e7f9999f24c736dbdadc50e2c7c39f7a27150726b c272562213b3028d09ae906806cf26e7c187ba8e8d70df5875d7cc0616da9bf6 4e996787de020fb8efea4a0eca2ce3d94423794d3d51cfc34f0b545b0567cce0 943bf71afbabcb388b16984c2a8407c2c98d78f41a508886b2868a768531c9e6',
+      encode(sha256(convert_to(code, getdatabaseencoding())), 'hex')) > 0)) AS is_own INTO installed
+  FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+  WHERE nspname = home AND proname = 'changed' AND pronargs = 0;
+  IF NOT installed.is_own THEN
+    RAISE WARNING USING MESSAGE = concat('the trigger function is not installed, because another function is named ',
+      signature, '; rename that one');
+    RETURN;
+  END IF;
+
+  -- The outboxes in public and in skein compete for one function. It stays with the first, which has the reader.
+  SELECT name INTO rival FROM pg_tables, concat(quote_ident(schemaname), '.skein_outbox') name
+  WHERE home = 'skein' AND schemaname IN ('public', 'skein') AND tablename = 'skein_outbox' AND name <> outbox;
+  IF strpos(installed.prosrc, quote_literal(rival)) > 0 THEN
+    RAISE WARNING USING MESSAGE = concat(signature, ' keeps publishing to ', rival, ', not to ', outbox,
+      '; drop the table that no reader reads, and run this again');
+    RETURN;
+  ELSIF rival IS NOT NULL THEN
+    RAISE WARNING USING MESSAGE = concat(signature, ' publishes to ', outbox, ', not to ', rival,
+      '; drop the table that no reader reads, and run this again');
+  END IF;
+
+  IF installed.prosrc IS DISTINCT FROM source OR installed.proowner <> owner THEN
+    EXECUTE concat('CREATE OR REPLACE FUNCTION ', signature, ' RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER ',
+      'SET search_path = pg_catalog, pg_temp SET datestyle = ISO SET plan_cache_mode = force_generic_plan AS ',
+      quote_literal(source));
+    EXECUTE concat('ALTER FUNCTION ', signature, ' OWNER TO ', owner);
+  END IF;
+
+  -- Whoever may attach the function can publish to every topic. So default privileges do not count, and PUBLIC
+  -- loses the right that a restore without privileges gives it.
+  FOR role IN
+    SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END
+    FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace, aclexplode(coalesce(proacl, acldefault('f', proowner)))
+    WHERE nspname = home AND proname = 'changed' AND pronargs = 0
+      AND grantee <> proowner AND (grantee = 0 OR installed.oid IS NULL)
+  LOOP
+    EXECUTE concat('REVOKE ALL ON FUNCTION ', signature, ' FROM ', role);
+  END LOOP;
+  RAISE NOTICE USING MESSAGE = 'the trigger function is ' || signature;
+EXCEPTION WHEN insufficient_privilege THEN
+  RAISE WARNING USING MESSAGE = concat('cannot install the trigger function ', signature, ': ', SQLERRM,
+    '; run this as ', owner, ', who needs CREATE on the schema ', home,
+    ', or on the database if that schema is missing');
+END
+$install$;
