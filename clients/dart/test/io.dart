@@ -84,8 +84,8 @@ final Tests platformTests = {
         await second.close();
         expect(restored.length, 5);
       }),
-  for (final release in ['0.4.0', '0.5.0'])
-    for (final expectedUser in [null, 'ada'])
+  for (final release in ['0.4.0', '0.5.0', '0.6.0'])
+    for (final expectedUser in [if (release != '0.6.0') null, 'ada'])
       'a store of $release opens whole with expectedUser $expectedUser, and again after a change':
           (scene) => _withStore((store, directory) async {
             directory.createSync(recursive: true);

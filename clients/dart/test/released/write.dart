@@ -1,4 +1,5 @@
 /// Has written the folders `0.4.0` and `0.5.0`, at commits 4bffea57 and 9ae30095.
+/// With `expectedUser: 'ada'`, it has written `0.6.0` at commit 68512625.
 ///
 /// Copy it into the folder `test/released` of a release, and give it a folder.
 library;

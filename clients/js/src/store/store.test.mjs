@@ -1,5 +1,5 @@
 // How clients/js keeps messages in a store that tabs share. shared-store.mjs tries that in browsers, and
-// tests/clients/old-tab.mjs beside released clients.
+// tests/clients/old-tab.mjs beside the last release. released.test.mjs opens the stores of earlier ones.
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";

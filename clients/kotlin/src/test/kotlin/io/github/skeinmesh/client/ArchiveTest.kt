@@ -102,10 +102,10 @@ class ArchiveTest {
     @Test
     fun `the files of the second release open whole`() = listOf(null, "ada").forEach { opensWhole("0.5.0", it) }
 
-    // 0.7.0 wrote these for the same messages with expectedUser, in the format that began with 0.6.0.
+    // These releases wrote the same messages with expectedUser.
     @Test
-    fun `the files of an expected user open whole, without a screen`() {
-        scene(releasedStore("0.7.0", folder.newFolder()), "ada") {
+    fun `the files of an expected user open whole, without a screen`() = listOf("0.6.0", "0.7.0").forEach { release ->
+        scene(releasedStore(release, folder.newFolder()), "ada") {
             connect(known = "ada")
             assertEquals("2", join.payload["page"].text)
             accept()
