@@ -28,6 +28,7 @@ func TestEffectsOfChanges(t *testing.T) {
 		"the handler moves":   {handled("*", "a"), handled("*", "b"), Effects{}},
 		"another handler":     {handled("*", "a"), handled("b:*", "b"), Effects{Rejoin: true}},
 		"only pushes":         {ns{}, ns{PushOnlyClients: true}, Effects{Recheck: true}},
+		"all may read":        {ns{PushOnlyClients: true}, ns{}, Effects{Recheck: true, Looser: true}},
 		"relayed":             {ns{Push: deny}, ns{Push: relay}, Effects{Looser: true}},
 		"denied":              {ns{Push: relay, Sender: "from"}, ns{Push: deny}, Effects{}},
 		"no sender":           {ns{Push: relay, Sender: "from"}, ns{Push: relay}, Effects{Looser: true}},

@@ -30,7 +30,9 @@ var options = []optionRow{ //nolint:gochecknoglobals // a constant table
 		}
 	}},
 	{"push-only-clients", func(is, was *namespace.Namespace) Effects {
-		return Effects{Recheck: is.PushOnlyClients != was.PushOnlyClients}
+		return Effects{
+			Recheck: is.PushOnlyClients != was.PushOnlyClients, Looser: was.PushOnlyClients && !is.PushOnlyClients,
+		}
 	}},
 	{"push", func(is, was *namespace.Namespace) Effects { return Effects{Looser: relays(is) && !relays(was)} }},
 	{"client-events", func(is, was *namespace.Namespace) Effects {

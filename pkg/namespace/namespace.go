@@ -60,7 +60,7 @@ type Namespace struct {
 	SkipHistory  []string `conf:"skip-history" usage:"events that the history does not store, such as typing: names, or prefixes with *"`
 	LatestEvents []string `conf:"latest-events" usage:"events of which only the latest counts, such as cursor: names, or prefixes with *. They skip the history, and for a client that falls behind, a newer one of the same sender replaces the waiting one"`
 
-	PushOnlyClients bool `conf:"push-only-clients" usage:"let a client join a topic that its token has in the claim push, but not in the claim topics. It can push and is listed in presence, but receives no broadcasts, history or presence list"`
+	PushOnlyClients bool `conf:"push-only-clients" usage:"let only clients read a topic whose claim topics lists it. A client that has it only in the claim push can join, push and be listed in presence, but receives no broadcasts, history or presence list. All other clients are rejected"`
 }
 
 // History configures how many messages of each topic routers keep, for clients that

@@ -52,10 +52,12 @@ test("a client joins only the topics of its tenant", async (t) => {
 
 test("devices push and are listed, and receive nothing", async (t) => {
   const topic = "fleet:acme";
-  const rights = { topics: [], push: [topic] };
+  const rights = { push: [topic] };
   const desk = await connect(t, { sub: "desk", topics: [topic] }).join(topic, ["position"]);
   const listed = await connect(t, { sub: "map", topics: [topic] }).join(topic, ["presence_diff"]);
   await fleet.publish(topic, "position", { before: true });
+
+  await assert.rejects(connect(t, { sub: "ada" }).join(topic), { response: { reason: "not allowed by token" } });
 
   const received = [];
   const vans = [];

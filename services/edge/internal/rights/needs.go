@@ -72,7 +72,7 @@ func (r Rules) Needs(yield func(Need) bool) {
 		need(grant.UserClaim, AsSender)
 	}
 	need(grant.UserClaim, ForDisconnects)
-	if ns.Join == namespace.JoinToken && !ns.Bound() {
+	if ns.Join == namespace.JoinToken && !ns.Bound() && !ns.PushOnlyClients {
 		need("topics", AsTopicList)
 		need("topics", InLogin)
 	}

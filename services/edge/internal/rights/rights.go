@@ -80,28 +80,48 @@ func (r Rules) HandlerChecks(err error) bool {
 }
 
 func (r Rules) mayEnter(t *Token) error {
-	switch ns := r.Namespace; {
+	ns := r.Namespace
+	needsToken := ns.Join == namespace.JoinToken || ns.PushOnlyClients
+	pushOnly := r.PushOnly(t)
+
+	switch {
 	case r.Open():
-	case t == nil && ns.Join == namespace.JoinToken:
+	case t == nil && needsToken:
 		return grant.ErrMissing
-	case ns.Join == namespace.JoinToken && !ns.Bound() && t.isLoginWithoutTopics():
-		return ErrLoginWithoutTopics
-	case t != nil && !t.grant.MayJoin(r.Name) && !r.PushOnly(t):
+	case t != nil && !r.mayRead(t) && !pushOnly:
 		return grant.ErrTopic
 	case ns.Bound():
 		if !ns.MatchClaims(r.Name, func(claim, value string) bool { return r.hasClaim(t, claim, value) }) {
 			return ErrNotOwnTopic
 		}
+	case pushOnly: // the claim push lists the topic, so the claim topics need not
+	case ns.Join == namespace.JoinToken && t.isLoginWithoutTopics():
+		return ErrLoginWithoutTopics
 	case r.Private && ns.Join != namespace.JoinHandler && t.Claim("topics") == nil:
 		return ErrPrivate // a public key for all clients is a valid token, too
 	}
 	return nil
 }
 
+// mayRead reports whether the claim topics of t, which is not nil, allows the topic. A missing claim allows all topics,
+// except in a namespace that tells readers from writers.
+func (r Rules) mayRead(t *Token) bool {
+	if r.Namespace.PushOnlyClients && t.Claim("topics") == nil {
+		return false
+	}
+	return t.grant.MayJoin(r.Name)
+}
+
 // PushOnly reports whether a client with the token may join only to push and to be listed. Its
-// channel receives nothing of the topic.
+// channel receives nothing of the topic. A token without the claim push is rejected instead, because its
+// client probably wants to read, and would wait for messages without any error.
 func (r Rules) PushOnly(t *Token) bool {
-	return r.Namespace.PushOnlyClients && t != nil && !r.Open() && !t.grant.MayJoin(r.Name) && t.grant.MayPush(r.Name)
+	if !r.Namespace.PushOnlyClients || t == nil || r.Open() {
+		return false
+	}
+
+	listedForPushes := t.Claim("push") != nil && t.grant.MayPush(r.Name)
+	return listedForPushes && !r.mayRead(t)
 }
 
 // hasClaim lets sub stand for the user, so that it also works for sockets that a handler has
