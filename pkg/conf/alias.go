@@ -1,5 +1,7 @@
 package conf
 
+import "strings"
+
 // formerNames has the earlier name of each renamed option. It still works as a flag, a
 // variable and a key, but help and the reference omit it.
 var formerNames = map[string]string{ //nolint:gochecknoglobals // a constant table
@@ -26,6 +28,20 @@ var formerNames = map[string]string{ //nolint:gochecknoglobals // a constant tab
 	"cooldown":     "settle",
 	"list-timeout": "patience",
 	"users":        "people",
+}
+
+// removedOptions says why each deleted option is needless, by its YAML key.
+var removedOptions = map[string]string{ //nolint:gochecknoglobals // a constant table
+	"filter_params": "logs have only the names of connection parameters",
+}
+
+// removal explains an option that no longer exists. It returns "" for all other names.
+func removal(name string) string {
+	why, removed := removedOptions[snake(strings.ToLower(name))]
+	if !removed {
+		return ""
+	}
+	return "no longer exists, because " + why
 }
 
 // allNames returns the name of an option, followed by its former name if it has one.

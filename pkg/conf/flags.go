@@ -83,10 +83,13 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		secret = takesSecret(f)
 		mayTakeValue := f == nil || f.NoOptDefVal == ""
 		wantsValue := !hasValue && mayTakeValue
-		if f == nil {
-			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
-		} else {
+		switch {
+		case f != nil:
 			known = append(known, arg)
+		case removal(name) != "":
+			problems = append(problems, fmt.Sprintf("--%s %s; remove it", name, removal(name)))
+		default:
+			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, explainFlag(fs, name)))
 		}
 
 		if !wantsValue || i+1 == len(args) {

@@ -11,7 +11,7 @@ import (
 
 // commaFree are the lists whose items cannot contain a comma, so that a comma also separates
 // them within one item of a YAML list.
-const commaFree = `allowed-hosts check-origin connect-info filter-params gossip-keys presence-meta proxy-protocol-from scopes
+const commaFree = `allowed-hosts check-origin connect-info gossip-keys presence-meta proxy-protocol-from scopes
 	subprotocols trace-topics`
 
 // splitter is a list with its own separator.

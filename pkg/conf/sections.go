@@ -14,7 +14,7 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 		check-origin connect token-keys api-keys max-moves-per-second log-level`},
 	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse
 		proxy-protocol proxy-protocol-from`},
-	{"Client authentication", "token-* filter-params explain-rejections"},
+	{"Client authentication", "token-* explain-rejections"},
 	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins
 		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime`},
 	{"Topics and backends", "tenant-claim connect-* handler-* events-* history-* presence-interval"},

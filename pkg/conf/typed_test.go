@@ -39,7 +39,7 @@ type typed struct {
 	Strict   AlwaysOn      `conf:"strict" reload:"true" usage:"Remove it"`
 	Ratio    float64       `conf:"ratio"`
 	Names    []string      `conf:"names"`
-	Filter   []string      `conf:"filter-params"`
+	Hosts    []string      `conf:"allowed-hosts"`
 	Store    string        `conf:"store"`
 	Keys     []string      `conf:"keys" secret:"true"`
 	File     string        `conf:"file" secret:"file"`
@@ -112,7 +112,7 @@ func TestListsKeepTheirItems(t *testing.T) {
 		"--names=[::1],[::2]":          `names: ["[::1]", "[::2]"]`,
 		"--names=[10.0.0.1]:1":         `names: ["[10.0.0.1]:1"]`,
 		"names: [&a x, *a]\n":          `names: ["x", "x"]`,
-		"filter_params: ['a,b']\n":     `filter_params: ["a", "b"]`,
+		"allowed_hosts: ['a,b']\n":     `allowed_hosts: ["a", "b"]`,
 	})
 }
 
@@ -128,6 +128,24 @@ func TestFormerNames(t *testing.T) {
 	Load(&typed{}, Source{Args: []string{"--help"}, Stderr: &help})
 	if strings.Contains(help.String()+Markdown(&typed{}), "unanswered") {
 		t.Error("a former name is shown")
+	}
+}
+
+func TestARemovedOptionSaysToRemoveIt(t *testing.T) {
+	const why = "no longer exists, because logs have only the names of connection parameters"
+	for in, name := range map[string]string{
+		"filter_params: [pin]\n":            `f:1: "filter_params"`,
+		"spaces:\n- filter-params: [pin]\n": `f:2: "spaces[0].filter-params"`,
+		"--filter-params=pin":               "--filter-params",
+	} {
+		if _, err := loadTyped(t, in); !strings.Contains(fmt.Sprint(err), name+" "+why+"; remove it") {
+			t.Errorf("%q: got %v", in, err)
+		}
+	}
+
+	cfg, err := loadTyped(t, "SKEIN_FILTER_PARAMS=pin")
+	if got := fmt.Sprint(Warnings(cfg)); err != nil || got != "[SKEIN_FILTER_PARAMS: "+why+". Remove it.]" {
+		t.Errorf("got %v and the warnings %s", err, got)
 	}
 }
 

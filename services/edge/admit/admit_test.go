@@ -231,9 +231,11 @@ func TestLogsContainReasonsButNoSecrets(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var text bytes.Buffer
 		log := slog.New(slog.NewJSONHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		g := gate(t, Config{FilterParams: []string{"PIN"}}, nil, log)
+		g := gate(t, Config{}, nil, log)
 		r := from("https://evil.test\n" + strings.Repeat("x", 1000))
-		r.Params = url.Values{"token": {"s3cret"}, "my_pin": {"s3cret"}, "a": {"1\n"}, "long": {strings.Repeat("y", 1000)}}
+		r.Params = url.Values{
+			"token": {"s3cret"}, "my_pin": {"s3cret"}, "a\n": {"s3cret"}, "key=s3cret": {""}, strings.Repeat("y", 1000): {""},
+		}
 		for range 10 {
 			g.Admit(t.Context(), r)
 		}
@@ -245,8 +247,8 @@ func TestLogsContainReasonsButNoSecrets(t *testing.T) {
 		g.Admit(t.Context(), request("ada"))
 		got := text.String()
 		for _, want := range []string{
-			`"reason":"origin_refused"`, `https://evil.test\\n`, "Allowed: //app.test with any scheme and port", `\"my_pin\": [FILTERED]`,
-			`\"token\": [FILTERED]`, `\"a\": \"1\\n\"`, `"not_logged":9`, `"msg":"socket admitted"`, `"user":"\"ada\""`,
+			`"reason":"origin_refused"`, `https://evil.test\\n`, "Allowed: //app.test with any scheme and port",
+			`\"a\\n\", \"key=...\", \"my_pin\", \"token\"`, `"not_logged":9`, `"msg":"socket admitted"`, `"user":"\"ada\""`,
 		} {
 			if !strings.Contains(got, want) {
 				t.Errorf("no %s in\n%s", want, got)
@@ -259,12 +261,11 @@ func TestLogsContainReasonsButNoSecrets(t *testing.T) {
 }
 
 func TestParamsInLogsAreLimited(t *testing.T) {
-	g := gate(t, Config{}, nil, slog.New(slog.DiscardHandler))
 	all := url.Values{}
 	for i := range 100 {
 		all.Set(fmt.Sprintf("p%03d", i), "x")
 	}
-	if got := (judge{g, g.rules()}).params(all); !strings.HasSuffix(got, `"p019": "x", and 80 more`) {
+	if got := paramNames(all); !strings.HasSuffix(got, `"p019", and 80 more`) {
 		t.Error(got)
 	}
 }
@@ -276,7 +277,6 @@ func TestInvalidConfigs(t *testing.T) {
 	}{
 		{Config{Connect: "none"}, `connect: "none" is none of`},
 		{Config{CheckOrigin: []string{"x"}}, "check-origin: "},
-		{Config{FilterParams: []string{""}}, "filter-params: "},
 		{Config{Connect: ConnectHandler}, "mount /m: a handler decides"},
 		{Config{CheckOrigin: []string{"handler"}}, "mount /m: a handler decides"},
 	} {

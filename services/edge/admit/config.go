@@ -25,7 +25,6 @@ type Config struct {
 	ConnectHeaders    []string `conf:"connect-headers" usage:"headers of the client that the connect handler receives, such as authorization,accept-language"`
 	TokenParam        string   `conf:"token-param" usage:"name of the URL parameter with the client's token; the authToken of phoenix.js has priority, and without both, the header Authorization: Bearer applies"`
 	ExplainRejections bool     `conf:"explain-rejections" usage:"give clients without a valid token, or rejected by the handler, a socket on which every join fails with the reason; otherwise they get status 403 as from Phoenix, and phoenix.js in a browser cannot read the reason"`
-	FilterParams      []string `conf:"filter-params" usage:"words; parameters whose name contains one of them are logged without their value"`
 }
 
 // SetDefaults sets empty fields to their defaults.
@@ -35,9 +34,6 @@ func (c *Config) SetDefaults() {
 	}
 	c.Connect = cmp.Or(c.Connect, ConnectOpen)
 	c.TokenParam = cmp.Or(c.TokenParam, "token")
-	if len(c.FilterParams) == 0 {
-		c.FilterParams = []string{"password", "secret", "token", "apikey"}
-	}
 }
 
 // Validate reports all errors in c.
@@ -47,7 +43,6 @@ func (c *Config) Validate() error {
 	p.Check(slices.Contains([]Connect{ConnectOpen, ConnectToken, ConnectHandler}, c.Connect),
 		"connect: %q is none of open, token and handler", c.Connect)
 	p.Check(c.TokenParam != "", "token-param: a name is required")
-	p.Check(!slices.Contains(c.FilterParams, ""), "filter-params: words must not be empty")
 	c.validateForwarding(&p)
 	return p.Err()
 }

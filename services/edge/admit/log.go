@@ -12,16 +12,10 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 )
 
-// filtered replaces secret values in logs.
-const filtered = "[FILTERED]"
-
-// jwtStart reveals a token that a client has sent in the wrong parameter.
-const jwtStart = "eyJ"
-
 // Limits for client data in one log line.
 const (
 	maxLoggedParams = 20
-	maxLoggedValue  = 100 // in runes
+	maxLoggedName   = 40 // in runes
 )
 
 // logged returns the loggable parts of a request. They are only formatted if the line is
@@ -39,12 +33,12 @@ func (l loggedRequest) LogValue() slog.Value {
 		slog.String("mount", l.gate.deps.Mount),
 		slog.String("transport", string(l.request.Transport)),
 		slog.String("remote", l.request.Remote.String()),
-		slog.String("params", l.gate.params(l.request.Params)),
+		slog.String("params", paramNames(l.request.Params)),
 	)
 }
 
-// params formats parameters without secret values.
-func (g judge) params(all url.Values) string {
+// paramNames lists the names of parameters. Any value can be a credential, so it shows none.
+func paramNames(all url.Values) string {
 	names := slices.Sorted(maps.Keys(all))
 	var words []string
 	for i, name := range names {
@@ -53,24 +47,13 @@ func (g judge) params(all url.Values) string {
 			break
 		}
 
-		value := filtered
-		if !g.secret(name) && !strings.Contains(all.Get(name), jwtStart) {
-			value = fmt.Sprintf("%.*q", maxLoggedValue, all.Get(name))
+		// A client that encodes its query twice sends the values as a part of a name.
+		if before, _, hasValue := strings.Cut(name, "="); hasValue {
+			name = before + "=..."
 		}
-		words = append(words, fmt.Sprintf("%.*q: %s", maxLoggedValue, name, value))
+		words = append(words, fmt.Sprintf("%.*q", maxLoggedName, name))
 	}
 	return strings.Join(words, ", ")
-}
-
-// secret reports whether the value of a parameter must not be logged.
-func (g judge) secret(name string) bool {
-	if name == g.config.TokenParam || name == keyParam {
-		return true
-	}
-	lower := strings.ToLower(name)
-	return slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
-		return strings.Contains(lower, strings.ToLower(word))
-	})
 }
 
 // logRefusal logs the reason of a rejection for operators.

@@ -42,8 +42,8 @@ func proxiedSocket(r *handshake.Request) bool {
 func (g judge) cause(r *handshake.Request, v decision) string {
 	switch {
 	case v.outcome == tokenMissing:
-		sent := slices.Sorted(maps.Keys(r.Params))
-		return fmt.Sprintf("the parameter %q is missing or empty; the client sent %.30q", g.config.TokenParam, sent)
+		sent := paramNames(r.Params)
+		return fmt.Sprintf("the parameter %q is missing or empty; the client sent [%s]", g.config.TokenParam, sent)
 	case v.outcome == handlerRefused:
 		return fmt.Sprintf("status %d, %v; %s", v.refusal.Status, v.detail, g.cookieNames(r))
 	case v.detail != nil:

@@ -130,14 +130,28 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	}
 
 	var served []string
+	got := c.Path()
 	for _, m := range s.mounts {
 		served = append(served, m.Path+suffix)
+		got = withoutParams(got, m.Path)
 	}
-	got := c.Path()
 	if end := strings.IndexAny(got, "&=%;"); end >= 0 { // a misplaced query string can have a token
 		got = got[:end+1] + "..."
 	}
 	s.recordRequest(refusedPath, c, fmt.Sprintf("got %.100q, sockets are at %s", got, strings.Join(served, ", ")))
+}
+
+// withoutParams replaces the values of a mount's parameters by their names, as far as the path begins like the mount.
+func withoutParams(path, mount string) string {
+	segments, pattern := strings.Split(path, "/"), strings.Split(mount, "/")
+	for i := range min(len(segments), len(pattern)) {
+		if strings.HasPrefix(pattern[i], ":") {
+			segments[i] = pattern[i]
+		} else if !strings.EqualFold(segments[i], pattern[i]) {
+			break
+		}
+	}
+	return strings.Join(segments, "/")
 }
 
 // recordEnding reports a socket that was closed for what its client sent. Such a client
