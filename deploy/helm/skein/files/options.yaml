@@ -25,7 +25,6 @@ edge:
   connect_headers: true
   token_param: true
   explain_rejections: true
-  filter_params: true
   compress: true
   sse: true
   subprotocols: true
@@ -44,7 +43,7 @@ edge:
   handshake_timeout: false
   max_header_size: false
   http_idle_timeout: false
-  mounts: [check_origin, connect, connect_cookies, connect_headers, token_param, explain_rejections, filter_params, compress, sse, subprotocols, max_frame_size, max_fragmented_message_size, idle_timeout, max_joins, pushes_per_second, close_on_channel_error, close_reason_event]
+  mounts: [check_origin, connect, connect_cookies, connect_headers, token_param, explain_rejections, compress, sse, subprotocols, max_frame_size, max_fragmented_message_size, idle_timeout, max_joins, pushes_per_second, close_on_channel_error, close_reason_event]
   supabase_keys: true
   max_pending_pushes: true
   max_connections: true
