@@ -1259,9 +1259,7 @@ var Admission = class {
 };
 
 // src/login/rendered-for.js
-var everybody = (
-  /* @__PURE__ */ Symbol.for("skein.everybody")
-);
+var everybody = /* @__PURE__ */ Symbol.for("skein.everybody");
 var owners = 'the user for whom your server has rendered initialData, "" for a guest, or everybody for public data';
 function ownerOf(caller, { initialData, renderedFor }) {
   if (initialData === void 0) return null;

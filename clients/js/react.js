@@ -45,9 +45,7 @@ function warnOnce(subject, text) {
 }
 
 // src/login/rendered-for.js
-var everybody = (
-  /* @__PURE__ */ Symbol.for("skein.everybody")
-);
+var everybody = /* @__PURE__ */ Symbol.for("skein.everybody");
 var owners = 'the user for whom your server has rendered initialData, "" for a guest, or everybody for public data';
 function ownerOf(caller, { initialData, renderedFor }) {
   if (initialData === void 0) return null;
@@ -79,7 +77,9 @@ var urlOf = (load) => typeof load === "string" ? load : Object(load).href;
 import { useInsertionEffect, useRef } from "react";
 var nothing = { initialData: void 0, renderedFor: void 0 };
 function useInitialData(caller, source, topics, options) {
-  const owner = ownerOf(caller, options ?? {});
+  const owner = (
+    ownerOf(caller, options ?? {})
+  );
   const given = owner === null ? nothing : { initialData: options.initialData, renderedFor: owner };
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
   const render = { source: topics ? source : null, key, given };

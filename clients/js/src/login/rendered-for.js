@@ -5,8 +5,7 @@ import { warnOnce } from "../base/options.js";
 
 /**
  * DataOwner is the name of a user, an empty string for a guest, or everybody.
- * @typedef {string | Everybody} DataOwner
- * @typedef {typeof import("../../index.js").everybody} Everybody
+ * @typedef {string | symbol} DataOwner
  */
 
 /**
@@ -17,7 +16,7 @@ import { warnOnce } from "../base/options.js";
  */
 
 /** The owner of public data. The symbol is registered, so that it is the same in each bundle of the package. */
-export const everybody = /** @type {Everybody} */ (Symbol.for("skein.everybody"));
+export const everybody = Symbol.for("skein.everybody");
 
 const owners = 'the user for whom your server has rendered initialData, "" for a guest, or everybody for public data';
 

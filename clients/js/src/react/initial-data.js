@@ -4,7 +4,7 @@ import { useInsertionEffect, useRef } from "react";
 import { ownerOf } from "../login/rendered-for.js";
 import { keyOf, urlOf } from "./arguments.js";
 
-/** @import { QueryOptions, RenderedData, Topics } from "../../index.js" */
+/** @import { QueryOptions, RenderedData, RenderedFor, Topics } from "../../index.js" */
 /** @import { Source } from "./arguments.js" */
 
 /**
@@ -28,7 +28,7 @@ const nothing = { initialData: undefined, renderedFor: undefined };
  * @returns {RenderedData<any>}
  */
 export function useInitialData(caller, source, topics, options) {
-  const owner = ownerOf(caller, options ?? {});
+  const owner = /** @type {RenderedFor | null} */ (ownerOf(caller, options ?? {}));
   /** @type {RenderedData<any>} */
   const given = owner === null ? nothing : { initialData: options.initialData, renderedFor: owner };
   const key = topics ? keyOf(topics) + urlOf(options?.load) : null;
