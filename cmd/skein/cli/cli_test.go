@@ -267,7 +267,7 @@ func TestConfig(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "edge.yaml")
-	if err := os.WriteFile(file, []byte("id: e7\nagent: ''\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("id: e7\nagent: ''\nnamespaces: []\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	got := skein(t, map[string]string{"PORT": "8080"}, "", "config", "show", "edge", "--config", file)

@@ -21,6 +21,7 @@ func TestEveryServiceReadsTheFilesOfTheOthers(t *testing.T) {
 			}
 			err := conf.Load(configurations()[i].config, conf.Source{
 				Args: []string{"--config", path}, Getenv: func(string) string { return "" }, Stderr: io.Discard,
+				Draft: true, // the defaults do not say what is open
 			})
 			if err != nil {
 				t.Errorf("%s does not read the file of %s (make gen updates the list of keys): %v", reader.name, writer.name, err)

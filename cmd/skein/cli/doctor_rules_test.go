@@ -13,7 +13,8 @@ import (
 	"github.com/skein-mesh/skein/services/router"
 )
 
-// fleetWith returns a fleet of processes, each written as "ID FLAGS". Ids of edges begin with e.
+// fleetWith returns a fleet of processes, each written as "ID FLAGS". Ids of edges begin with e. They may omit
+// namespaces and connect, as an edge of 0.14.0 can.
 func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 	t.Helper()
 	for _, line := range processes {
@@ -28,7 +29,8 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 		if strings.HasPrefix(line, "e") {
 			cfg, rules.Service, flags = &asEdge, "edge", append(flags, "--token-keys=secret.key")
 		}
-		if err := conf.Load(cfg, conf.Source{Args: flags, Getenv: func(string) string { return "" }}); err != nil {
+		source := conf.Source{Args: flags, Getenv: func(string) string { return "" }, Draft: true}
+		if err := conf.Load(cfg, source); err != nil {
 			t.Fatal(err)
 		}
 		rules.Group, rules.Digests = asEdge.Group, conf.Rules(cfg, func(string) string { return "" })
@@ -76,34 +78,35 @@ func TestDoctorNamesPresenceWithoutTheAPIKeysOfTheRouters(t *testing.T) {
 func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 	list := func(rules string) string { return ` --namespaces=[{topics: ` + rules + `}]` }
 	private, handler := list(`"user:{sub}", push: deny`), `, push: handler, handler: "http://app/skein"`
+	const open, byToken = ", join: open, push: relay", ", join: token, push: relay"
 	const login, finding, note = " --connect=handler --connect-handler=app:1", "finding mixed-rules", "note weaker-rules"
 	for name, c := range map[string]struct{ fleet, want []string }{
 		"equal":                     {[]string{"r1" + private, "e1" + private, "e2" + private}, nil},
 		"no rules anywhere":         {[]string{"r1", "e1", "e2"}, nil},
 		"only the edges have rules": {[]string{"r1", "e1" + private, "e2" + private}, nil},
-		"routers list fewer topics": {[]string{"r1" + list("a"), "e1"}, nil},
+		"routers list fewer topics": {[]string{"r1" + list("a"+open), "e1"}, nil},
 		"groups have other origins": {[]string{"e1 --group=a --check-origin=off", "e2 --group=b"}, nil},
 		"an earlier release without a list": {
 			[]string{"r1" + private, "e1", "e2"},
 			[]string{finding, `at e1, e2, anybody can join and read "user:{sub}"; clients can broadcast what they like`},
 		},
 		"an open list on purpose": {
-			[]string{"r1" + private, "e1" + list(`"*"`)}, []string{note, `at e1, anybody can join and read "user:{sub}"`},
+			[]string{"r1" + private, "e1" + list(`"*"`+open)}, []string{note, `at e1, anybody can join and read "user:{sub}"`},
 		},
 		"the majority is open": {
 			[]string{"e1", "e2", "e3" + private},
 			[]string{finding, "the rules of e3 differ", `At e1, e2, anybody can join and read "presence:*", "user:{sub}"`},
 		},
 		"an exception": {
-			[]string{"e1" + list(`"a:*", join: token`), "e2" + list(`"a:*", join: token}, {topics: "a:b"`)},
+			[]string{"e1" + list(`"a:*"`+byToken), "e2" + list(`"a:*"`+byToken+`}, {topics: "a:b"`+open)},
 			[]string{finding, `At e2, anybody can join and read "a:b".`},
 		},
 		"behind a login": {
-			[]string{"e1 --connect=token" + private, "e2 --connect=token" + list(`"user:*", push: deny`)},
+			[]string{"e1 --connect=token" + private, "e2 --connect=token" + list(`"user:*", join: open, push: deny`)},
 			[]string{finding, `At e2, anybody who has connected can join and read "user:*"`},
 		},
 		"no claim": {
-			[]string{"r1" + list(`"u:{sub}", join: token`), "e1" + list(`"u:*", join: token`)},
+			[]string{"r1" + list(`"u:{sub}"`+byToken), "e1" + list(`"u:*"`+byToken)},
 			[]string{note, "whatever their claims are"},
 		},
 		"a token instead of the handler": {
@@ -111,7 +114,7 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 			[]string{note, `at e1, clients can join "a" without asking the handler`},
 		},
 		"events and senders": {
-			[]string{"e1" + list("a, push: relay_others"), "e2" + list("a, client_events: [b], sender: from")},
+			[]string{"e1" + list("a, join: open, push: relay_others"), "e2" + list("a, client_events: [b], sender: from"+open)},
 			[]string{finding, `At e1, clients can forge the sender in "a"; clients can push every event to "a"`},
 		},
 		"connect": {
@@ -179,7 +182,7 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 }
 
 func TestDoctorNamesOptionsInWhichEdgesAndRoutersDiffer(t *testing.T) {
-	const room, history = ` --namespaces=[{topics: a, push: handler, handler: "app:1"`, ", history: {size: 1}"
+	const room, history = ` --namespaces=[{topics: a, join: open, push: handler, handler: "app:1"`, ", history: {size: 1}"
 	for key, flags := range map[string][2]string{
 		"tenant_claim":                  {"", " --tenant-claim=org"},
 		"compatibility":                 {"", " --compatibility=0.3"},

@@ -13,7 +13,7 @@ import (
 func TestLoadReadsAndChecksTheOptions(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing.key")
 	fleet, err := dev.Load(conf.Source{
-		Args:   []string{"--admin=127.0.0.1:1", "--token-keys=" + missing},
+		Args:   []string{"--admin=127.0.0.1:1", "--connect=token", "--token-keys=" + missing},
 		Getenv: func(string) string { return "" }, Stderr: io.Discard,
 	})
 	if err != nil {
