@@ -80,8 +80,8 @@ var limits = [allLimits]struct { //nolint:gochecknoglobals // a constant table
 	},
 	PresenceList: {
 		name: "presence.max_listed",
-		effect: "Clients receive only the event presence_count instead of the presence list, until it has shrunk by " +
-			"10%. phoenix.js keeps showing the last list.",
+		effect: "Clients show an empty presence list, and receive its size in the event presence_count, until it " +
+			"fits again.",
 		fix: "Raise presence.max_listed in the namespace, use less metadata, or let the page show the count.",
 	},
 	UplinkQueue: {

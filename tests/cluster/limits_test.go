@@ -242,14 +242,12 @@ func TestAPresenceListAboveItsLimitIsNamedUntilItFits(t *testing.T) {
 				t.Errorf("want %q from each edge; got the lines %q and the reports %q", cause, log.lines("WARN"), reports)
 			}
 
-			for n, e := range c.edges {
+			for _, e := range c.edges { // nobody joins or leaves
 				c.reloadEdge(e, listed(2*tt.most))
-				enter(tt.users + n)
 			}
 			time.Sleep(5 * time.Second) // virtual time
 			states := c.clients[0].payloads("online", "presence_state")
-			updates := states[len(states)-1] + strings.Join(c.clients[0].payloads("online", "presence_diff"), "")
-			if len(states) < 2 || !strings.Contains(updates, fmt.Sprintf(`"u%d"`, tt.users+1)) || c.reports() != "" {
+			if strings.Count(states[len(states)-1], "metas") != tt.users || c.reports() != "" {
 				t.Errorf("%s, after raising the limit: %d states, and the reports %q", cause, len(states), c.reports())
 			}
 		})

@@ -11,6 +11,7 @@ import (
 // client simulates the Presence class of phoenix.js in one channel.
 type client struct {
 	fleet    *fleet
+	edge     *edge
 	presence presence
 	topic    string
 	count    int
@@ -22,7 +23,7 @@ var _ session.Watcher = (*client)(nil)
 // Push implements [session.Watcher].
 func (c *client) Push(event string, payload []byte) { c.take(event, payload) }
 
-// take processes an event. It fails if the event removes a presence that still exists.
+// take processes an event. It fails if the event removes a presence that still exists from a list that fits.
 func (c *client) take(event string, payload []byte) {
 	before := c.refs()
 	c.events = append(c.events, event+" "+string(payload))
@@ -43,6 +44,9 @@ func (c *client) take(event string, payload []byte) {
 	}
 	if err != nil {
 		c.fleet.fail("%s: %v in %s", event, err, payload)
+	}
+	if c.edge.core.topics[c.topic].counts {
+		return
 	}
 	after := c.refs()
 	for _, ref := range before {

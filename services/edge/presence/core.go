@@ -185,6 +185,7 @@ func (c *core) forget(t *topic) {
 	delete(c.topics, t.name)
 	c.counted.forget(t)
 	t.newcomers, t.restate, t.recount = nil, false, false
+	t.blank, t.overflow = false, overflow{}
 	t.joins, t.leaves = nil, nil
 	c.plan(t)
 }

@@ -16,10 +16,10 @@
 // leaves within this interval is omitted, unless a client already received the user in a
 // presence_state.
 //
-// A topic above its presence limit has no list. Its clients receive presence_count
-// instead, at most once per [CountInterval]; a new channel also receives an empty
-// presence_state. When the number of presences falls to 90 % of the limit, all clients
-// receive the complete presence_state again.
+// A topic above its presence limit has no list. Its clients receive an empty
+// presence_state, and then presence_count, at most once per [CountInterval]. All clients
+// receive the complete presence_state again when the list falls to 90 % of the limit, or
+// has stayed within the limit for 10 s.
 //
 // # Owner changes
 //

@@ -278,7 +278,7 @@ func (e *edge) deliver(b channel.Broadcast) int {
 
 // join opens a channel. With an empty key, the channel has no presence.
 func (e *edge) join(topic, key string) *client {
-	c := &client{fleet: e.fleet, presence: presence{list: map[string]entry{}}, topic: topic, count: -1}
+	c := &client{fleet: e.fleet, edge: e, presence: presence{list: map[string]entry{}}, topic: topic, count: -1}
 	e.clients[topic] = append(e.clients[topic], c)
 	e.core.enter(topic, c, e.fleet.maxListed, who(key), e.fleet.now)
 	return c
@@ -346,6 +346,9 @@ func (f *fleet) consistent(topics ...string) {
 				if t.counts && c.count != len(live) {
 					f.fail("a client of %s has the number %d in %s, want %d", e.id, c.count, topic, len(live))
 				}
+				if t.counts && len(c.refs()) > 0 {
+					f.fail("a client of %s lists %v in %s, which is only counted", e.id, c.refs(), topic)
+				}
 			}
 		}
 	}
@@ -354,7 +357,7 @@ func (f *fleet) consistent(topics ...string) {
 func (f *fleet) replica(e *edge, t *topic, live []string) {
 	f.t.Helper()
 	if t.counts {
-		if 10*len(live) <= 9*f.maxListed || t.total() != uint64(len(live)) {
+		if len(live) <= f.maxListed || t.total() != uint64(len(live)) {
 			f.fail("%s counts %d in %s, want %d with a limit of %d", e.id, t.total(), t.name, len(live), f.maxListed)
 		}
 		return

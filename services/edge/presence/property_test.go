@@ -91,7 +91,7 @@ func TestAllClientsHaveTheSameList(t *testing.T) {
 				f.startInstance(i)
 			}
 		}
-		f.settle(15 * time.Second)
+		f.settle(25 * time.Second) // moving presences end, and lists that fit then return
 		f.consistent(topics...)
 		f.unnoticed(t, topics)
 		for _, e := range f.edges {

@@ -13,6 +13,7 @@ type topicUpdate struct {
 	counts    bool              // send the number, not the list
 	total     uint64            // number of presences
 	newcomers []session.Watcher // channels that receive the list or the number
+	blank     bool              // all channels receive an empty list
 	toAll     bool              // all channels receive the list or the number
 	list      []*listedPresence // for newcomers, or for all
 	joins     []*listedPresence // for all
@@ -39,7 +40,13 @@ func (c *core) when(t *topic) time.Time {
 		}
 	}
 
+	if t.overflow.fits {
+		sooner(t.overflow.ends)
+	}
+
 	switch {
+	case t.blank:
+		sooner(past)
 	case t.counts && t.recount:
 		sooner(t.counted.Add(CountInterval))
 	case t.restate, len(t.joins)+len(t.leaves) > 0:
@@ -71,6 +78,7 @@ func (c *core) next(now time.Time) (s topicUpdate, later time.Time, ok bool) {
 
 // show returns the pending updates of a topic.
 func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
+	t.endOverflow(now)
 	c.counted.note(t)
 	s = topicUpdate{topic: t.name, counts: t.counts, total: t.total()}
 
@@ -87,15 +95,16 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 
 	switch {
 	case t.counts:
-		if t.recount && !now.Before(t.counted.Add(CountInterval)) {
-			s.toAll = true
-			t.recount, t.counted = false, now
+		countIsDue := t.recount && !now.Before(t.counted.Add(CountInterval))
+		if t.blank || countIsDue {
+			s.blank, s.toAll = t.blank, true
+			t.blank, t.recount, t.counted = false, false, now
 			c.counts.counts++
 		}
 	case now.Before(t.diffed.Add(c.cfg.Interval)):
 	case t.restate:
+		// Newcomers still get their own state, because they apply outdated diffs after the first one.
 		t.forgetChanges()
-		clear(t.newcomers)
 		s.toAll = true
 		s.list = t.list()
 		t.restate = false

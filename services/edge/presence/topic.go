@@ -16,6 +16,7 @@ type topic struct {
 	presences map[string]*listedPresence          // all listed presences, by ref
 	own       int                                 // number of presences of this edge
 	bytes     int                                 // approximate size of a presence_state
+	overflow  overflow                            // of own and bytes
 	due       time.Time                           // time of the next update; zero for none
 	index     int                                 // index in the agenda
 
@@ -31,6 +32,7 @@ type topic struct {
 	newcomers     map[session.Watcher]struct{} // channels that wait for a state
 	stateDeadline time.Time                    // time when newcomers receive a state at the latest
 	counts        bool                         // clients receive only the number
+	blank         bool                         // all clients must empty their lists
 	restate       bool                         // all clients must receive a state
 	recount       bool                         // the number has changed
 	joins         []*listedPresence            // since the last diff; some may have left
@@ -104,31 +106,6 @@ func (t *topic) total() uint64 {
 		return t.others + uint64(t.own) //nolint:gosec // not negative
 	}
 	return uint64(len(t.presences))
-}
-
-// Each new client receives a presence_state, so its size is limited.
-const (
-	listedBytes   = 256       // for each presence of the list limit
-	minStateBytes = 256 << 10 // minimum limit, for small list limits
-)
-
-func (t *topic) maxBytes() int { return max(t.maxListed*listedBytes, minStateBytes) }
-
-// relist switches clients between the list and the number of presences.
-func (t *topic) relist() {
-	above := func(n, limit int) bool {
-		notFarBelow := t.counts && n > limit-limit/10
-		return n > limit || notFarBelow
-	}
-
-	// Without an owner, the presences of this edge can exceed the limit, too.
-	tooMany := t.tooMany || above(t.own, t.maxListed) || above(t.bytes, t.maxBytes())
-	if tooMany == t.counts {
-		return
-	}
-
-	t.counts, t.recount, t.restate = tooMany, tooMany, !tooMany
-	t.forgetChanges()
 }
 
 // forgetChanges removes pending diffs, because all clients receive a complete state.

@@ -214,6 +214,13 @@ func (t *Tracker) send(s topicUpdate) {
 		w.Push(event, payload)
 	}
 
+	if s.blank {
+		// phoenix.js ignores the count, and would keep its last list. A client that has had no state yet applies
+		// its early diffs after the first one, so only a second one empties every list.
+		empty := channel.Broadcast{Topic: s.topic, Event: EventState, Payload: []byte("{}")}
+		t.deps.Deliver(empty)
+		t.deps.Deliver(empty)
+	}
 	if s.toAll {
 		t.deps.Deliver(channel.Broadcast{Topic: s.topic, Event: event, Payload: payload})
 	}

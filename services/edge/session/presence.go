@@ -12,7 +12,7 @@ const (
 // [Watcher.Push] and broadcasts follow later.
 type PresenceTracker interface {
 	// Enter starts to send the list to w, which has just joined the topic, and adds w to the list
-	// unless p is nil.
+	// unless p is nil. A repetition without p only sets maxListed.
 	Enter(topic string, w Watcher, maxListed int, p *Presence)
 	// Track adds w to the list, or changes its entry.
 	Track(topic string, w Watcher, p Presence)

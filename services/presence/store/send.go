@@ -93,29 +93,6 @@ func (l *Store) sendCounts(t *topic, now time.Time) {
 	}
 }
 
-// relist switches a topic between the complete list and a count. To return to the list,
-// the number must be 10 % below the limit. relist reports whether it has sent the result
-// to all edges.
-func (l *Store) relist(t *topic, now time.Time) bool {
-	n := len(t.refs)
-	switch {
-	case !t.counts && t.maxListed > 0 && n > t.maxListed:
-		t.counts = true
-		if t.synced {
-			l.sendCounts(t, now)
-		}
-	case t.counts && n <= t.maxListed-t.maxListed/10:
-		t.counts = false
-		delete(l.counting, t)
-		if t.synced {
-			l.sendStates(t)
-		}
-	default:
-		return false
-	}
-	return t.synced
-}
-
 func (l *Store) sendStates(t *topic) {
 	for _, s := range t.shares {
 		l.sendState(t, s)

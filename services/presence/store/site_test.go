@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/presence/store"
 )
 
 // site is the instance of one site. It sends its presences to the others in order.
@@ -87,6 +88,30 @@ func TestListsCoverAllSites(t *testing.T) {
 	}
 	if s := sites[2].Stats(); s.Topics != 0 || s.Presences != 0 {
 		t.Errorf("site asia has no clients, but %+v", s)
+	}
+}
+
+func TestListOfAllSitesReturnsAtItsLimit(t *testing.T) {
+	sites, e := newSites(t, "eu", "us")
+	eu, us := e[0], e[1]
+	eu.reports(&meshv1.TrackChange{Watch: 1, MaxListed: 2, Put: put("e1:eva").GetPut()})
+	us.reports(&meshv1.TrackChange{Watch: 1, MaxListed: 2, Put: put("u1:uma").GetPut()})
+	exchange(sites...)
+	eu.received = nil
+
+	us.reports(put("u2:udo"))
+	exchange(sites...)
+	eu.receives("#2")
+
+	us.reports(&meshv1.TrackChange{Gone: []string{"u1"}})
+	exchange(sites...)
+	sites[0].pass(store.RelistDelay - store.TickInterval)
+	eu.receives("#1")
+
+	sites[0].pass(store.TickInterval)
+	eu.receives("state +u2:udo")
+	if sites[0].Waits() {
+		t.Error("the store still needs ticks")
 	}
 }
 

@@ -23,6 +23,9 @@ const (
 	ReleaseTime = 10 * time.Second
 	// CountInterval is the minimum time between two counts of a topic.
 	CountInterval = time.Second
+	// RelistDelay is how long a counted topic must stay within its limit, if it is close
+	// to it, until edges receive its list again.
+	RelistDelay = 10 * time.Second
 	// TickInterval is the time between two calls of [Store.Tick].
 	TickInterval = 100 * time.Millisecond
 )
@@ -46,24 +49,26 @@ var (
 // Store contains the online users in the topics of one instance.
 //
 // The map keys counts the entries of all topics, so only [Store.add] and [Store.drop] add and remove an entry.
-// Everything that waits for a timeout is in detached, unsynced, counting or moving, so a tick needs no other search.
+// Everything that waits for a timeout is in detached, unsynced, counting, fitting or moving, so a tick needs no other
+// search.
 type Store struct {
 	limits   Limits
 	timeout  *failure.Timeout
 	topics   map[string]*topic
 	edges    map[string]*Edge
-	sites    map[string]*Edge    // other sites
-	remote   Sites               // nil if there is only one site
-	keys     map[string]int      // presences of each key in all topics
-	detached map[*Edge]struct{}  // edges without a stream
-	unsynced map[*topic]struct{} // topics that are not synced
-	counting map[*topic]struct{} // topics with a pending count
-	moving   []*entry            // moving presences, in the order of their timeouts; some may have been replaced
-	arrivals uint64              // total number of presences
-	agreed   bool                // all edges have reported everything under the same view
-	differs  time.Time           // time when agreed became false
-	fresh    time.Time           // until then, some edges may not have attached yet
-	called   time.Time           // last call of [Store.Awake]
+	sites    map[string]*Edge     // other sites
+	remote   Sites                // nil if there is only one site
+	keys     map[string]int       // presences of each key in all topics
+	detached map[*Edge]struct{}   // edges without a stream
+	unsynced map[*topic]struct{}  // topics that are not synced
+	counting map[*topic]struct{}  // topics with a pending count
+	fitting  map[*topic]time.Time // counted topics within their limit, and since when
+	moving   []*entry             // moving presences, in the order of their timeouts; some may have been replaced
+	arrivals uint64               // total number of presences
+	agreed   bool                 // all edges have reported everything under the same view
+	differs  time.Time            // time when agreed became false
+	fresh    time.Time            // until then, some edges may not have attached yet
+	called   time.Time            // last call of [Store.Awake]
 	stats    Stats
 }
 
@@ -99,7 +104,8 @@ func New(limits Limits, now time.Time) *Store {
 		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{},
 		keys:     map[string]int{},
 		detached: map[*Edge]struct{}{}, unsynced: map[*topic]struct{}{}, counting: map[*topic]struct{}{},
-		agreed: true, fresh: now.Add(SyncTimeout), called: now,
+		fitting: map[*topic]time.Time{},
+		agreed:  true, fresh: now.Add(SyncTimeout), called: now,
 	}
 }
 

@@ -76,6 +76,9 @@ func (l *Store) Tick(now time.Time) (waits bool) {
 	}
 
 	l.syncAll(now)
+	for t := range l.fitting {
+		l.relist(t, now)
+	}
 	for t := range l.counting {
 		if now.Sub(t.counted) >= CountInterval {
 			l.sendCounts(t, now)
@@ -87,7 +90,7 @@ func (l *Store) Tick(now time.Time) (waits bool) {
 
 // Waits reports whether [Store.Tick] must be called.
 func (l *Store) Waits() bool {
-	return len(l.detached)+len(l.moving)+len(l.unsynced)+len(l.counting) > 0
+	return len(l.detached)+len(l.moving)+len(l.unsynced)+len(l.counting)+len(l.fitting) > 0
 }
 
 // learning reports whether some edges may not have reported all their presences yet.

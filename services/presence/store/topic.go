@@ -66,6 +66,7 @@ func (l *Store) clean(t *topic) {
 		delete(l.topics, t.name)
 		delete(l.unsynced, t)
 		delete(l.counting, t)
+		delete(l.fitting, t)
 	}
 }
 

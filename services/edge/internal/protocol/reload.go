@@ -251,4 +251,7 @@ func (c *Channel) adoptNamespace(s *step, ns *namespace.Namespace, token *rights
 		c.extra.entry = nil
 		s.do(Unwatch{c, false})
 	}
+	if c.extra.watching && ns.Presence.MaxListed != was.Presence.MaxListed {
+		s.do(Watch{c, nil, ns.Presence.MaxListed}) // the entry stays as it is
+	}
 }
