@@ -266,7 +266,7 @@ func (d *Dashboard) search(ctx context.Context, text string) (results, error) {
 	return found, nil
 }
 
-// knowsUser reports whether a user is in a presence list, has a connection, or has had one lately.
+// knowsUser reports whether a user is online, has a connection, or has had one lately.
 func (d *Dashboard) knowsUser(ctx context.Context, user string) bool {
 	online, err := call(ctx, d.deps.Fleet.Presence, presencev1.NewPresenceServiceClient, presencev1.PresenceServiceClient.IsOnline, &presencev1.IsOnlineRequest{Keys: []string{user}})
 	if err == nil && slices.Contains(online.GetOnline(), user) {

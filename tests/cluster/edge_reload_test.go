@@ -14,6 +14,7 @@ func (c *fleet) reloadEdge(e *edgeNode, s size) {
 	c.t.Helper()
 	cfg := edge.Default()
 	cfg.Delay, cfg.Namespaces, cfg.BackendEvents = c.delay, s.namespaces(), s.events
+	cfg.Keys = s.tokenKeys
 	if err := e.Reload(c.t.Context(), cfg); err != nil {
 		c.t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestEventsFollowAReload(t *testing.T) {
 		}
 		reload(func(e *namespace.BackendEvents) { e.EventsGrace, e.EventsUsers = eventsGrace+time.Second, false })
 		o.users[4] = o.open(4)
-		o.want["presence:4"] = "+"
+		o.want["agent:4"] = "+"
 		o.checkAfter(afterGrace, "a reload without users")
 		reload(func(*namespace.BackendEvents) {})
 		o.want["u4"] = "+"

@@ -54,6 +54,11 @@ func inOffice(t *testing.T, s size, n int, f func(*office)) {
 	t.Helper()
 	s.events = namespace.BackendEvents{EventsHandler: eventsBackend, EventsGrace: eventsGrace, EventsUsers: true, EventsTopics: []string{"*"}}
 	s.delay = 2 * time.Second
+	s.tokenKeys = tokenKeys(t)
+	s = s.with(namespace.Namespace{
+		Topics: "agent:*", Join: namespace.JoinOpen, Push: namespace.PushDeny,
+		Presence: namespace.Presence{Key: "claims.sub"},
+	})
 	run(t, s, func(c *fleet) {
 		o := &office{fleet: c, balancer: c.balance(), users: map[int]*users{}, want: map[string]string{}, got: map[string]string{}, ids: map[string]bool{}}
 		defer o.balancer.end()
@@ -102,14 +107,15 @@ func (o *office) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRe
 // open opens a page of a user.
 func (o *office) open(i int) *users {
 	ctx, stop := context.WithCancel(context.Background())
-	u := &users{balancer: o.balancer, stop: stop, topic: fmt.Sprint("presence:", i), at: map[int]string{}, codes: map[wsframe.Code]int{}}
+	u := &users{balancer: o.balancer, stop: stop, topic: fmt.Sprint("agent:", i), at: map[int]string{}, codes: map[wsframe.Code]int{}}
+	u.token = tokenOf(o.t, fmt.Sprint("u", i))
 	u.running.Go(func() { u.roam(ctx, i) })
 	return u
 }
 
 func (o *office) expect(i int, sign string) {
 	o.want[fmt.Sprint("u", i)] += sign
-	o.want[fmt.Sprint("presence:", i)] += sign
+	o.want[fmt.Sprint("agent:", i)] += sign
 }
 
 func (o *office) arrive(i int) {

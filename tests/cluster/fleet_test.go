@@ -114,6 +114,8 @@ type size struct {
 	bridged bool // there is another site
 	http    bool // routers serve the HTTP API on port 5002
 
+	tokenKeys []string // of edges
+
 	events namespace.BackendEvents
 	more   []namespace.Namespace
 	tune   func(*router.Config) // may be nil

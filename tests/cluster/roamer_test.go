@@ -20,6 +20,7 @@ import (
 type users struct {
 	balancer *balancer
 	topic    string
+	token    string // in each join; may be empty
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 
@@ -135,7 +136,7 @@ func (c *users) stay(conn net.Conn, read *bufio.Reader, i int, edge string) {
 	write := func(op wsframe.Opcode, payload []byte) {
 		conn.Write(wsframe.AppendClient(nil, op, true, [4]byte{1, 2, 3, 4}, payload))
 	}
-	write(wsframe.Text, fmt.Appendf(nil, `["1","1",%q,"phx_join",{"user_id":"u%d"}]`, c.topic, i))
+	write(wsframe.Text, fmt.Appendf(nil, `["1","1",%q,"phx_join",{"user_id":"u%d","token":%q}]`, c.topic, i, c.token))
 	heartbeat := time.NewTicker(30 * time.Second)
 	defer heartbeat.Stop()
 	over := make(chan struct{})

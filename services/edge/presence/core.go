@@ -147,8 +147,11 @@ func (c *core) become(t *topic, w session.Watcher, p *localPresence, change *mes
 		c.exit(t, old)
 		change.Gone = append(change.Gone, old.GetRef())
 	}
-	t.members[w] = c.add(t, next, true, false)
-	change.Put = append(change.Put, next)
+
+	r := c.add(t, next, true, false)
+	r.unverified = p.unverified
+	t.members[w] = r
+	r.putInto(change)
 	t.relist()
 }
 

@@ -288,7 +288,7 @@ func who(key string) *localPresence {
 	if key == "" {
 		return nil
 	}
-	return &localPresence{key, `{"on":"` + key + `"}`}
+	return &localPresence{key: key, meta: `{"on":"` + key + `"}`}
 }
 
 func (e *edge) leave(topic string, c *client, moving bool) {

@@ -110,6 +110,7 @@ const (
 // the replica.
 func cost(step *meshv1.TrackStep) int {
 	c := step.GetChange()
-	items := len(c.GetPut()) + len(c.GetGone()) + len(c.GetMoving()) + len(step.GetOccupancies().GetItems())
+	items := len(c.GetPut()) + len(c.GetGone()) + len(c.GetMoving()) + len(c.GetUnverified())
+	items += len(step.GetOccupancies().GetItems())
 	return stepBytes + presenceBytes*items
 }

@@ -30,6 +30,8 @@ const (
 type localPresence struct {
 	key  string
 	meta string // compact JSON object without the members that Phoenix adds
+
+	unverified bool // only the client vouches for the key
 }
 
 // parse validates p. It returns the reason if p is invalid.
@@ -41,7 +43,7 @@ func parse(p session.Presence) (*localPresence, refused) {
 	if !ok {
 		return nil, refusedMeta
 	}
-	return &localPresence{p.Key, meta}, ""
+	return &localPresence{key: p.Key, meta: meta, unverified: !p.Verified()}, ""
 }
 
 // compact returns a JSON object without white space and without refs. Only the edge may

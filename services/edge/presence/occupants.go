@@ -45,7 +45,7 @@ func (o occupants) Enter(who any, user, topic string) {
 
 	entered := t.occupants[who]
 	if entered.user.Name == "" {
-		entered.user = t.userKey(events, cmp.Or(user, t.core.keyOf(topic, who)))
+		entered.user = t.userKey(events, cmp.Or(user, t.core.verifiedKeyOf(topic, who)))
 		t.core.occupancies.add(entered.user)
 	}
 	if entered.topic.Name == "" && events.ReportsTopic(topic) {
@@ -55,13 +55,20 @@ func (o occupants) Enter(who any, user, topic string) {
 	t.occupants[who] = entered
 }
 
-// keyOf returns the key of a channel in the presence list of a topic; empty for none.
-func (c *core) keyOf(topic string, who any) string {
+// verifiedKeyOf returns the key of a channel in the presence list of a topic. It is empty if there is none, or if only
+// the client vouches for it.
+func (c *core) verifiedKeyOf(topic string, who any) string {
 	w, watches := who.(session.Watcher)
-	if t := c.topics[topic]; t != nil && watches && t.members[w] != nil {
-		return t.members[w].GetKey()
+	t := c.topics[topic]
+	if t == nil || !watches {
+		return ""
 	}
-	return ""
+
+	r := t.members[w]
+	if r == nil || r.unverified {
+		return ""
+	}
+	return r.GetKey()
 }
 
 // SetUser implements [session.Occupants].

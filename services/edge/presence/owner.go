@@ -69,7 +69,7 @@ func (c *core) announce(t *topic) {
 			c.sendChange(t, change)
 			change = &meshv1.TrackChange{}
 		}
-		change.Put = append(change.Put, r.Presence)
+		r.putInto(change)
 	}
 	c.sendChange(t, change)
 }

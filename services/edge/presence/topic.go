@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -45,11 +46,12 @@ type topic struct {
 type listedPresence struct {
 	*presencev1.Presence // immutable
 
-	own     bool
-	pending bool   // the join is not part of a diff yet
-	inState bool   // a state contained it before a diff did
-	gone    bool   // it has left
-	came    uint64 // order of arrival
+	own        bool
+	unverified bool   // of an own presence: only the client vouches for its key
+	pending    bool   // the join is not part of a diff yet
+	inState    bool   // a state contained it before a diff did
+	gone       bool   // it has left
+	came       uint64 // order of arrival
 }
 
 // enter adds a presence. noDiff means that no client needs a diff, because all receive a
@@ -92,6 +94,14 @@ func (t *topic) exit(r *listedPresence) (cancelled bool) {
 func (t *topic) remove(r *listedPresence) {
 	delete(t.presences, r.GetRef())
 	t.bytes -= r.size()
+}
+
+// putInto adds an own presence to a change for the owner.
+func (r *listedPresence) putInto(change *meshv1.TrackChange) {
+	change.Put = append(change.Put, r.Presence)
+	if r.unverified {
+		change.Unverified = append(change.Unverified, r.GetRef())
+	}
 }
 
 // size returns the approximate size of a presence in a presence_state, in bytes.

@@ -87,8 +87,12 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 		}
 	}
 
+	unverified := make(map[string]bool, len(c.GetUnverified()))
+	for _, ref := range c.GetUnverified() {
+		unverified[ref] = true
+	}
 	for _, p := range c.GetPut() {
-		l.put(t, s, p, d)
+		l.put(t, s, p, unverified[p.GetRef()], d)
 	}
 	if c.GetUnwatch() {
 		d.leaves = append(d.leaves, l.dropOf(t, s, allRounds)...)
@@ -96,7 +100,7 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 }
 
 // put adds a presence. It replaces a held presence with the same key.
-func (l *Store) put(t *topic, s *share, p *presencev1.Presence, d *delta) {
+func (l *Store) put(t *topic, s *share, p *presencev1.Presence, unverified bool, d *delta) {
 	if known := t.refs[p.GetRef()]; known != nil {
 		if known.edge == s.edge {
 			known.round = s.edge.round
@@ -120,7 +124,7 @@ func (l *Store) put(t *topic, s *share, p *presencev1.Presence, d *delta) {
 		l.drop(t, waiting)
 	}
 
-	d.joins = append(d.joins, l.add(t, s, p))
+	d.joins = append(d.joins, l.add(t, s, p, unverified))
 }
 
 // watch subscribes an edge to the presences of other edges in a topic. The first update

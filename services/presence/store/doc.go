@@ -9,6 +9,9 @@
 // and removes it. All other edges with channels in the topic watch the topic, and receive
 // the changes. An edge does not receive its own presences.
 //
+// A presence whose key only its client vouches for is unverified. It is listed and counted
+// in its topic like any other, but [Store.Online] ignores it.
+//
 // # Disconnected and draining edges
 //
 // When the stream of an edge breaks, its presences are kept for [ReturnTime], because the

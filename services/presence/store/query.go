@@ -102,8 +102,8 @@ func (l *Store) Count(name string, now time.Time) (presences, keys int, _ error)
 	return len(t.refs), len(t.keys), nil
 }
 
-// Online returns those keys that are present in any topic of this instance. The error is
-// [ErrNotSynced].
+// Online returns those keys that have a verified presence in any topic of this instance.
+// The error is [ErrNotSynced].
 func (l *Store) Online(keys []string, now time.Time) ([]string, error) {
 	if l.learning(now) {
 		return nil, ErrNotSynced
@@ -111,7 +111,7 @@ func (l *Store) Online(keys []string, now time.Time) ([]string, error) {
 
 	var online []string
 	for _, key := range keys {
-		if l.keys[key] > 0 {
+		if l.online[key] > 0 {
 			online = append(online, key)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
 // This file is about the presences of other sites. A site is an [Edge] without a stream. The
@@ -68,6 +67,7 @@ func (l *Store) sendToSites(t *topic, d *delta) {
 	p := &meshv1.SitePresences{Topic: t.name, Gone: refs(d.freed)}
 	if d.by == nil || !d.by.site {
 		p.Put, p.Gone = presences(d.joins), append(p.Gone, refs(d.leaves)...)
+		p.Unverified = unverifiedRefs(d.joins)
 	}
 
 	switch {
@@ -96,10 +96,22 @@ func (l *Store) sendSiteState(t *topic) {
 
 	t.sites.written = true
 	for first := true; first || len(entries) > 0; first = false {
-		var part []*presencev1.Presence
-		part, entries = chunk(entries)
-		l.remote.Send(&meshv1.SitePresences{Topic: t.name, Reset_: first, Complete: len(entries) == 0, Put: part})
+		part, rest := chunk(entries)
+		l.remote.Send(&meshv1.SitePresences{
+			Topic: t.name, Reset_: first, Complete: len(rest) == 0,
+			Put: part, Unverified: unverifiedRefs(entries[:len(part)]),
+		})
+		entries = rest
 	}
+}
+
+func unverifiedRefs(entries []*entry) (unverified []string) {
+	for _, r := range entries {
+		if r.unverified {
+			unverified = append(unverified, r.GetRef())
+		}
+	}
+	return unverified
 }
 
 // releaseSites is called when another instance of this site owns the topic.
@@ -142,7 +154,7 @@ func (l *Store) FromSite(site, writer string, p *meshv1.SitePresences, now time.
 	s.writer = writer
 
 	d := delta{by: e}
-	l.take(t, s, &meshv1.TrackChange{Put: p.GetPut(), Gone: p.GetGone()}, &d, now)
+	l.take(t, s, &meshv1.TrackChange{Put: p.GetPut(), Gone: p.GetGone(), Unverified: p.GetUnverified()}, &d, now)
 	if p.GetComplete() {
 		d.leaves = append(d.leaves, l.dropOf(t, s, s.round)...)
 	}

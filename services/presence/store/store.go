@@ -48,7 +48,7 @@ var (
 
 // Store contains the online users in the topics of one instance.
 //
-// The map keys counts the entries of all topics, so only [Store.add] and [Store.drop] add and remove an entry.
+// The map online counts the entries of all topics, so only [Store.add] and [Store.drop] add and remove an entry.
 // Everything that waits for a timeout is in detached, unsynced, counting, fitting or moving, so a tick needs no other
 // search.
 type Store struct {
@@ -58,7 +58,7 @@ type Store struct {
 	edges    map[string]*Edge
 	sites    map[string]*Edge     // other sites
 	remote   Sites                // nil if there is only one site
-	keys     map[string]int       // presences of each key in all topics
+	online   map[string]int       // presences of each verified key in all topics
 	detached map[*Edge]struct{}   // edges without a stream
 	unsynced map[*topic]struct{}  // topics that are not synced
 	counting map[*topic]struct{}  // topics with a pending count
@@ -102,7 +102,7 @@ type share struct {
 func New(limits Limits, now time.Time) *Store {
 	return &Store{
 		limits: limits, topics: map[string]*topic{}, edges: map[string]*Edge{}, sites: map[string]*Edge{},
-		keys:     map[string]int{},
+		online:   map[string]int{},
 		detached: map[*Edge]struct{}{}, unsynced: map[*topic]struct{}{}, counting: map[*topic]struct{}{},
 		fitting: map[*topic]time.Time{},
 		agreed:  true, fresh: now.Add(SyncTimeout), called: now,

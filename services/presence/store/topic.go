@@ -34,6 +34,8 @@ type entry struct {
 	round uint64    // stream number of the last report
 	came  uint64    // order of arrival
 	until time.Time // timeout of a held presence
+
+	unverified bool // only the client vouches for the key, so it does not count as an online user
 }
 
 // delta is one change of a topic.
@@ -71,12 +73,14 @@ func (l *Store) clean(t *topic) {
 }
 
 // add adds a presence.
-func (l *Store) add(t *topic, s *share, p *presencev1.Presence) *entry {
+func (l *Store) add(t *topic, s *share, p *presencev1.Presence, unverified bool) *entry {
 	l.arrivals++
-	r := &entry{Presence: p, topic: t, edge: s.edge, round: s.edge.round, came: l.arrivals}
+	r := &entry{Presence: p, topic: t, edge: s.edge, round: s.edge.round, came: l.arrivals, unverified: unverified}
 	t.refs[p.GetRef()] = r
 	t.keys[p.GetKey()] = append(t.keys[p.GetKey()], r)
-	l.keys[p.GetKey()]++
+	if !unverified {
+		l.online[p.GetKey()]++
+	}
 
 	if s.edge.site {
 		t.sites.entries++
@@ -98,9 +102,11 @@ func (l *Store) drop(t *topic, r *entry) {
 		delete(t.keys, key)
 	}
 
-	l.keys[key]--
-	if l.keys[key] == 0 {
-		delete(l.keys, key)
+	if !r.unverified {
+		l.online[key]--
+	}
+	if l.online[key] == 0 {
+		delete(l.online, key)
 	}
 
 	if r.edge != nil {

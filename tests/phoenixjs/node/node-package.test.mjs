@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Client as Browser, versions } from "../lib/client.mjs";
 import { addresses, Fleet } from "../lib/fleet.mjs";
+import { keyFile, sign } from "../lib/signed.mjs";
 
 const repository = fileURLToPath(new URL("../../..", import.meta.url));
 const modules = path.join(repository, "clients/node/node_modules");
@@ -24,6 +25,8 @@ const fleet = new Fleet({
   routers: 1,
   edges: 1,
   config: `
+connect: open
+token_keys: ${keyFile}
 namespaces:
   - {topics: "room:*", join: open, push: relay, history: {size: 1}}
   - {topics: "presence:*", join: open, push: relay, presence: {key: params.user_id, meta: [status]}}
@@ -51,7 +54,7 @@ before(async () => {
   await promisify(server.bindAsync.bind(server))(handler, grpc.ServerCredentials.createInsecure());
   await fleet.start();
   backend = new Client([fleet.routers[0].grpc]);
-  browser = new Browser(versions["1.8.16"], fleet.edges[0].socket);
+  browser = new Browser(versions["1.8.16"], fleet.edges[0].socket, { params: { token: sign({ sub: "ada" }) } });
 });
 after(async () => {
   browser?.close();

@@ -17,6 +17,7 @@ const errNotListed rights.Error = "not in the presence list"
 
 // list reports a joined channel to presence. entry is nil if the client is not in the list.
 func (c *Channel) list(s *step, entry *Presence) {
+	entry = c.compareKey(s, entry)
 	clientWatches := s.Presence && c.options().Watches
 	if c.ns.Presence.Enabled() || clientWatches {
 		c.extra.watching = true
@@ -25,11 +26,35 @@ func (c *Channel) list(s *step, entry *Presence) {
 	}
 
 	user := s.userOf(c)
-	if entry != nil {
+	if entry != nil && entry.Verified() {
 		user = cmp.Or(user, entry.Key)
 	}
 	c.occupying = true
 	s.do(Occupy{c, user})
+}
+
+// compareKey returns the entry, which may be nil, with [Presence.IsUser] set for the current user of the channel.
+func (c *Channel) compareKey(s *step, entry *Presence) *Presence {
+	if entry == nil || !entry.ByClient {
+		return entry
+	}
+
+	compared := *entry
+	compared.IsUser = entry.Key == s.userOf(c)
+	return &compared
+}
+
+// recheckKey reports the entry of the channel again if its key has become the user of the channel, or has ceased to be.
+func (c *Channel) recheckKey(s *step) {
+	inList := c.extra != nil && c.extra.entry != nil && c.extra.entry.Meta != nil
+	if !inList {
+		return
+	}
+
+	entry := c.extra.entry
+	if c.compareKey(s, entry).IsUser != entry.IsUser {
+		presenceChange{track: entry}.execute(s, c)
+	}
 }
 
 // rememberEntry keeps the entry of the channel, if the client or its next token can change it.
@@ -37,8 +62,10 @@ func (c *Channel) rememberEntry(entry *Presence) {
 	switch {
 	case c.entryCanChange(entry):
 		c.extra.entry = entry
-	case entry == nil && c.extra.entry != nil:
-		c.extra.entry = &Presence{Key: c.extra.entry.Key} // for the next track
+	case entry != nil: // a handler has replaced the entry
+		c.extra.entry = nil
+	case c.extra.entry != nil:
+		c.extra.entry = &Presence{Key: c.extra.entry.Key, ByClient: c.extra.entry.ByClient} // for the next track
 	}
 }
 
@@ -52,7 +79,7 @@ func (c *Channel) entryCanChange(entry *Presence) bool {
 		return false
 	}
 	clientTracks := c.extra.options.Key != "" && p.Enabled()
-	return clientTracks || rights.ShowsClaims(p)
+	return clientTracks || entry.ByClient || rights.ShowsClaims(p)
 }
 
 // renewEntry applies the claims of a new token to the entry of the channel. old has the listed claims of the
@@ -98,16 +125,18 @@ func (change presenceChange) execute(s *step, c *Channel) {
 		return
 	}
 
+	entry := c.compareKey(s, change.track)
 	switch {
 	case c.extra.watching && change.untrack:
 		c.rememberEntry(nil)
 		s.do(Track{c, nil})
 	case c.extra.watching:
-		c.rememberEntry(change.track)
-		s.do(Track{c, change.track})
+		c.rememberEntry(entry)
+		s.do(Track{c, entry})
 	case change.watch:
 		c.extra.watching = true
-		s.do(Watch{c, change.track, c.ns.Presence.MaxListed})
+		c.rememberEntry(entry)
+		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
 	}
 }
 
@@ -143,12 +172,13 @@ func changeForTrack(s *step, c *Channel, r PushRequest) (presenceChange, error) 
 	}
 
 	listed := c.rules(s).Listed(c.token(), s.userOf(c))
-	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, listed)}
+	meta := rights.WithClaims(bytes.Clone(r.Meta), p.Meta, listed)
+	entry := &Presence{Key: c.extra.options.Key, Meta: meta, ByClient: true}
 
 	serverChoosesKey := p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams)
 	switch {
 	case c.extra.entry != nil:
-		entry.Key = c.extra.entry.Key
+		entry.Key, entry.ByClient = c.extra.entry.Key, c.extra.entry.ByClient
 	case serverChoosesKey && c.ns.Push != namespace.PushHandler:
 		return presenceChange{}, errNotListed
 	}

@@ -77,6 +77,12 @@ func (s *step) identify(c *Channel, before string) {
 	}
 
 	s.do(Identify{c, user})
+	for _, other := range s.channels {
+		if c == nil || other == c {
+			other.recheckKey(s)
+		}
+	}
+
 	switch {
 	case s.who().expected == nil:
 	case c == nil:

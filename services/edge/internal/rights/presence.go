@@ -25,7 +25,14 @@ const (
 type Presence struct {
 	Key  string
 	Meta []byte // JSON object
+
+	ByClient bool // the client has chosen the key, instead of a claim or a handler
+	IsUser   bool // such a key is the verified user of the channel
 }
+
+// Verified reports whether the key is an identity that a token or a handler vouches for. Any other key is only a name
+// in the list of its topic, and must not make a user count as online.
+func (p *Presence) Verified() bool { return !p.ByClient || p.IsUser }
 
 // ValidatePresence reports whether p, which may be nil, can be sent to clients.
 func ValidatePresence(p *Presence) error {
@@ -79,13 +86,14 @@ func IsObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), 
 // or nil if they have no key.
 func PresenceOf(p *namespace.Presence, params []byte, t *Token, now time.Time) (*Presence, error) {
 	var key []byte
-	if claim, ok := strings.CutPrefix(p.Key, namespace.KeyClaims); ok {
+	claim, fromClaim := strings.CutPrefix(p.Key, namespace.KeyClaims)
+	if fromClaim {
 		key = t.Claim(claim)
 	} else {
 		key = find(params, strings.TrimPrefix(p.Key, namespace.KeyParams))[0]
 	}
 
-	entry := &Presence{Key: ID(key)}
+	entry := &Presence{Key: ID(key), ByClient: !fromClaim}
 	if entry.Key == "" {
 		return nil, nil
 	}

@@ -517,7 +517,9 @@ type SitePresences struct {
 	Gone []string `protobuf:"bytes,6,rep,name=gone,proto3" json:"gone,omitempty"`
 	// Released is set when another instance of the site is now responsible for the topic. It
 	// will send a state.
-	Released      bool `protobuf:"varint,7,opt,name=released,proto3" json:"released,omitempty"`
+	Released bool `protobuf:"varint,7,opt,name=released,proto3" json:"released,omitempty"`
+	// Unverified lists the refs in put whose key only the client vouches for.
+	Unverified    []string `protobuf:"bytes,8,rep,name=unverified,proto3" json:"unverified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,6 +603,13 @@ func (x *SitePresences) GetReleased() bool {
 	return false
 }
 
+func (x *SitePresences) GetUnverified() []string {
+	if x != nil {
+		return x.Unverified
+	}
+	return nil
+}
+
 var File_skein_mesh_v1_site_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_site_proto_rawDesc = "" +
@@ -642,7 +651,7 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\bSiteItem\x122\n" +
 	"\apublish\x18\x01 \x01(\v2\x16.skein.mesh.v1.PublishH\x00R\apublish\x12<\n" +
 	"\tpresences\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SitePresencesH\x00R\tpresencesB\x06\n" +
-	"\x04item\"\xd4\x01\n" +
+	"\x04item\"\xf4\x01\n" +
 	"\rSitePresences\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\trequested\x18\x02 \x01(\bR\trequested\x12\x14\n" +
@@ -650,7 +659,10 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12-\n" +
 	"\x03put\x18\x05 \x03(\v2\x1b.skein.presence.v1.PresenceR\x03put\x12\x12\n" +
 	"\x04gone\x18\x06 \x03(\tR\x04gone\x12\x1a\n" +
-	"\breleased\x18\a \x01(\bR\breleasedB<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
+	"\breleased\x18\a \x01(\bR\breleased\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\b \x03(\tR\n" +
+	"unverifiedB<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
 
 var (
 	file_skein_mesh_v1_site_proto_rawDescOnce sync.Once

@@ -300,7 +300,10 @@ type TrackChange struct {
 	Unwatch bool `protobuf:"varint,7,opt,name=unwatch,proto3" json:"unwatch,omitempty"`
 	// Release is set when another instance is now responsible for the topic. This instance
 	// deletes the presences of the edge without notifying other edges.
-	Release       bool `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"`
+	Release bool `protobuf:"varint,8,opt,name=release,proto3" json:"release,omitempty"`
+	// Unverified lists the refs in put whose key only the client vouches for. Such a key is
+	// listed in the topic, but does not count as an online user.
+	Unverified    []string `protobuf:"bytes,9,rep,name=unverified,proto3" json:"unverified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +392,13 @@ func (x *TrackChange) GetRelease() bool {
 		return x.Release
 	}
 	return false
+}
+
+func (x *TrackChange) GetUnverified() []string {
+	if x != nil {
+		return x.Unverified
+	}
+	return nil
 }
 
 // TrackResponse is a batch from an instance to an edge.
@@ -598,7 +608,7 @@ const file_skein_mesh_v1_tracking_proto_rawDesc = "" +
 	"announcing\x12\x1e\n" +
 	"\tannounced\x18\x03 \x01(\x04H\x00R\tannounced\x12>\n" +
 	"\voccupancies\x18\x04 \x01(\v2\x1a.skein.mesh.v1.OccupanciesH\x00R\voccupanciesB\x06\n" +
-	"\x04step\"\xe7\x01\n" +
+	"\x04step\"\x87\x02\n" +
 	"\vTrackChange\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05watch\x18\x02 \x01(\x04R\x05watch\x12\x1d\n" +
@@ -608,7 +618,10 @@ const file_skein_mesh_v1_tracking_proto_rawDesc = "" +
 	"\x04gone\x18\x05 \x03(\tR\x04gone\x12\x16\n" +
 	"\x06moving\x18\x06 \x03(\tR\x06moving\x12\x18\n" +
 	"\aunwatch\x18\a \x01(\bR\aunwatch\x12\x18\n" +
-	"\arelease\x18\b \x01(\bR\arelease\"\xa7\x01\n" +
+	"\arelease\x18\b \x01(\bR\arelease\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\t \x03(\tR\n" +
+	"unverified\"\xa7\x01\n" +
 	"\rTrackResponse\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x124\n" +
 	"\aupdates\x18\x02 \x03(\v2\x1a.skein.mesh.v1.TrackUpdateR\aupdates\x12\x14\n" +

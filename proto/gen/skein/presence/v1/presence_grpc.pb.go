@@ -46,7 +46,8 @@ type PresenceServiceClient interface {
 	// UNAVAILABLE if another presence instance becomes responsible for the topic, and with
 	// RESOURCE_EXHAUSTED if the caller reads too slowly: call Watch again.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
-	// IsOnline returns which of the given keys are in the presence list of any topic. With
+	// IsOnline returns which of the given keys are in the presence list of any topic. A key that a
+	// client chose counts only if it is that client's verified user. With
 	// events_handler, it also returns the users and topics that events report as online or occupied.
 	IsOnline(ctx context.Context, in *IsOnlineRequest, opts ...grpc.CallOption) (*IsOnlineResponse, error)
 }
@@ -126,7 +127,8 @@ type PresenceServiceServer interface {
 	// UNAVAILABLE if another presence instance becomes responsible for the topic, and with
 	// RESOURCE_EXHAUSTED if the caller reads too slowly: call Watch again.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
-	// IsOnline returns which of the given keys are in the presence list of any topic. With
+	// IsOnline returns which of the given keys are in the presence list of any topic. A key that a
+	// client chose counts only if it is that client's verified user. With
 	// events_handler, it also returns the users and topics that events report as online or occupied.
 	IsOnline(context.Context, *IsOnlineRequest) (*IsOnlineResponse, error)
 	mustEmbedUnimplementedPresenceServiceServer()
