@@ -88,9 +88,9 @@ func prefixOf(group int) string { return fmt.Sprintf("presence:%d-", group) }
 func (f *fleet) startCrowd(t *testing.T) (c crowd) {
 	t.Helper()
 	for i := range max(1, *crowdSize/groupSize) {
-		c = append(c, traffic.Start(t, "--resume", "--edge", balancer, "--router", addresses(f.routers, "5000"), "--topics", "6",
+		c = append(c, traffic.Start(t, append(userFlags(t), "--resume", "--edge", balancer, "--router", addresses(f.routers, "5000"), "--topics", "6",
 			"--subscribers", fmt.Sprint(groupSize), "--rate", fmt.Sprint(groupSize),
-			"--topic-prefix", prefixOf(i), "--join-params", fmt.Sprintf(`{"user_id":%q}`, user)))
+			"--topic-prefix", prefixOf(i))...))
 	}
 	return c
 }

@@ -105,9 +105,10 @@ func startVisitedFleet(t *testing.T) (*fleet, *visitors) {
 		t.Fatal(err)
 	}
 	flags := []string{"--config", config}
-	f := plan{routerFlags: slices.Concat(flags, []string{"--http", ":5002"}), edgeFlags: flags}.start(t)
+	edgeFlags := slices.Concat(flags, []string{"--connect", "handler"}) // instead of that in tokenFlags
+	f := plan{routerFlags: slices.Concat(flags, []string{"--http", ":5002"}), edgeFlags: edgeFlags}.start(t)
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "edge", Until: time.Now().Add(*endurance + time.Hour)})
-	f.edgeFlags = slices.Concat(flags, []string{"--public-tls-cert", files.Cert, "--public-tls-key", files.Key})
+	f.edgeFlags = slices.Concat(edgeFlags, []string{"--public-tls-cert", files.Cert, "--public-tls-key", files.Key})
 	secure := f.newEdge(t)
 	secure.Start(t)
 	f.edges = append(f.edges, secure)

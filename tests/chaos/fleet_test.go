@@ -100,7 +100,7 @@ func (f *fleet) newEdge(t *testing.T) *member {
 	e.prepare(t, "skein-edge", e.name, slices.Concat([]string{
 		"--insecure", "--listen", e.address + ":4000", "--admin", e.address + ":" + adminPort, "--agent", e.address + ":4002",
 		"--routers", strings.Join(routers, ","), "--drain-delay", "100ms", "--drain-spread", "1s", "--drain-wait", "1s",
-	}, f.edgeFlags)...)
+	}, tokenFlags(t), f.edgeFlags)...)
 	e.Descriptors(f.descriptors)
 	return e
 }
