@@ -3,6 +3,10 @@
 package deploy
 
 import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -12,9 +16,10 @@ import (
 )
 
 // refusal returns the error of the chart for these values alone, or "" if it renders.
-func refusal(t *testing.T, values string) string {
+func refusal(t *testing.T, values string, flags ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), ".ci/tool", "helm", "template", "deploy/helm/skein", "-f", yamlFile(t, values))
+	args := append([]string{"helm", "template", "deploy/helm/skein", "-f", yamlFile(t, values)}, flags...)
+	cmd := exec.CommandContext(t.Context(), ".ci/tool", args...)
 	var stderr strings.Builder
 	cmd.Dir = root
 	cmd.Stderr = &stderr
@@ -112,6 +117,43 @@ func TestChartFindsRulesWhereverUsersPutThem(t *testing.T) {
 		got := refusal(t, c.values)
 		if (got == "") != (c.want == "") || !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s: got %q, want %q", c.values, got, c.want)
+		}
+	}
+}
+
+// Pods take all keys of this ConfigMap as variables, which Helm sees only in a cluster.
+func TestChartFindsRulesInTheConfigMapOfTheCluster(t *testing.T) {
+	t.Parallel()
+	const resources = `{"kind": "APIResourceList", "groupVersion": %q,
+		"resources": [{"name": %q, "kind": %q, "namespaced": true}]}`
+	const configMap = `{"apiVersion": "v1", "kind": "ConfigMap", "data": {%q: "[]"}}`
+	responses := map[string]string{
+		"/version":      `{"gitVersion": "v1.34.0", "major": "1", "minor": "34"}`,
+		"/api":          `{"kind": "APIVersions", "versions": ["v1"]}`,
+		"/apis":         `{"kind": "APIGroupList"}`,
+		"/api/v1":       fmt.Sprintf(resources, "v1", "configmaps", "ConfigMap"),
+		"/apis/apps/v1": fmt.Sprintf(resources, "apps/v1", "deployments", "Deployment"),
+
+		"/api/v1/namespaces/with/configmaps/skein-cluster":    fmt.Sprintf(configMap, "SKEIN_NAMESPACES"),
+		"/api/v1/namespaces/without/configmaps/skein-cluster": fmt.Sprintf(configMap, "SKEIN_CLUSTER"),
+	}
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		response, found := responses[r.URL.Path]
+		if !found {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, response) // Helm reports a lost response
+	}))
+	defer api.Close()
+
+	// Another omission stops Helm before it needs the rest of the API.
+	const values = `settings: {connect_handler: "https://app.example"}`
+	for namespace, want := range map[string]string{"with": ":\n- edge: connect", "without": ":\n- edge: namespaces"} {
+		got := refusal(t, values, "--dry-run=server", "--kubeconfig=/dev/null", "--kube-apiserver="+api.URL, "-n", namespace)
+		if !strings.Contains(got, want) {
+			t.Errorf("%s rules: got %q, want %q", namespace, got, want)
 		}
 	}
 }

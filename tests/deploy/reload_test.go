@@ -53,12 +53,8 @@ edge: {settings: {mounts: [{path: /a, max_joins: 1}]}}
 
 func TestKustomizeChangesRulesWithoutNewPods(t *testing.T) {
 	t.Parallel()
-	const generator = `
-configMapGenerator:
-  - {name: skein-edge-settings, behavior: merge, literals: ["skein.yaml=max_joins: 7"], options: {disableNameSuffixHash: true}}
-`
-	got := changed(objects(t, kustomize(t, overlay(t, nil, ""))), objects(t, kustomize(t, overlay(t, nil, generator))))
-	if !slices.Equal(got, []string{"ConfigMap skein-edge-settings"}) {
+	got := changed(objects(t, kustomize(t, "deploy/kubernetes")), objects(t, kustomize(t, overlay(t, nil, ""))))
+	if !slices.Equal(got, []string{"ConfigMap skein-edge-settings", "ConfigMap skein-router-settings"}) {
 		t.Errorf("the overlay changes %q", got)
 	}
 }
