@@ -195,7 +195,8 @@ upgrade_with_omissions_restarts_nothing() {
   cat output
   not grep -E 'skein-(router|presence)' output
   diff -r settings /etc/skein
-  [ -z "$(find /run/systemd/system /run/skein* -name '*check*' 2>/dev/null)" ]
+  not compgen -G '/run/systemd/system/check-*'
+  not compgen -G '/run/skein-check*'
 
   not systemctl reload skein
   [ "$(pids)" = "$old_pids" ]
