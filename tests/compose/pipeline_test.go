@@ -25,7 +25,7 @@ func TestPipeline(t *testing.T) {
 	for name, text := range map[string]string{
 		"docker":     dockerWithCompose,
 		"deploy.sh":  block(t, blueGreenPage, "set -eu\ntag="),
-		"lacks.yaml": `services: {edge: {environment: {SKEIN_NAMESPACES: '[{topics: "presence:*", join: open, push: deny}]'}}}`,
+		"lacks.yaml": `services: {edge: {environment: {SKEIN_NAMESPACES: '[{topics: a, join: open, push: deny}]'}}}`,
 	} {
 		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)

@@ -71,7 +71,8 @@ router:
 		"without reload": {file, "--set=reload.enabled=false,tls=insecure"},
 		"own file":       {file, "--set=edge.settings.config=/own/skein.yaml"},
 		"flags": {file, "--set=edge.settings.max_connections=2000000,edge.resources.limits=null",
-			"--set-string=settings.cluster=007", "--set-file=settings.namespaces=" + yamlFile(t, `- {topics: "b:{sub}", push: deny}`)},
+			"--set-string=settings.cluster=007",
+			"--set-file=settings.namespaces=" + yamlFile(t, `- {topics: "b:{sub}", push: deny}`)},
 	}
 }
 

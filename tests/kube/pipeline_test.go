@@ -66,7 +66,10 @@ func TestPipeline(t *testing.T) {
 		output, runs string
 	}{
 		{`{"settings": {"check_origin": "https://staging.example"}}`, false, "its check_origin", "skein-edge"},
-		{`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`, false, "its namespaces", "skein-edge"},
+		{
+			`{"settings": {"namespaces": [{"topics": "feed:*", "join": "open", "push": "deny"}]}}`,
+			false, "its namespaces", "skein-edge",
+		},
 		{`{"image": {"tag": "next-1"}}`, true, "blue has no connections left", "skein-edge-green"},
 		{`{"image": {"tag": "next-2"}}`, true, "green has no connections left", "skein-edge"},
 	} {
